@@ -1,54 +1,99 @@
 /**
- * Frames on their way to the socket, collected during one turn of the event loop and written at its end. Everything is copied
- * into one buffer: for what gRPC sends that is cheaper than a list of pieces, and what streams queue stays shareable.
+ * Frames on their way to the socket, collected during one turn of the event loop and written at its end. They are copied into one
+ * buffer: for most of what gRPC sends that is cheaper than a list of pieces. Only the pieces of long answers may go to the socket as they are.
  */
 
 import type { Socket } from 'node:net';
-import { FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
+import { letGo } from '../../base/shared-memory.ts';
+import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
 import type { ErrorCode } from './protocol.ts';
+import { LARGE_TLS_PORTION_BYTES, PORTION_BYTES } from './socket-room.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 /**
  * For large answers: all that a socket is given at once, and the frame with which it becomes too much. Over TLS, Node encrypts one buffer where
  * it is, but copies several into one first.
  */
-const LARGE_CHUNK_BYTES = 288 * 1024;
+const PORTION_CHUNK_BYTES = PORTION_BYTES + 2 * FRAME_BYTES_MAX;
+const LARGE_CHUNK_BYTES = LARGE_TLS_PORTION_BYTES + 2 * FRAME_BYTES_MAX;
 /** Kept for reuse by all connections, of each size. */
 const SPARE_BYTES_MAX = 2 * 1024 ** 2;
 const spareChunks = new Map<number, Buffer[]>([
   [CHUNK_BYTES, []],
+  [PORTION_CHUNK_BYTES, []],
   [LARGE_CHUNK_BYTES, []],
 ]);
-/** More than a socket is given while it does not send: see SOCKET_BYTES_MAX. */
+/** More chunks than a socket is given while it does not send: see SocketRoom. */
 const GIVEN_MAX = 16;
+/** Fewer bytes are copied in less time than a socket needs for one more piece. */
+const BORROWED_BYTES_MIN = 4096;
 
 /** The 5 bytes before each gRPC message. */
 export const MESSAGE_PREFIX_BYTES = 5;
 
 export class FrameWriter {
-  /** Filled chunks of this turn, before the current one. */
-  #full: Buffer[] = [];
-  #fullBytes = 0;
+  readonly #borrows: boolean;
+  /** What comes before #chunk[#from, #at) in this turn: stretches of chunks, and borrowed bytes. */
+  #parts: Uint8Array[] = [];
+  #partsBytes = 0;
   #chunk: Buffer | undefined;
+  #from = 0;
   #at = 0;
-  /** Of the chunks that follow. */
+  /** Of the chunks that follow in this turn. */
   #chunkBytes = CHUNK_BYTES;
-  /** The memory of chunks that the socket was given, and may still hold; not of more than GIVEN_MAX. */
-  #given: ArrayBufferLike[] = [];
+  /** The chunks of this turn, and the pieces whose last bytes were borrowed in it. */
+  #chunks: Buffer[] = [];
+  #spent: Uint8Array[] = [];
+  /** The same of earlier turns. The socket may still read them, so none may be used again or freed before it is empty. */
+  #givenChunks: Buffer[] = [];
+  #givenPieces: Uint8Array[] = [];
+
+  /** `borrows` is for sockets that write a list of pieces without copying them, which those with TLS do not. */
+  constructor({ borrows } = { borrows: false }) {
+    this.#borrows = borrows;
+  }
 
   /** Bytes collected since the last flush. */
   get pendingBytes(): number {
-    return this.#fullBytes + this.#at;
+    return this.#partsBytes + this.#at - this.#from;
   }
 
   /** Called before so much is written in one turn. */
   prepareFor(bytes: number): void {
-    this.#chunkBytes = bytes > CHUNK_BYTES ? LARGE_CHUNK_BYTES : CHUNK_BYTES;
+    if (bytes <= CHUNK_BYTES) return;
+    this.#chunkBytes = bytes <= PORTION_BYTES || this.#borrows ? PORTION_CHUNK_BYTES : LARGE_CHUNK_BYTES;
   }
 
   /** Writes a header and leaves room for the payload, whose place in `target` it returns. */
   frame(type: number, flags: number, streamId: number, length: number): number {
-    const at = this.#reserve(FRAME_HEADER_BYTES + length);
+    return this.#header(this.#reserve(FRAME_HEADER_BYTES + length), type, flags, streamId, length);
+  }
+
+  /** Writes the header of a DATA frame. Its `length` bytes must follow at once, by copy() and borrow(). */
+  beginData(streamId: number, flags: number, length: number): void {
+    this.#header(this.#reserve(FRAME_HEADER_BYTES), FrameType.Data, flags, streamId, length);
+  }
+
+  copy(bytes: Uint8Array): void {
+    const at = this.#reserve(bytes.length);
+    this.target.set(bytes, at);
+  }
+
+  /** As copy(), for bytes of a piece that nobody changes, and that is freed by spend() only. */
+  borrow(bytes: Uint8Array): void {
+    if (!this.#borrows || bytes.length < BORROWED_BYTES_MIN) return this.copy(bytes);
+    this.#endPart();
+    this.#parts.push(bytes);
+    this.#partsBytes += bytes.length;
+  }
+
+  /** Lets go of the piece as soon as the socket does not need what was borrowed from it. */
+  spend(piece: Uint8Array): void {
+    if (this.#borrows) this.#spent.push(piece);
+    else letGo(piece);
+  }
+
+  #header(at: number, type: number, flags: number, streamId: number, length: number): number {
     const out = this.target;
     out[at] = length >>> 16;
     out[at + 1] = length >>> 8;
@@ -121,39 +166,51 @@ export class FrameWriter {
 
   /** Hands everything to the socket. */
   flushTo(socket: Socket): void {
-    const chunk = this.#chunk;
-    if (chunk === undefined) return;
+    if (this.#chunk === undefined) return;
     // Over TLS, what is written is taken a little later, and nobody is told.
     if (socket.writableLength === 0) this.taken();
-    const last = chunk.subarray(0, this.#at);
-    if (this.#full.length === 0) {
-      socket.write(last);
-    } else {
-      socket.cork();
-      for (const full of this.#full) socket.write(full);
-      socket.write(last);
-      socket.uncork();
-    }
-    for (const full of this.#full) this.#given.push(full.buffer);
-    this.#given.push(chunk.buffer);
+    this.#endPart();
+    const isList = this.#parts.length > 1;
+    if (isList) socket.cork();
+    for (const part of this.#parts) socket.write(part);
+    if (isList) socket.uncork();
+    for (const chunk of this.#chunks) this.#givenChunks.push(chunk);
+    for (const piece of this.#spent) this.#givenPieces.push(piece);
     if (socket.writableLength === 0) this.taken();
     // The socket was never found empty: these are left to the garbage collection.
-    else if (this.#given.length > GIVEN_MAX) this.#given = [];
+    else if (this.#givenChunks.length > GIVEN_MAX) this.#forgetGiven();
     this.clear();
   }
 
   /** Nothing is left in the socket: the system has taken it all, and the chunks are free again. */
   taken(): void {
-    for (const buffer of this.#given) release(buffer);
-    this.#given.length = 0;
+    for (const chunk of this.#givenChunks) release(chunk);
+    for (const piece of this.#givenPieces) letGo(piece);
+    this.#forgetGiven();
   }
 
   /** Forgets what was collected. */
   clear(): void {
-    this.#full = [];
-    this.#fullBytes = 0;
+    this.#parts = [];
+    this.#partsBytes = 0;
+    this.#chunks = [];
+    this.#spent = [];
     this.#chunk = undefined;
+    this.#chunkBytes = CHUNK_BYTES;
+    this.#from = 0;
     this.#at = 0;
+  }
+
+  #forgetGiven(): void {
+    this.#givenChunks = [];
+    this.#givenPieces = [];
+  }
+
+  #endPart(): void {
+    if (this.#at === this.#from) return;
+    this.#parts.push(this.target.subarray(this.#from, this.#at));
+    this.#partsBytes += this.#at - this.#from;
+    this.#from = this.#at;
   }
 
   /** The place of `bytes` bytes in a row in #chunk. */
@@ -164,22 +221,21 @@ export class FrameWriter {
       this.#at = at + bytes;
       return at;
     }
-    if (chunk !== undefined) {
-      this.#full.push(chunk.subarray(0, this.#at));
-      this.#fullBytes += this.#at;
-    }
+    this.#endPart();
     const size = Math.max(bytes, this.#chunkBytes);
     this.#chunk = spareChunks.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
+    this.#chunks.push(this.#chunk);
+    this.#from = 0;
     this.#at = bytes;
     return 0;
   }
 }
 
 /** What is not kept is given back at once: left to a garbage collection, it would make for one every few large answers. */
-function release(buffer: ArrayBufferLike): void {
-  const spare = spareChunks.get(buffer.byteLength);
-  if (spare !== undefined && spare.length * buffer.byteLength < SPARE_BYTES_MAX) spare.push(Buffer.from(buffer));
-  else (buffer as ArrayBuffer).transfer(0);
+function release(chunk: Buffer): void {
+  const spare = spareChunks.get(chunk.length);
+  if (spare !== undefined && spare.length * chunk.length < SPARE_BYTES_MAX) spare.push(chunk);
+  else (chunk.buffer as ArrayBuffer).transfer(0);
 }
 
 /** Not compressed, `length` bytes. */

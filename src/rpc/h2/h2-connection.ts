@@ -39,12 +39,14 @@ import type { RequestHeaders } from './request-headers.ts';
 import type { Refusal } from './request-refusal.ts';
 import { ResponseEncoder } from './response-encoder.ts';
 import { SendScheduler } from './send-scheduler.ts';
+import type { SendTurns, TurnSender } from './send-turns.ts';
+import { PORTION_BYTES, SocketRoom } from './socket-room.ts';
 import { StreamTable } from './stream-table.ts';
 
 /** What the client may send on all streams together ahead of our reading it off the socket. */
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
-/** Bytes in the socket from which streams keep theirs queued. */
-const SOCKET_BYTES_MAX = 256 * 1024;
+/** A stream that has no more than this queued does not wait in line with the long answers. */
+const SHORT_BYTES_MAX = 64 * 1024;
 /** Bytes in the socket from which a client that reads nothing, but makes us answer, is dropped. */
 const SOCKET_BYTES_FATAL = 4 * 1024 * 1024;
 /** A limit where --max-concurrent-streams has none. */
@@ -55,18 +57,16 @@ const LINGER_MS = 500;
 
 export interface ConnectionOwner {
   readonly options: ResolvedTransportOptions;
-  /** Have flush() called at the end of this turn of the event loop. */
-  flushLater(connection: H2Connection): void;
+  readonly sendTurns: SendTurns;
   closed(connection: H2Connection): void;
 }
 
-export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Holder {
+export class H2Connection implements FrameSink, StreamOwner, TimedConnection, TurnSender, Holder {
   readonly peer: Peer;
-  readonly writer = new FrameWriter();
+  readonly writer: FrameWriter;
   readonly encoder = new ResponseEncoder();
   readonly scheduler = new SendScheduler();
   readonly maxReceiveBytes: number;
-  /** Kept by the owner: in its list of connections to flush. */
   isFlushDue = false;
   readonly #owner: ConnectionOwner;
   readonly #socket: Socket;
@@ -83,8 +83,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Ho
   #headerBlock: HeaderBlock | undefined;
   #hasSettings = false;
   readonly #receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
-  /** Bytes that the socket holds because the system did not take them. */
-  #socketBytes = 0;
+  readonly #room: SocketRoom;
+  /** Whether the writer has collected an answer since the last write to the socket. */
+  #hasAnswered = false;
   readonly #recentlyClosed = new RecentlyClosed();
   /** GOAWAY is sent: new streams are ignored, and the connection ends with the last open one. */
   #isGoingAway = false;
@@ -100,6 +101,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Ho
     this.#owner = owner;
     const { options } = owner;
     this.peer = peerOf(socket);
+    this.writer = new FrameWriter({ borrows: !this.peer.isTls });
+    this.#room = new SocketRoom(options.clock, this.peer.isTls);
     this.maxReceiveBytes = options.opener.maxReceiveBytes;
     this.#pings = pingPolicy(options, this.peer.isTls);
     this.#streamsMax = Math.min(options.maxConcurrentStreams, OPEN_STREAMS_MAX);
@@ -120,20 +123,23 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Ho
     this.#sendSettings();
   }
 
-  // ---- Towards the transport ----
+  // ---- TurnSender ----
 
-  /** Writes what this turn has collected, and as much of what is queued as there is room for. */
-  flush(): void {
-    this.isFlushDue = false;
-    if (this.#isClosed) return;
-    this.writer.prepareFor(this.scheduler.nextBytes);
-    if (this.scheduler.pump(() => this.#hasRoom()) > 0) this.#pings.onSend();
-    this.writer.flushTo(this.#socket);
-    this.#socketBytes = this.#socket.writableLength;
-    if (this.#socketBytes > SOCKET_BYTES_FATAL) this.#socket.destroy();
-    else if (this.#isGoingAway && this.#streams.size === 0) this.#end();
-    else if (this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasRoom()) this.queued();
+  get hasPortion(): boolean {
+    return !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasRoom(PORTION_BYTES);
   }
+
+  flush(): boolean {
+    const hasAnswered = this.#hasAnswered;
+    if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? PORTION_BYTES : 0);
+    return hasAnswered;
+  }
+
+  sendPortion(isQuiet: boolean): void {
+    this.#write(isQuiet ? this.#room.portionBytesMax : PORTION_BYTES);
+  }
+
+  // ---- Towards the transport ----
 
   /** GOAWAY; the connection ends when its last stream has. */
   goAway(): void {
@@ -171,16 +177,17 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Ho
   // ---- StreamOwner ----
 
   mayWrite(bytes: number): boolean {
-    return bytes <= this.scheduler.window && this.#hasRoom();
+    return bytes <= this.scheduler.window && this.#hasRoom(PORTION_BYTES);
   }
 
   written(): void {
+    this.#hasAnswered = true;
     this.#pings.onSend();
     this.queued();
   }
 
   queued(): void {
-    if (!this.isFlushDue) this.#owner.flushLater(this);
+    this.#owner.sendTurns.add(this);
   }
 
   get heldBytes(): number {
@@ -476,14 +483,34 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Ho
     this.queued();
   }
 
+  /** Writes what was collected, and of what is queued as much as fills the socket up to `portionBytes`. */
+  #write(portionBytes: number): void {
+    const { scheduler, writer } = this;
+    if (scheduler.hasReady) {
+      writer.prepareFor(Math.min(scheduler.nextBytes, portionBytes));
+      if (scheduler.pump(() => this.#hasRoom(portionBytes)) > 0) this.#pings.onSend();
+    }
+    const { pendingBytes } = writer;
+    writer.flushTo(this.#socket);
+    this.#hasAnswered = false;
+    this.#lookAtSocket(pendingBytes);
+    if (this.#room.bytes > SOCKET_BYTES_FATAL) this.#socket.destroy();
+    else if (this.#isGoingAway && this.#streams.size === 0) this.#end();
+  }
+
   #onDrain(): void {
-    this.#socketBytes = this.#socket.writableLength;
-    if (this.#socketBytes === 0) this.writer.taken();
+    this.#lookAtSocket(0);
+    if (this.#socket.writableLength === 0) this.writer.taken();
     if (this.scheduler.hasReady) this.queued();
   }
 
-  #hasRoom(): boolean {
-    return this.#socketBytes + this.writer.pendingBytes < SOCKET_BYTES_MAX;
+  #lookAtSocket(writtenBytes: number): void {
+    const change = this.#room.note(writtenBytes, this.#isClosed ? 0 : this.#socket.writableLength);
+    if (change !== 0) this.heldChanged(change);
+  }
+
+  #hasRoom(portionBytes: number): boolean {
+    return this.#room.bytes + this.writer.pendingBytes < portionBytes;
   }
 
   /** GOAWAY with the reason, then the end. */
@@ -517,6 +544,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Ho
     this.#isClosed = true;
     this.#timers.stop();
     this.writer.clear();
+    this.#lookAtSocket(0);
     for (const stream of this.#streams.all()) stream.reset();
     if (this.#headerBlock !== undefined) this.heldChanged(-this.#headerBlock.bytes);
     this.#headerBlock = undefined;

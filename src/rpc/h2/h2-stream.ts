@@ -10,7 +10,7 @@ import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
 import { Inbound } from './inbound.ts';
 import { Outbound } from './outbound.ts';
-import { ErrorCode, FRAME_BYTES_MAX, Flag, FrameType } from './protocol.ts';
+import { ErrorCode, FRAME_BYTES_MAX, Flag } from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import type { QueuedSender } from './send-scheduler.ts';
 
@@ -190,8 +190,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#writeHeaders();
     const bytes = Math.min(outbound.bytes, windowBytes, this.sendWindow, FRAME_BYTES_MAX);
     const { writer } = this.#owner;
-    const at = writer.frame(FrameType.Data, 0, this.id, bytes);
-    outbound.take(bytes, writer.target, at);
+    writer.beginData(this.id, 0, bytes);
+    outbound.take(bytes, writer);
     this.sendWindow -= bytes;
     this.#account();
     if (outbound.bytes === 0 && this.#pendingStatus !== undefined) {

@@ -1,5 +1,5 @@
 /**
- * gRPC over our own HTTP/2 framing. Everything that the calls of one turn of the event loop answer goes to each socket in one
+ * gRPC over our own HTTP/2 framing. The short answers of one turn of the event loop go to each socket in one
  * write at the end of that turn.
  */
 
@@ -8,15 +8,17 @@ import { resolveTransportOptions } from '../transport-options.ts';
 import type { ResolvedTransportOptions, RpcTransport, TransportOptions } from '../transport-options.ts';
 import { H2Connection } from './h2-connection.ts';
 import type { ConnectionOwner } from './h2-connection.ts';
+import { SendTurns } from './send-turns.ts';
 
 export class H2Transport implements RpcTransport, ConnectionOwner {
   readonly options: ResolvedTransportOptions;
+  readonly sendTurns: SendTurns;
   readonly #connections = new Set<H2Connection>();
-  #flushDue: H2Connection[] = [];
   #onIdle: (() => void) | undefined;
 
   constructor(options: TransportOptions) {
     this.options = resolveTransportOptions(options);
+    this.sendTurns = new SendTurns(this.options.clock, this.options.held);
   }
 
   get connections(): number {
@@ -40,20 +42,8 @@ export class H2Transport implements RpcTransport, ConnectionOwner {
     cancel();
   }
 
-  flushLater(connection: H2Connection): void {
-    connection.isFlushDue = true;
-    this.#flushDue.push(connection);
-    if (this.#flushDue.length === 1) setImmediate(() => this.#flush());
-  }
-
   closed(connection: H2Connection): void {
     this.#connections.delete(connection);
     if (this.#connections.size === 0) this.#onIdle?.();
-  }
-
-  #flush(): void {
-    const due = this.#flushDue;
-    this.#flushDue = [];
-    for (const connection of due) connection.flush();
   }
 }

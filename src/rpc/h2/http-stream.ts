@@ -155,8 +155,8 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     const { writer } = this.#owner;
     const bytes = Math.min(this.#outbound.bytes, windowBytes, this.#sendWindow, FRAME_BYTES_MAX);
     const isLast = this.#isAnswered && bytes === this.#outbound.bytes;
-    const at = writer.frame(FrameType.Data, isLast ? Flag.EndStream : 0, this.id, bytes);
-    this.#outbound.take(bytes, writer.target, at);
+    writer.beginData(this.id, isLast ? Flag.EndStream : 0, bytes);
+    this.#outbound.take(bytes, writer);
     this.#sendWindow -= bytes;
     this.#account();
     if (isLast) this.#onLastFrame();

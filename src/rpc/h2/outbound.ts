@@ -1,9 +1,8 @@
 /** The bytes that a stream has queued for DATA frames: messages end to end, each with its prefix, or a body as it is. */
 
 import { Queue } from '../../base/queue.ts';
-import { letGo } from '../../base/shared-memory.ts';
 import type { PiecedMessage } from '../transport.ts';
-import { MESSAGE_PREFIX_BYTES, putMessagePrefix } from './frame-writer.ts';
+import { type FrameWriter, MESSAGE_PREFIX_BYTES, putMessagePrefix } from './frame-writer.ts';
 
 /**
  * Up to this size a message is copied behind its prefix instead of being a piece of its own: short answers are cut from memory that others
@@ -54,22 +53,20 @@ export class Outbound {
     this.#bytes += piece.length;
   }
 
-  /** Moves the next `bytes` bytes (no more than there are) to `out`. */
-  take(bytes: number, out: Uint8Array, at: number): void {
-    let left = bytes;
-    let to = at;
-    while (left > 0) {
+  /** Moves the next `bytes` bytes (no more than there are) into the DATA frame that `writer` has begun. */
+  take(bytes: number, writer: Pick<FrameWriter, 'borrow' | 'copy' | 'spend'>): void {
+    for (let left = bytes; left > 0;) {
       const piece = this.#pieces.peek() as Uint8Array;
       const count = Math.min(left, piece.length - this.#offset);
-      const isWhole = count === piece.length;
-      out.set(isWhole ? piece : piece.subarray(this.#offset, this.#offset + count), to);
-      to += count;
+      const part = count === piece.length ? piece : piece.subarray(this.#offset, this.#offset + count);
+      if (this.#own?.has(piece)) writer.borrow(part);
+      else writer.copy(part);
       left -= count;
       this.#offset += count;
       if (this.#offset === piece.length) {
         this.#pieces.shift();
         this.#offset = 0;
-        if (this.#own?.delete(piece)) letGo(piece);
+        if (this.#own?.delete(piece)) writer.spend(piece);
       }
     }
     this.#bytes -= bytes;

@@ -1,7 +1,11 @@
 /** What frames are written into serves again, also where a socket takes it a little later, as over TLS. */
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { shareAmong } from '../../../../src/base/shared-memory.ts';
 import { FrameWriter } from '../../../../src/rpc/h2/frame-writer.ts';
+import { Outbound } from '../../../../src/rpc/h2/outbound.ts';
+import { PiecedMessage } from '../../../../src/rpc/transport.ts';
 
 /** Has taken what it was given when the loop comes round again. */
 class LateSocket {
@@ -39,4 +43,62 @@ test('nothing is given back that the socket still holds', () => {
   }
   expect(socket.buffers.size).toBe(100);
   for (const buffer of socket.buffers) expect(buffer.byteLength).toBeGreaterThan(0);
+});
+
+/** Looks at what it was given only when its client reads, as the system does. */
+class SlowSocket extends LateSocket {
+  readonly #waiting: Uint8Array[] = [];
+  readonly #read: Buffer[] = [];
+
+  override write(bytes: Buffer): boolean {
+    this.#waiting.push(bytes);
+    return super.write(bytes);
+  }
+
+  read(): void {
+    for (const bytes of this.#waiting.splice(0)) this.#read.push(Buffer.from(bytes));
+    this.writableLength = 0;
+  }
+
+  payload(): Buffer {
+    const all = Buffer.concat(this.#read);
+    const payloads: Buffer[] = [];
+    for (let at = 0; at < all.length; at += 9 + all.readUIntBE(at, 3)) {
+      payloads.push(all.subarray(at + 9, at + 9 + all.readUIntBE(at, 3)));
+    }
+    return Buffer.concat(payloads);
+  }
+}
+
+test('a shared answer is whole for clients at any pace, and is freed when the last one has it', () => {
+  for (let seed = 1; seed <= 50; seed++) {
+    const random = new SeededRandom(seed);
+    const pieces = Array.from({ length: 6 }, () =>
+      new Uint8Array(17_000 + random.below(50_000)).map((_, at) => at % 251),
+    );
+    const expected = Buffer.concat(pieces);
+    const clients = [true, true, false].map((borrows) => {
+      const outbound = new Outbound();
+      outbound.pushPieces(new PiecedMessage(pieces, true));
+      return { borrows, outbound, writer: new FrameWriter({ borrows }), socket: new SlowSocket() };
+    });
+    for (const piece of pieces) shareAmong(piece, clients.length);
+    while (clients.some(({ outbound }) => outbound.bytes > 0)) {
+      const { outbound, writer, socket } = clients[random.below(clients.length)] as (typeof clients)[number];
+      for (let frames = 2 + random.below(8); frames > 0 && outbound.bytes > 0; frames--) {
+        const bytes = Math.min(outbound.bytes, 1 + random.below(16_384));
+        writer.beginData(1, 0, bytes);
+        outbound.take(bytes, writer);
+      }
+      writer.flushTo(socket as unknown as Socket);
+      if (random.below(2) === 0) socket.read();
+    }
+    for (const { borrows, writer, socket } of clients) {
+      socket.read();
+      writer.taken();
+      expect(socket.payload().subarray(5).equals(expected), `seed ${seed}`).toBe(true);
+      expect(pieces.some(({ buffer }) => socket.buffers.has(buffer))).toBe(borrows);
+    }
+    expect(pieces.filter(({ length }) => length > 0)).toHaveLength(0);
+  }
 });

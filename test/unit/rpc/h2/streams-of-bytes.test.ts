@@ -103,6 +103,15 @@ describe('MessageAssembler', () => {
   });
 });
 
+function take(outbound: Outbound, bytes: number): Buffer {
+  const parts: Uint8Array[] = [];
+  const copy = (part: Uint8Array): void => void parts.push(part);
+  outbound.take(bytes, { copy, borrow: copy, spend: () => {} });
+  const taken = Buffer.concat(parts);
+  expect(taken.length).toBe(bytes);
+  return taken;
+}
+
 describe('Outbound', () => {
   it('gives out, in any pieces, what was pushed', () => {
     const random = new SeededRandom(9);
@@ -119,13 +128,10 @@ describe('Outbound', () => {
           prefix.writeUInt32BE(head.length + (tail?.length ?? 0), 1);
           expected.push(prefix, head, tail ?? Buffer.alloc(0));
         } else {
-          const out = Buffer.alloc(random.below(outbound.bytes + 1));
-          outbound.take(out.length, out, 0);
-          taken.push(out);
+          taken.push(take(outbound, random.below(outbound.bytes + 1)));
         }
       }
-      const rest = Buffer.alloc(outbound.bytes);
-      outbound.take(rest.length, rest, 0);
+      const rest = take(outbound, outbound.bytes);
       expect(Buffer.concat([...taken, rest]).equals(Buffer.concat(expected))).toBe(true);
       expect(outbound.bytes).toBe(0);
     }
@@ -141,8 +147,7 @@ describe('Outbound', () => {
     outbound.push(answer, undefined);
     // Only a copy is as it was.
     answer.fill(0);
-    const out = Buffer.alloc(outbound.bytes);
-    outbound.take(out.length, out, 0);
+    const out = take(outbound, outbound.bytes);
     expect(out.subarray(5).equals(expected)).toBe(true);
   });
 });
