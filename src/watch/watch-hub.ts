@@ -114,6 +114,10 @@ export class WatchHub {
     this.#host = this.#makeHost();
   }
 
+  get currentRev(): number {
+    return this.#currentRev;
+  }
+
   get stats(): WatchHubStats {
     return {
       streams: this.#streams.size,

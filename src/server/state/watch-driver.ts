@@ -8,8 +8,12 @@ import type { WatchHub } from '../../watch/watch-hub.ts';
  * but not in what a clock would show.
  */
 const SLICE_UNITS = 512;
-/** While others wait: a put takes several turns until it is answered, and there is a slice in each. */
+/**
+ * While writes wait, a slice is shorter and they have the thread for a moment before it: a put takes several turns until it is answered, and
+ * would meet a slice in each. Under a heavy load a turn is longer than that moment, so that there still is a slice in every one.
+ */
 const SHARED_SLICE_UNITS = 128;
+const GIVE_WAY_MS = 1;
 const PROGRESS_INTERVAL_MIN_MS = 100;
 /** Members and streams should not all send at the same moment. */
 const PROGRESS_JITTER = 0.1;
@@ -22,6 +26,8 @@ export class WatchDriver {
   #hub: WatchHub | undefined;
   #cancelProgress: (() => void) | undefined;
   #catchingUp = false;
+  /** Whether something was written while way was given last. Then the next write is likely to come before a slice would be over. */
+  #wasWayUsed = false;
   #stopped = false;
 
   /** `areOthersWaiting`: as JobRunner's. */
@@ -43,7 +49,10 @@ export class WatchDriver {
   wake(): void {
     if (this.#catchingUp || this.#stopped) return;
     this.#catchingUp = true;
-    this.#clock.soon(() => this.#slice());
+    this.#clock.soon(() => {
+      if (this.#wasWayUsed || this.#areOthersWaiting()) this.#giveWay();
+      else this.#slice(SLICE_UNITS);
+    });
   }
 
   stop(): void {
@@ -51,11 +60,18 @@ export class WatchDriver {
     this.#cancelProgress?.();
   }
 
-  #slice(): void {
+  #giveWay(): void {
+    const revision = this.#hub?.currentRev;
+    this.#clock.after(GIVE_WAY_MS, () => {
+      this.#wasWayUsed = this.#hub?.currentRev !== revision;
+      this.#slice(SHARED_SLICE_UNITS);
+    });
+  }
+
+  #slice(units: number): void {
     this.#catchingUp = false;
     const hub = this.#hub;
     if (hub === undefined || this.#stopped) return;
-    const units = this.#areOthersWaiting() ? SHARED_SLICE_UNITS : SLICE_UNITS;
     if (hub.behind && hub.catchUp(units)) this.wake();
   }
 

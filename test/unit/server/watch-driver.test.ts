@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { WatchDriver } from '../../../src/server/state/watch-driver.ts';
+import type { WatchHub } from '../../../src/watch/watch-hub.ts';
+import { FakeClock } from '../rpc/fake-clock.ts';
+
+test('catching up gives way to writes, still goes on beside them, and is at full speed after them', () => {
+  const clock = new FakeClock();
+  let [slices, isWaiting] = [0, true];
+  const hub = { behind: true, currentRev: 1, catchUp: () => ++slices < 100 };
+  new WatchDriver(clock, () => isWaiting, new SeededRandom(1), 60_000).start(hub as unknown as WatchHub);
+  clock.advance(0);
+  expect(slices).toBe(0);
+  clock.advance(5);
+  expect(slices).toBe(5);
+  // Between two writes of one client nothing waits.
+  isWaiting = false;
+  hub.currentRev++;
+  clock.advance(1);
+  expect(slices).toBe(6);
+  clock.advance(1);
+  expect(slices).toBe(100);
+});
