@@ -1,18 +1,19 @@
 /** Range: the keys of an interval at a revision, filtered, sorted and cut as a RangeRequest says. See etcd-behaviour §2.3. */
 import { assert, must, unreachable } from '../base/assert.ts';
-import { EMPTY, compareBytes, successor } from '../base/bytes.ts';
+import { EMPTY, successor } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Job } from '../ports/job.ts';
 import type { Borrower, Reader } from './backend.ts';
 import type { Tail } from './count-index.ts';
 import { type KeyVersion, decodePointer } from './key-index.ts';
-import { encodeKeyValue, valueOf } from './key-value.ts';
+import { encodeKeyValue } from './key-value.ts';
 import { DEAD, END, type LiveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
 import { type Part, countParts, scanParts, wholeOf } from './parts.ts';
 import { encodeRevision, revisionMain } from './revision.ts';
 import { SlicedSort } from './sliced-sort.ts';
 import type { Snapshot } from './snapshot.ts';
+import { KeyValueLoader, type LoadedKeyValue, compareValues } from './value-order.ts';
 
 /** The fields of etcdserverpb.RangeRequest that the store looks at; 0 and empty are "not set". */
 export interface RangeQuery {
@@ -113,8 +114,8 @@ function rangeOneKey(source: RangeSource, query: RangeQuery, borrower: Borrower 
 interface Selected {
   readonly key: Uint8Array;
   readonly version: KeyVersion;
-  /** The encoded KeyValue, when sorting needed it. */
-  kv: Uint8Array | undefined;
+  /** Its KeyValue, when sorting needed it. */
+  loaded: LoadedKeyValue | undefined;
 }
 
 /** So many keys are found before their values are fetched, because each switch between the two makes LMDB seek again. */
@@ -152,6 +153,7 @@ export class RangeJob implements Job<RangeResult> {
   #started = false;
   /** While the phase is scan. */
   #scan: LiveScan | undefined;
+  #loader: KeyValueLoader | undefined;
   #sort: SlicedSort<Selected> | undefined;
   #phase: 'scan' | 'load' | 'sort' | 'fetch' | 'done' = 'scan';
   /** Keys chosen, to be sorted or fetched. */
@@ -306,7 +308,7 @@ export class RangeJob implements Job<RangeResult> {
   #choose(key: Uint8Array, version: KeyVersion): void {
     this.#chosen++;
     if (!this.#isPlain) {
-      this.#selected.push({ key, version, kv: undefined });
+      this.#selected.push({ key, version, loaded: undefined });
       return;
     }
     if (this.#isBeyondLimit()) return;
@@ -382,9 +384,11 @@ export class RangeJob implements Job<RangeResult> {
   }
 
   #loadSome(units: number): number {
+    const loader = (this.#loader ??= new KeyValueLoader());
     const end = Math.min(this.#at + units, this.#selected.length);
     for (const selected of this.#selected.slice(this.#at, end)) {
-      selected.kv = fetchKeyValue(must(this.#reader, 'reader'), selected.version);
+      lendKeyValue(must(this.#reader, 'reader'), selected.version, loader);
+      selected.loaded = loader.last;
     }
     const done = end - this.#at;
     this.#at = end;
@@ -417,8 +421,10 @@ export class RangeJob implements Job<RangeResult> {
     const end = Math.min(this.#at + units, this.#selected.length);
     const done = end - this.#at;
     for (; this.#at < end; this.#at++) {
-      const { key, version, kv } = this.#selected[this.#at] as Selected;
-      this.#kvs.push(this.#query.keysOnly ? withoutValue(key, version) : (kv ?? fetchKeyValue(reader, version)));
+      const { key, version, loaded } = this.#selected[this.#at] as Selected;
+      this.#kvs.push(
+        this.#query.keysOnly ? withoutValue(key, version) : (loaded?.kv ?? fetchKeyValue(reader, version)),
+      );
     }
     if (end === this.#selected.length) this.#phase = 'done';
     return done;
@@ -462,7 +468,7 @@ function comparisonOf(sortTarget: number): (a: Selected, b: Selected) => number 
     case TARGET_MOD:
       return (a, b) => a.version.main - b.version.main;
     case TARGET_VALUE:
-      return (a, b) => compareBytes(valueOf(a.kv ?? EMPTY), valueOf(b.kv ?? EMPTY));
+      return (a, b) => compareValues(must(a.loaded, 'value'), must(b.loaded, 'value'));
     default:
       throw etcdError('InvalidSortOption');
   }
