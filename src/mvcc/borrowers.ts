@@ -1,12 +1,15 @@
 /** What is done with values that are only lent. */
 import { EMPTY, copyBytes } from '../base/bytes.ts';
-import { crc32c, crc32cRange } from '../base/crc32c.ts';
+import { crc32c, crc32cOfView } from '../base/crc32c.ts';
 import type { Borrower } from './backend.ts';
 import { keyOf } from './key-value.ts';
 
 /** Goes on with a checksum over each value that it gets. */
 export class Checksum implements Borrower {
   #crc = 0;
+  /** A view of what the last value was lent from. Most values lie in the same memory as the one before. */
+  #viewed = EMPTY;
+  #view = new DataView(EMPTY.buffer);
 
   get value(): number {
     return this.#crc;
@@ -17,7 +20,11 @@ export class Checksum implements Borrower {
   }
 
   take(bytes: Uint8Array, start: number, end: number): void {
-    this.#crc = crc32cRange(this.#crc, bytes, start, end);
+    if (bytes !== this.#viewed) {
+      this.#viewed = bytes;
+      this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+    this.#crc = crc32cOfView(this.#crc, this.#view, start, end);
   }
 }
 

@@ -2,12 +2,15 @@ import type { Clock } from '../ports/clock.ts';
 
 /** The machine's clock and Node's timers. */
 export class NodeClock implements Clock {
+  /** The global is a getter, which would run twice for each request. */
+  readonly #performance = performance;
+
   wallMs(): number {
     return Date.now();
   }
 
   monotonicMs(): number {
-    return performance.now();
+    return this.#performance.now();
   }
 
   after(delayMs: number, run: () => void): () => void {

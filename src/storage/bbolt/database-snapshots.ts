@@ -14,6 +14,8 @@ import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
 const CHUNK_BYTES = 32 * 1024;
+/** They share a read and a write to the socket. With one more, malloc would map new memory for them each time (ADR 4). */
+const CHUNKS_PER_TURN = 3;
 const PIECE_BYTES = 256 * 1024;
 const SUFFIX = '.snapshot.tmp';
 
@@ -114,9 +116,9 @@ class OpenSnapshot implements DatabaseSnapshot {
   }
 
   async *chunks(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of this.#read(CHUNK_BYTES)) {
-      this.#hash.update(chunk);
-      yield chunk;
+    for await (const piece of this.#read(CHUNKS_PER_TURN * CHUNK_BYTES)) {
+      this.#hash.update(piece);
+      for (let at = 0; at < piece.length; at += CHUNK_BYTES) yield piece.subarray(at, at + CHUNK_BYTES);
     }
   }
 
