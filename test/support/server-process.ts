@@ -104,7 +104,7 @@ export class ServerProcess {
     this.#log = [];
     const child = spawn(this.#command.file, [...this.#command.args, ...this.#flags(), ...more], {
       stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...withoutEtcdVariables(process.env), ...this.#options.env },
+      env: { ...withoutEtcdVariables(process.env, this.kind), ...this.#options.env },
     });
     this.#child = child;
     LIVE.add(child);
@@ -196,9 +196,13 @@ process.once('exit', () => {
   for (const child of LIVE) child.kill('SIGKILL');
 });
 
-/** ETCD_* variables would configure the server behind the test's back; ETCDCTL_* ones are the tool's. */
-function withoutEtcdVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('ETCD')));
+/**
+ * ETCD_* variables would configure the server behind the test's back; ETCDCTL_* ones are the tool's. ETCD_READER_THREADS stays for quorate,
+ * because every test has to pass with any number of them.
+ */
+function withoutEtcdVariables(env: NodeJS.ProcessEnv, kind: string): NodeJS.ProcessEnv {
+  const kept = kind === 'quorate' ? 'ETCD_READER_THREADS' : undefined;
+  return Object.fromEntries(Object.entries(env).filter(([name]) => name === kept || !name.startsWith('ETCD')));
 }
 
 function eachLine(stream: NodeJS.ReadableStream | null, onLine: (line: string) => void): void {
