@@ -10,6 +10,7 @@ import { listCases } from './list.ts';
 import { mixedCase } from './mixed.ts';
 import { pausesCase } from './pauses.ts';
 import { putDuringListCases } from './put-during-list.ts';
+import { putStepsCase } from './put-steps.ts';
 import { restartCase } from './restart.ts';
 import { startEmptyCase } from './start-empty.ts';
 import { unaryCases } from './unary.ts';
@@ -36,4 +37,4 @@ export function allCases(sizes: Sizes): readonly BenchCase[] {
 }
 
 /** The cases for several members. */
-export const clusterCases: readonly BenchCase[] = [...clusterUnaryCases, leaderKillCase, leaderStopCase];
+export const clusterCases: readonly BenchCase[] = [...clusterUnaryCases, putStepsCase, leaderKillCase, leaderStopCase];

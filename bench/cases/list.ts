@@ -1,5 +1,11 @@
 /** LISTs as Kubernetes API servers make them, one after the other on each connection, by h2load. */
-import { decodeRangeResponse, encodeRangeRequest, type RangeRequestInit } from '../../src/gen/rpc.ts';
+import {
+  decodeRangeResponse,
+  encodeRangeRequest,
+  type RangeRequestInit,
+  SortOrder,
+  SortTarget,
+} from '../../src/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
 import { GRPC_PREFIX_BYTES, grpcFrame } from '../load/grpc-frame.ts';
@@ -29,13 +35,23 @@ export const listCases: readonly BenchCase[] = [
     title: 'LISTs of 10,000 objects of 1 kB by four clients',
     run: (context) => run(context, 0, 4),
   },
+  {
+    name: 'list-sorted',
+    title: 'LIST of 10,000 objects of 1 kB, sorted by value',
+    run: (context) => run(context, 0, 1, { sortTarget: SortTarget.VALUE, sortOrder: SortOrder.ASCEND }),
+  },
 ];
 
-async function run(context: CaseContext, limit: number, connections: number): Promise<Measurement[]> {
+async function run(
+  context: CaseContext,
+  limit: number,
+  connections: number,
+  order: RangeRequestInit = {},
+): Promise<Measurement[]> {
   const { sizes } = context;
   const server = await context.start();
   await preload(server.port, { keys: PODS, count: sizes.listObjects, valueBytes: OBJECT_BYTES });
-  const request: RangeRequestInit = { ...PODS.range, limit };
+  const request: RangeRequestInit = { ...PODS.range, ...order, limit };
   const message = encodeRangeRequest(request);
   const client = await Client.open(server.port);
   const sample = await client.unary(PATH.range, message);

@@ -23,6 +23,8 @@ export class ClientStream {
   readonly #prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
   #prefixLength = 0;
   #message: Buffer = NOTHING;
+  /** Where messages are put together. With new memory for each, collecting it would take a whole core from the server under measurement. */
+  #room: Buffer = NOTHING;
   #messageLength = 0;
   #messageAt = 0;
 
@@ -71,12 +73,17 @@ export class ClientStream {
   #takeWhole(data: Buffer, at: number): boolean {
     const end = at + this.#messageLength;
     if (end > data.length) {
-      this.#message = this.handler.collect ? Buffer.allocUnsafeSlow(this.#messageLength) : NOTHING;
+      this.#message = this.handler.collect ? this.#roomFor(this.#messageLength) : NOTHING;
       return false;
     }
     this.#prefixLength = 0;
     this.handler.onMessage(this.handler.collect ? data.subarray(at, end) : NOTHING, this.#messageLength);
     return true;
+  }
+
+  #roomFor(bytes: number): Buffer {
+    if (bytes > this.#room.length) this.#room = Buffer.allocUnsafeSlow(Math.max(bytes, 2 * this.#room.length));
+    return this.#room.subarray(0, bytes);
   }
 
   #takePiece(data: Buffer, at: number): number {

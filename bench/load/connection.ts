@@ -34,8 +34,9 @@ export class Connection {
   readonly #unsent: Unsent[] = [];
   #nextStreamId = 1;
   #flushing = false;
-  /** Bytes of a frame whose rest has not come yet. */
-  #partial: Buffer = Buffer.alloc(0);
+  /** Begins with the #partialBytes of a frame whose rest has not come yet, and has room for the next read behind them. */
+  readonly #joined = Buffer.allocUnsafeSlow(2 * READ_BUFFER_BYTES);
+  #partialBytes = 0;
   #sendWindow = DEFAULT_WINDOW_BYTES;
   #initialSendWindow = DEFAULT_WINDOW_BYTES;
   #maxFrameBytes = 16_384;
@@ -177,7 +178,10 @@ export class Connection {
 
   /** For the socket: `chunk` is valid during the call only. */
   receive(chunk: Buffer): void {
-    const bytes = this.#partial.length === 0 ? chunk : Buffer.concat([this.#partial, chunk]);
+    const bytes =
+      this.#partialBytes === 0
+        ? chunk
+        : this.#joined.subarray(0, this.#partialBytes + chunk.copy(this.#joined, this.#partialBytes));
     let at = 0;
     try {
       while (bytes.length - at >= FRAME_HEADER_BYTES) {
@@ -192,7 +196,7 @@ export class Connection {
       this.#fail(error instanceof Error ? error : new Error(String(error)));
       return;
     }
-    this.#partial = at === bytes.length ? EMPTY_BUFFER : Buffer.from(bytes.subarray(at));
+    this.#partialBytes = at === bytes.length ? 0 : bytes.copy(this.#joined, 0, at);
   }
 
   #frame(type: number, flags: number, id: number, payload: Buffer): void {
@@ -296,5 +300,4 @@ export class Connection {
   }
 }
 
-const EMPTY_BUFFER = Buffer.alloc(0);
 const CANCEL = 8;
