@@ -262,18 +262,12 @@ export class WatchHub {
   }
 
   #makeHost(): StreamHost {
-    const currentRev = (): number => this.#currentRev;
-    const backlogMax = (): number =>
-      this.#backlogBytes > this.#options.hubBacklogBytesMax
-        ? this.#options.streamBacklogBytesMin
-        : this.#options.streamBacklogBytesMax;
     return {
-      get currentRev() {
-        return currentRev();
-      },
-      get streamBacklogBytesMax() {
-        return backlogMax();
-      },
+      currentRev: () => this.#currentRev,
+      streamBacklogBytesMax: () =>
+        this.#backlogBytes > this.#options.hubBacklogBytesMax
+          ? this.#options.streamBacklogBytesMin
+          : this.#options.streamBacklogBytesMax,
       history: this.#history,
       encoder: this.#encoder,
       registry: this.#registry,

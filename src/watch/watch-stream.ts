@@ -8,14 +8,14 @@ import { Watcher, type WatcherStream } from './watcher.ts';
 
 /** The hub as its streams see it. */
 export interface StreamHost {
-  readonly currentRev: number;
+  currentRev(): number;
   readonly history: WatchHistory;
   readonly encoder: WatchResponseEncoder;
   readonly registry: WatcherRegistry;
   readonly watchersMax: number;
   readonly keyBytesMax: number;
   /** Over it a stream is full; it may change at any time. */
-  readonly streamBacklogBytesMax: number;
+  streamBacklogBytesMax(): number;
   /** Runs `operation` now or, if called from within a delivery, right after it. */
   run(operation: () => void): void;
   backlogChanged(byBytes: number, byEvents: number): void;
@@ -121,7 +121,8 @@ export class WatchStream implements WatcherStream {
     if (this.#closed) return;
     this.#observe();
     if (this.#full) return;
-    const { currentRev, encoder } = this.#host;
+    const { encoder } = this.#host;
+    const currentRev = this.#host.currentRev();
     for (const watcher of this.#watchers.values()) {
       if (!watcher.progressNotify) continue;
       const due = watcher.quiet && watcher.state === 'synced' && currentRev >= watcher.startRev;
@@ -136,7 +137,8 @@ export class WatchStream implements WatcherStream {
   }
 
   #create(request: WatchCreateRequest): void {
-    const { currentRev, encoder, history, registry } = this.#host;
+    const { encoder, history, registry } = this.#host;
+    const currentRev = this.#host.currentRev();
     const key = request.key.length === 0 ? ZERO_KEY : copyBytes(request.key);
     const reason = this.#authorize?.(key, request.rangeEnd) ?? this.#refusal(key, request);
     if (reason !== undefined) {
@@ -182,12 +184,13 @@ export class WatchStream implements WatcherStream {
     if (watcher === undefined) return;
     this.#host.registry.close(watcher);
     this.#watchers.delete(id);
-    this.#send(this.#host.encoder.canceled(id, this.#host.currentRev));
+    this.#send(this.#host.encoder.canceled(id, this.#host.currentRev()));
   }
 
   /** Answered only if every watcher has everything up to now; a compacted one never has. Else the client asks again. */
   #progress(): void {
-    const { currentRev, encoder } = this.#host;
+    const { encoder } = this.#host;
+    const currentRev = this.#host.currentRev();
     if (this.#watchers.size === 0 || this.#full) return;
     for (const watcher of this.#watchers.values()) {
       if (watcher.state !== 'synced' || currentRev < watcher.startRev) return;
@@ -203,7 +206,7 @@ export class WatchStream implements WatcherStream {
 
   #sent(): void {
     this.#account();
-    if (this.#backlogBytes > this.#host.streamBacklogBytesMax) this.#full = true;
+    if (this.#backlogBytes > this.#host.streamBacklogBytesMax()) this.#full = true;
   }
 
   /** Looks how far the sink has drained; if far enough, the stalled watchers start to catch up. */
@@ -214,7 +217,7 @@ export class WatchStream implements WatcherStream {
       this.#host.backlogChanged(0, -this.#pendingEvents);
       this.#pendingEvents = 0;
     }
-    if (!this.#full || this.#backlogBytes > this.#host.streamBacklogBytesMax / 2) return;
+    if (!this.#full || this.#backlogBytes > this.#host.streamBacklogBytesMax() / 2) return;
     this.#full = false;
     for (const watcher of this.stalled) this.#host.registry.toCatchingUp(watcher, watcher.nextRev);
   }

@@ -4,6 +4,7 @@ import { Code, EtcdError } from '../../base/etcd-error.ts';
 import { decodeWatchRequest, type WatchRequest } from '../../gen/rpc.ts';
 import { WatchService } from '../../gen/services.ts';
 import type { Server } from '../../server/core.ts';
+import type { WatchSink } from '../../watch/ports.ts';
 import type { WatchHub } from '../../watch/watch-hub.ts';
 import type { WatchStream } from '../../watch/watch-stream.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
@@ -37,14 +38,7 @@ class WatchCall {
     this.#call = call;
     this.#onBadMessage = onBadMessage;
     this.#server = server;
-    const sink = {
-      send: (bytes: Uint8Array) => call.send(bytes),
-      sendPieces: (pieces: readonly Uint8Array[]) => call.sendPieces(new PiecedMessage(pieces)),
-      get backlogBytes() {
-        return call.backlogBytes;
-      },
-    };
-    this.#stream = hub.openStream(sink, (key, rangeEnd) => this.#refusal(key, rangeEnd));
+    this.#stream = hub.openStream(new CallSink(call), (key, rangeEnd) => this.#refusal(key, rangeEnd));
   }
 
   serve(): void {
@@ -147,5 +141,26 @@ class WatchCall {
       const name = Object.entries(Code).find(([, value]) => value === code)?.[0] ?? 'Unknown';
       return `rpc error: code = ${name} desc = ${message}`;
     }
+  }
+}
+
+/** This is a class because V8 looks up the members of an object literal with a getter by name, which would happen for every event and watcher. */
+class CallSink implements WatchSink {
+  readonly #call: StreamCall;
+
+  constructor(call: StreamCall) {
+    this.#call = call;
+  }
+
+  get backlogBytes(): number {
+    return this.#call.backlogBytes;
+  }
+
+  send(bytes: Uint8Array): void {
+    this.#call.send(bytes);
+  }
+
+  sendPieces(pieces: readonly Uint8Array[]): void {
+    this.#call.sendPieces(new PiecedMessage(pieces));
   }
 }

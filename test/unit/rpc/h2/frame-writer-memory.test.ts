@@ -86,7 +86,7 @@ test('a shared answer is whole for clients at any pace, and is freed when the la
     while (clients.some(({ outbound }) => outbound.bytes > 0)) {
       const { outbound, writer, socket } = clients[random.below(clients.length)] as (typeof clients)[number];
       for (let frames = 2 + random.below(8); frames > 0 && outbound.bytes > 0; frames--) {
-        const bytes = Math.min(outbound.bytes, 1 + random.below(16_384));
+        const bytes = Math.min(outbound.bytes, 16_384, 1 + random.below(40_000));
         writer.beginData(1, 0, bytes);
         outbound.take(bytes, writer);
       }
