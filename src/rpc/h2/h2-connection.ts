@@ -84,7 +84,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
   #hasSettings = false;
   readonly #receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
   readonly #room: SocketRoom;
-  /** Whether the writer has collected an answer since the last write to the socket. */
+  /** Whether a call has given a short answer since the last flush, written or queued. */
   #hasAnswered = false;
   readonly #recentlyClosed = new RecentlyClosed();
   /** GOAWAY is sent: new streams are ignored, and the connection ends with the last open one. */
@@ -131,12 +131,14 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
 
   flush(): boolean {
     const hasAnswered = this.#hasAnswered;
+    this.#hasAnswered = false;
     if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? PORTION_BYTES : 0);
     return hasAnswered;
   }
 
   sendPortion(isQuiet: boolean): void {
-    this.#write(isQuiet ? this.#room.portionBytesMax : PORTION_BYTES);
+    // After GOAWAY the last portion has only LINGER_MS to leave.
+    this.#write(isQuiet && !this.#isGoingAway ? this.#room.portionBytesMax : PORTION_BYTES);
   }
 
   // ---- Towards the transport ----
@@ -177,11 +179,11 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
   // ---- StreamOwner ----
 
   mayWrite(bytes: number): boolean {
+    this.#hasAnswered = true;
     return bytes <= this.scheduler.window && this.#hasRoom(PORTION_BYTES);
   }
 
   written(): void {
-    this.#hasAnswered = true;
     this.#pings.onSend();
     this.queued();
   }
@@ -492,7 +494,6 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
     }
     const { pendingBytes } = writer;
     writer.flushTo(this.#socket);
-    this.#hasAnswered = false;
     this.#lookAtSocket(pendingBytes);
     if (this.#room.bytes > SOCKET_BYTES_FATAL) this.#socket.destroy();
     else if (this.#isGoingAway && this.#streams.size === 0) this.#end();

@@ -19,7 +19,7 @@ export interface TurnSender {
   isFlushDue: boolean;
   /** Whether something is queued that the client and the socket have room for. */
   readonly hasPortion: boolean;
-  /** Writes what is short. Returns whether that included an answer. */
+  /** Writes what is short. Returns whether a short answer was given since the last time. */
   flush(): boolean;
   /** `isQuiet` tells that no short calls would wait for a larger portion. */
   sendPortion(isQuiet: boolean): void;

@@ -10,10 +10,13 @@ import type { WatchHub } from '../../watch/watch-hub.ts';
 const SLICE_UNITS = 512;
 /**
  * While writes wait, a slice is shorter and they have the thread for a moment before it: a put takes several turns until it is answered, and
- * would meet a slice in each. Under a heavy load a turn is longer than that moment, so that there still is a slice in every one.
+ * would meet a slice in each.
  */
 const SHARED_SLICE_UNITS = 128;
 const GIVE_WAY_MS = 1;
+/** A slice grows with what was written in that moment, or watchers would fall further and further behind many writers. */
+const UNITS_PER_WRITE = 8;
+const SLICE_UNITS_MAX = 2048;
 const PROGRESS_INTERVAL_MIN_MS = 100;
 /** Members and streams should not all send at the same moment. */
 const PROGRESS_JITTER = 0.1;
@@ -49,8 +52,9 @@ export class WatchDriver {
   wake(): void {
     if (this.#catchingUp || this.#stopped) return;
     this.#catchingUp = true;
+    if (this.#wasWayUsed) return this.#giveWay();
     this.#clock.soon(() => {
-      if (this.#wasWayUsed || this.#areOthersWaiting()) this.#giveWay();
+      if (this.#areOthersWaiting()) this.#giveWay();
       else this.#slice(SLICE_UNITS);
     });
   }
@@ -61,10 +65,11 @@ export class WatchDriver {
   }
 
   #giveWay(): void {
-    const revision = this.#hub?.currentRev;
+    const revision = this.#hub?.currentRev ?? 0;
     this.#clock.after(GIVE_WAY_MS, () => {
-      this.#wasWayUsed = this.#hub?.currentRev !== revision;
-      this.#slice(SHARED_SLICE_UNITS);
+      const written = (this.#hub?.currentRev ?? 0) - revision;
+      this.#wasWayUsed = written > 0;
+      this.#slice(Math.min(Math.max(SHARED_SLICE_UNITS, written * UNITS_PER_WRITE), SLICE_UNITS_MAX));
     });
   }
 

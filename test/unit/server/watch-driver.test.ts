@@ -21,3 +21,20 @@ test('catching up gives way to writes, still goes on beside them, and is at full
   clock.advance(1);
   expect(slices).toBe(100);
 });
+
+test('a watcher gains on writers that make 500 revisions in each turn', () => {
+  const clock = new FakeClock();
+  let position = 0;
+  // An event of 1 kB takes a unit to read and one to send.
+  const hub = {
+    behind: true,
+    currentRev: 10_000,
+    catchUp: (units: number) => (position += units / 2) < hub.currentRev,
+  };
+  new WatchDriver(clock, () => true, new SeededRandom(1), 60_000).start(hub as unknown as WatchHub);
+  for (let turn = 0; turn < 50; turn++) {
+    if (position < hub.currentRev) hub.currentRev += 500;
+    clock.advance(1);
+  }
+  expect(position).toBeGreaterThanOrEqual(hub.currentRev);
+});
