@@ -52,10 +52,13 @@ export class WatchDriver {
   wake(): void {
     if (this.#catchingUp || this.#stopped) return;
     this.#catchingUp = true;
-    if (this.#wasWayUsed) return this.#giveWay();
+    // Watchers that wait for one large revision have missed nothing, and a compaction may wait for them: they do not rest.
+    const mayRest = this.#hub?.owesHistory !== true;
+    if (mayRest && this.#wasWayUsed) return this.#giveWay();
     this.#clock.soon(() => {
-      if (this.#areOthersWaiting()) this.#giveWay();
-      else this.#slice(SLICE_UNITS);
+      if (!this.#areOthersWaiting()) this.#slice(SLICE_UNITS);
+      else if (mayRest) this.#giveWay();
+      else this.#slice(SHARED_SLICE_UNITS);
     });
   }
 

@@ -38,3 +38,12 @@ test('a watcher gains on writers that make 500 revisions in each turn', () => {
   }
   expect(position).toBeGreaterThanOrEqual(hub.currentRev);
 });
+
+test('the events of a large revision do not wait for writes', () => {
+  const clock = new FakeClock();
+  let slices = 0;
+  const hub = { behind: true, owesHistory: true, currentRev: 1, catchUp: () => ++slices < 100 };
+  new WatchDriver(clock, () => true, new SeededRandom(1), 60_000).start(hub as unknown as WatchHub);
+  clock.advance(0);
+  expect(slices).toBe(100);
+});
