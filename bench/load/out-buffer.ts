@@ -42,15 +42,16 @@ export class OutBuffer {
   writeTo(socket: Socket): void {
     if (this.#length === 0) return;
     socket.write(this.#buffer.subarray(0, this.#length));
+    // What the kernel has not taken yet is still the socket's, and over TLS that is so after every write. The next bytes go behind it:
+    // a new buffer for each write would stop this process for garbage collections, which would count as the server's latency.
+    if (socket.writableLength > 0) this.#buffer = this.#buffer.subarray(this.#length);
     this.#length = 0;
-    // What the kernel has not taken yet is still the socket's.
-    if (socket.writableLength > 0) this.#buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   }
 
   #reserve(bytes: number): void {
     const wanted = this.#length + bytes;
     if (wanted <= this.#buffer.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(wanted, 2 * this.#buffer.length));
+    const larger = Buffer.allocUnsafeSlow(Math.max(INITIAL_BYTES, 2 * wanted));
     this.#buffer.copy(larger, 0, 0, this.#length);
     this.#buffer = larger;
   }
