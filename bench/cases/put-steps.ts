@@ -40,7 +40,8 @@ async function run(context: CaseContext): Promise<Measurement[]> {
     if (summary.dataBytes < 20 * summary.succeeded) throw new Error(`calls of ${call.path} were refused`);
     return 1e6 / summary.requestsPerSecond;
   };
-  await meanMicros(PUT, sizes.sequentialWarmupMs);
+  // A linearizable read runs other code than a put, on the followers too.
+  for (const call of [PUT, QUORUM_READ]) await meanMicros(call, sizes.sequentialWarmupMs);
   const local = await meanMicros(LOCAL_READ);
   const quorum = await meanMicros(QUORUM_READ);
   const before = await syncs(follower);
