@@ -79,9 +79,8 @@ const program = writeNamed(
 for (const worker of WORKERS) {
   const text = await bundled({
     entryPoints: [source(worker)],
-    minifyIdentifiers: true,
     plugins: [latePackages(groupFiles)],
-    banner: { js: "import{createRequire}from'node:module';const quorateRequire=createRequire(import.meta.url);" },
+    banner: { js: "const quorateRequire=process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
   });
   writeFileSync(join(outdir, `${name}.${basename(worker, '.ts')}.mjs`), text);
 }
