@@ -1,5 +1,7 @@
 /** A cursor over one tree of an LMDB data file, read from its pages. */
 import { assert } from '../../base/assert.ts';
+import { EMPTY } from '../../base/bytes.ts';
+import { Slab } from '../../base/slab.ts';
 import type { Borrower } from '../../mvcc/backend.ts';
 import { Branch, type KnownBranches } from './branch.ts';
 import type { StoredCursor } from './stored-rows.ts';
@@ -22,6 +24,10 @@ import {
 const DEPTH_MAX = 32;
 
 const DESCENTS_MAX = 8;
+
+/** V8 keeps arrays up to this size in its heap. Longer keys, as many of Kubernetes are, would each cost a call of malloc. */
+const HEAP_ARRAY_BYTES_MAX = 64;
+const KEYS = new Slab(16_384, 1024);
 
 /** A branch on the way to the current row. */
 interface Step {
@@ -47,6 +53,8 @@ export class TreeCursor implements StoredCursor {
   keyBytes = 0;
   /** In a row from the root, since a key was found near the last one. */
   #descents = 0;
+  /** Values that have pages of their own are read into this, one after the other. New memory for each costs more than reading it. */
+  #large = EMPTY;
 
   constructor(file: PageFile, branches: KnownBranches, root: number | undefined) {
     this.#file = file;
@@ -101,7 +109,9 @@ export class TreeCursor implements StoredCursor {
   takeKey(): Uint8Array {
     assert(this.keyBytes > 0, 'cursor is on no row');
     const at = keyStart(this.#node);
-    return this.#window.bytes.slice(at, at + this.keyBytes);
+    const { bytes } = this.#window;
+    const end = at + this.keyBytes;
+    return this.keyBytes <= HEAP_ARRAY_BYTES_MAX ? bytes.slice(at, end) : KEYS.copyOf(bytes.subarray(at, end));
   }
 
   takeValue(): Uint8Array {
@@ -119,10 +129,11 @@ export class TreeCursor implements StoredCursor {
     const { bytes } = this.#window;
     const length = valueLength(bytes, this.#node);
     if (isLargeValue(bytes, this.#node)) {
-      const large = new Uint8Array(LARGE_VALUE_START + length);
+      const end = LARGE_VALUE_START + length;
+      if (end > this.#large.length) this.#large = new Uint8Array(Math.max(end, 2 * this.#large.length));
       const page = valuePage(bytes, this.#node);
-      if (this.#file.readBytes(large, large.length, page) < large.length) throw new Error(`page ${page} is cut short`);
-      borrower.take(large, LARGE_VALUE_START, large.length);
+      if (this.#file.readBytes(this.#large, end, page) < end) throw new Error(`page ${page} is cut short`);
+      borrower.take(this.#large, LARGE_VALUE_START, end);
     } else {
       const at = keyStart(this.#node) + this.keyBytes;
       borrower.take(bytes, at, at + length);
