@@ -1,11 +1,12 @@
 /** Changed rows of all tables: what the write buffer is made of. */
 import { compareBytes } from '../base/bytes.ts';
-import { SortedMap } from '../base/sorted-map.ts';
 import type { Table } from './backend.ts';
-import { PackedRows, type SortedRows } from './packed-rows.ts';
+import { PackedRows } from './packed-rows.ts';
 import { DELETED } from './row-bytes.ts';
+import { RowMap } from './row-map.ts';
+import type { SortedRows } from './sorted-rows.ts';
 
-/** What a row costs beside its bytes: slots, typed array headers. */
+/** What a row counts beside its bytes: its place in the order, the object of a long value, and its instruction in the commit. */
 const ROW_OVERHEAD_BYTES = 160;
 const PACKED_OVERHEAD_BYTES = 8;
 
@@ -18,18 +19,15 @@ export class Layer {
   bytes = 0;
 
   set(table: Table, key: Uint8Array, value: Uint8Array): void {
-    let map = this.tables.get(table) as SortedMap<Uint8Array> | undefined;
+    let map = this.tables.get(table) as RowMap | undefined;
     if (map === undefined) {
-      map = new SortedMap();
+      map = new RowMap();
       this.tables.set(table, map);
     }
-    const previous = map.set(key, value);
-    if (previous === undefined) {
-      this.rows++;
-      this.bytes += key.length + value.length + ROW_OVERHEAD_BYTES;
-    } else {
-      this.bytes += value.length - previous.length;
-    }
+    const isNew = map.set(key, value);
+    if (isNew) this.rows++;
+    // The row that is replaced stays in memory.
+    this.bytes += key.length + value.length + (isNew ? ROW_OVERHEAD_BYTES : PACKED_OVERHEAD_BYTES);
   }
 
   /**

@@ -1,7 +1,7 @@
 /** The rows of layers as a batch that is read where they are: putting it together costs nothing, whatever it holds. */
 import type { Batch, Operations, Table } from './backend.ts';
 import type { Layer } from './layer.ts';
-import type { RowCursor, SortedRows } from './packed-rows.ts';
+import type { RowCursor, SortedRows } from './sorted-rows.ts';
 import { DELETED } from './row-bytes.ts';
 
 export class LayersBatch implements Batch {

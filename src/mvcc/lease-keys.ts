@@ -4,6 +4,7 @@ import { EMPTY, prefixEnd, startsWithBytes, successor } from '../base/bytes.ts';
 import type { Work } from '../ports/work.ts';
 import { putLeaseId } from './key-index.ts';
 import type { ScanReader } from './overlay.ts';
+import { ROWS } from './row-bytes.ts';
 import type { Snapshot } from './snapshot.ts';
 
 const LEASE_ID_BYTES = 8;
@@ -11,7 +12,7 @@ const LEASE_ID_BYTES = 8;
 const KEYS_PER_STEP = 64;
 
 export function leaseKeyRow(lease: bigint, key: Uint8Array): Uint8Array {
-  const out = new Uint8Array(LEASE_ID_BYTES + key.length);
+  const out = ROWS.take(LEASE_ID_BYTES + key.length);
   putLeaseId(out, 0, lease);
   out.set(key, LEASE_ID_BYTES);
   return out;

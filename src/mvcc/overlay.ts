@@ -3,7 +3,7 @@ import { assert } from '../base/assert.ts';
 import { compareBytes } from '../base/bytes.ts';
 import type { Borrower, Cursor, Reader, Table } from './backend.ts';
 import type { Layer } from './layer.ts';
-import type { RowCursor } from './packed-rows.ts';
+import type { RowCursor } from './sorted-rows.ts';
 import { DELETED } from './row-bytes.ts';
 
 /** A cursor that goes back to where it came from: close it, so that a view does not gather them. */

@@ -2,9 +2,10 @@
  * Rows in key order, packed end to end into a few large buffers. A row costs its bytes and eight more, where objects of its own would
  * cost some hundred: a large write has hundreds of thousands of them, and its memory is free again with a few buffers.
  */
-import { compareBytes, copyBytes, equalBytes, successor } from '../base/bytes.ts';
-import { SortedMap } from '../base/sorted-map.ts';
+import { compareBytes, equalBytes, successor } from '../base/bytes.ts';
 import { DELETED } from './row-bytes.ts';
+import { RowMap } from './row-map.ts';
+import type { RowCursor, SortedRows } from './sorted-rows.ts';
 
 /**
  * A buffer ends at whichever comes first. Large enough for malloc to give each a mapping of its own, which goes back to the system with
@@ -25,43 +26,14 @@ interface Chunk {
   used: number;
 }
 
-/** What layers hold: rows in key order, with DELETED for the value of a deleted one. */
-export interface SortedRows {
-  readonly size: number;
-  get(key: Uint8Array): Uint8Array | undefined;
-  /** Not positioned yet; invalid after the next change. */
-  cursor(): RowCursor;
-  /** The last row with key < `before` (undefined: the last row). */
-  last(before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined;
-}
-
-/** Moves over the rows of a layer in key order. */
-export interface RowCursor {
-  /** Whether it stands on a row. */
-  readonly live: boolean;
-  /** The current row's key; to be read only while the cursor is live. */
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  /**
-   * If the current row is deleted: no key before this one is live, neither here nor in what lies below. undefined where that is not
-   * known. Who reads where many keys were deleted need not pass each of them.
-   */
-  readonly deletedUntil?: Uint8Array | undefined;
-  /** Goes to the first row with key >= `key` and returns whether there is one. */
-  seek(key: Uint8Array): boolean;
-  /** Goes to the next row; false at the end. */
-  next(): boolean;
-}
-
 export class PackedRows implements SortedRows {
   /** No chunk is empty. */
   readonly #chunks: Chunk[] = [];
   /** The first key of each chunk. */
   readonly #firsts: Uint8Array[] = [];
-  #lastKey: Uint8Array | undefined;
   #size = 0;
   /** By their first key: where ranges end that were deleted as a whole. */
-  readonly #deleted = new SortedMap<Uint8Array>();
+  readonly #deleted = new RowMap();
 
   get size(): number {
     return this.#size;
@@ -69,9 +41,9 @@ export class PackedRows implements SortedRows {
 
   /** Copies the row behind the others; false, and nothing is done, where its key does not sort after theirs. */
   append(key: Uint8Array, value: Uint8Array): boolean {
-    if (this.#lastKey !== undefined && compareBytes(key, this.#lastKey) <= 0) return false;
     const length = key.length + value.length;
     let chunk = this.#chunks.at(-1);
+    if (chunk !== undefined && !isBefore(chunk, chunk.rows - 1, key)) return false;
     if (chunk === undefined || chunk.rows === CHUNK_ROWS || chunk.used + length > chunk.bytes.length) {
       chunk = newChunk(length);
       this.#chunks.push(chunk);
@@ -79,21 +51,20 @@ export class PackedRows implements SortedRows {
     const { bytes, bounds, rows, used } = chunk;
     const keyEnd = used + key.length;
     bytes.set(key, used);
-    bytes.set(value, keyEnd);
+    if (value.length > 0) bytes.set(value, keyEnd);
     bounds[2 * rows] = used;
     bounds[2 * rows + 1] = value === DELETED ? keyEnd | DELETED_BIT : keyEnd;
     bounds[2 * rows + 2] = keyEnd + value.length;
     chunk.rows++;
     chunk.used = keyEnd + value.length;
-    this.#lastKey = bytes.subarray(used, keyEnd);
-    if (rows === 0) this.#firsts.push(this.#lastKey);
+    if (rows === 0) this.#firsts.push(keyAt(chunk, 0));
     this.#size++;
     return true;
   }
 
   /** All keys from `first` to `last` are deleted, here and in whatever lies below. */
   noteDeleted(first: Uint8Array, last: Uint8Array): void {
-    this.#deleted.set(copyBytes(first), successor(last));
+    this.#deleted.set(first, successor(last));
   }
 
   get(key: Uint8Array): Uint8Array | undefined {

@@ -1,6 +1,6 @@
 import { Slab } from '../base/slab.ts';
 
-/** For keys and values of rows. They wait for the next flush in memory, a dozen for each put: in slabs they cost half. */
+/** Keys and values of rows are cut from this. Each put makes several, and in a slab they cost half. */
 export const ROWS = new Slab(16_384, 256);
 
 /** Stands for a deleted row; told from an empty value by identity. */

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
 import { EMPTY, fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { SortedMap } from '../../../src/base/sorted-map.ts';
-import { PackedRows, type RowCursor } from '../../../src/mvcc/packed-rows.ts';
+import { RowMap } from '../../../src/mvcc/row-map.ts';
+import { PackedRows } from '../../../src/mvcc/packed-rows.ts';
+import type { RowCursor } from '../../../src/mvcc/sorted-rows.ts';
 import { DELETED } from '../../../src/mvcc/row-bytes.ts';
 
 /** More than one buffer holds, by their number and by their size. */
@@ -22,7 +23,7 @@ function at(cursor: RowCursor): string {
 test.each([1, 2, 3])('packed rows read as those of a sorted map, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const packed = new PackedRows();
-  const map = new SortedMap<Uint8Array>();
+  const map = new RowMap();
   const keys: string[] = [];
   for (let i = 0, number = 0; i < ROWS; i++) {
     number += 1 + random.below(3);

@@ -122,7 +122,8 @@ describe('WriteBuffer', () => {
     expect(buffer.bytes).toBeGreaterThan(1000);
     expect(buffer.bytes).toBeLessThan(1500);
     put(buffer, 'a', 'x');
-    expect(buffer.bytes).toBeLessThan(500);
+    // The row that was replaced is in memory until the flush.
+    expect(buffer.bytes).toBeGreaterThan(1000);
     beginFlush();
     expect([buffer.bytes, buffer.flushingBytes > 0, buffer.flushing]).toEqual([0, true, true]);
     later.shift()?.();

@@ -1,0 +1,115 @@
+/**
+ * Rows copied end to end into blocks of memory, each known by a number: its address. Rows wait for their flush for longer than young
+ * objects live. As objects, each would be copied by two garbage collections and then lie about until one of the whole heap.
+ */
+import { assert } from '../base/assert.ts';
+import { getUint32LE, putUint32LE } from '../base/bytes.ts';
+import { DELETED } from './row-bytes.ts';
+
+/** An address is the number of a block, then so many bits for the place in it. */
+const PLACE_BITS = 16;
+const PLACE_MASK = 0xffff;
+const BLOCKS_MAX = 0x1_0000;
+/** Blocks begin small, because a layer that a reader has pinned may end after one write. */
+const BLOCK_BYTES_MIN = 512;
+const BLOCK_BYTES_MAX = 0x1_0000;
+
+/** A row is the length of its key and the code of its value, four bytes each, then the key, then a short value. */
+const HEADER_BYTES = 8;
+/** The code of a short value is its length. A longer value is kept as it came, because events for watchers share it. */
+const SHORT_BYTES_MAX = 64;
+const DELETED_CODE = 65;
+/** From here on, codes count the long values. */
+const FIRST_LONG_CODE = 66;
+
+/** Nothing in it is ever changed or moved, so the views that it gives stay good. */
+export class RowArena {
+  readonly #blocks: Uint8Array[] = [];
+  /** The buffer of each block. Asking a block for it takes longer than making a view. */
+  readonly #buffers: ArrayBuffer[] = [];
+  readonly #longValues: Uint8Array[] = [];
+  /** The size of the last block, and how much of it is taken. */
+  #blockBytes = 0;
+  #used = 0;
+
+  /** Returns the address of the new row. `value` must not change afterwards. */
+  add(key: Uint8Array, value: Uint8Array): number {
+    const isShort = value.length <= SHORT_BYTES_MAX;
+    const length = HEADER_BYTES + key.length + (isShort ? value.length : 0);
+    if (this.#used + length > this.#blockBytes) this.#addBlock(length);
+    const number = this.#blocks.length - 1;
+    const block = this.#blocks[number] as Uint8Array;
+    const at = this.#used;
+    this.#used += length;
+    let code = value === DELETED ? DELETED_CODE : value.length;
+    if (isShort) block.set(value, at + HEADER_BYTES + key.length);
+    else code = FIRST_LONG_CODE + this.#longValues.push(value) - 1;
+    putUint32LE(block, at, key.length);
+    putUint32LE(block, at + 4, code);
+    block.set(key, at + HEADER_BYTES);
+    return (number << PLACE_BITS) | at;
+  }
+
+  key(address: number): Uint8Array {
+    return this.#view(address, HEADER_BYTES, getUint32LE(this.#block(address), address & PLACE_MASK));
+  }
+
+  value(address: number): Uint8Array {
+    const block = this.#block(address);
+    const at = address & PLACE_MASK;
+    const code = getUint32LE(block, at + 4);
+    if (code <= SHORT_BYTES_MAX) return this.#view(address, HEADER_BYTES + getUint32LE(block, at), code);
+    return code === DELETED_CODE ? DELETED : (this.#longValues[code - FIRST_LONG_CODE] as Uint8Array);
+  }
+
+  /**
+   * Looks for `key` among rows that are in key order, from the index `from` on. Returns its index, or the complement (~) of the index that it
+   * would have. Keys between two that share a prefix with `key` share the shorter of the two prefixes, so comparisons start after it.
+   */
+  search(addresses: readonly number[], key: Uint8Array, from = 0): number {
+    const keyBytes = key.length;
+    let low = from;
+    let high = addresses.length;
+    let lowShared = 0;
+    let highShared = 0;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const address = addresses[middle] as number;
+      const block = this.#block(address);
+      const otherBytes = getUint32LE(block, address & PLACE_MASK) | 0;
+      const start = (address & PLACE_MASK) + HEADER_BYTES;
+      const length = otherBytes < keyBytes ? otherBytes : keyBytes;
+      let at = lowShared < highShared ? lowShared : highShared;
+      while (at < length && block[start + at] === key[at]) at++;
+      const order = at < length ? (block[start + at] as number) - (key[at] as number) : otherBytes - keyBytes;
+      if (order === 0) return middle;
+      if (order < 0) {
+        low = middle + 1;
+        lowShared = at;
+      } else {
+        high = middle;
+        highShared = at;
+      }
+    }
+    return ~low;
+  }
+
+  #block(address: number): Uint8Array {
+    return this.#blocks[address >>> PLACE_BITS] as Uint8Array;
+  }
+
+  #view(address: number, offset: number, length: number): Uint8Array {
+    const buffer = this.#buffers[address >>> PLACE_BITS] as ArrayBuffer;
+    return new Uint8Array(buffer, (address & PLACE_MASK) + offset, length);
+  }
+
+  /** A row that is too long for a usual block fills one of its own, so no row begins at a place that an address cannot tell. */
+  #addBlock(rowBytes: number): void {
+    assert(this.#blocks.length < BLOCKS_MAX, 'more rows than addresses');
+    this.#blockBytes = Math.max(Math.min(2 * this.#blockBytes, BLOCK_BYTES_MAX), BLOCK_BYTES_MIN, rowBytes);
+    const buffer = new ArrayBuffer(this.#blockBytes);
+    this.#buffers.push(buffer);
+    this.#blocks.push(new Uint8Array(buffer));
+    this.#used = 0;
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Rows that come in any order, kept in key order: their addresses in sorted chunks, and the chunks in one sorted array. An insert moves at
+ * most one chunk's addresses. Keys that come in ascending order are appended without a search, and leave full chunks behind.
+ */
+import { RowArena } from './row-arena.ts';
+import type { RowCursor, SortedRows } from './sorted-rows.ts';
+
+/** A chunk splits in two when it would hold more rows than this. */
+const CHUNK_ROWS_MAX = 64;
+
+export class RowMap implements SortedRows {
+  readonly #arena = new RowArena();
+  /** No chunk is empty, and all keys of a chunk sort before all keys of the next. */
+  readonly #chunks: number[][] = [];
+  /** For each chunk, a row that has its first key. A search for the chunk touches nothing else. */
+  readonly #firsts: number[] = [];
+  #size = 0;
+  /** Where the last search ended: the chunk, and what RowArena.search said of it. */
+  #foundChunk = 0;
+  #foundAt = 0;
+  /** The key of that search, if it was a get. A set of the same object, which mostly follows, need not search again. */
+  #gotKey: Uint8Array | undefined;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    this.#find(key);
+    this.#gotKey = key;
+    if (this.#foundAt < 0) return undefined;
+    return this.#arena.value((this.#chunks[this.#foundChunk] as number[])[this.#foundAt] as number);
+  }
+
+  /** Returns whether the key is new. A row that is replaced keeps its memory as long as the map lives. */
+  set(key: Uint8Array, value: Uint8Array): boolean {
+    if (this.#gotKey !== key) this.#find(key);
+    this.#gotKey = undefined;
+    const address = this.#arena.add(key, value);
+    const isNew = this.#foundAt < 0;
+    if (isNew) this.#insert(this.#foundChunk, ~this.#foundAt, address);
+    else (this.#chunks[this.#foundChunk] as number[])[this.#foundAt] = address;
+    return isNew;
+  }
+
+  cursor(): RowCursor {
+    return new RowMapCursor(this.#arena, this.#chunks, this.#firsts);
+  }
+
+  last(before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
+    const arena = this.#arena;
+    const index = before === undefined ? this.#chunks.length - 1 : chunkOf(arena, this.#firsts, before);
+    const chunk = this.#chunks[index];
+    if (chunk === undefined) return undefined;
+    const at = before === undefined ? chunk.length : lowerBound(arena, chunk, before);
+    const address = at > 0 ? chunk[at - 1] : this.#chunks[index - 1]?.at(-1);
+    return address === undefined ? undefined : { key: arena.key(address), value: arena.value(address) };
+  }
+
+  /** Looks at the last row first, because new revisions come behind all others. */
+  #find(key: Uint8Array): void {
+    const last = this.#chunks.at(-1);
+    this.#foundChunk = this.#chunks.length - 1;
+    this.#foundAt = last === undefined ? ~0 : this.#arena.search(last, key, last.length - 1);
+    if (last === undefined || this.#foundAt !== ~(last.length - 1)) return;
+    this.#foundChunk = chunkOf(this.#arena, this.#firsts, key);
+    this.#foundAt = this.#arena.search(this.#chunks[this.#foundChunk] as number[], key);
+  }
+
+  #insert(index: number, at: number, address: number): void {
+    const isBehindFullChunk = at === CHUNK_ROWS_MAX && index === this.#chunks.length - 1;
+    if (this.#size++ === 0 || isBehindFullChunk) {
+      this.#chunks.push([address]);
+      this.#firsts.push(address);
+      return;
+    }
+    const chunk = this.#chunks[index] as number[];
+    // Array.splice takes longer, since it makes an array of what it removed.
+    for (let i = chunk.push(address) - 1; i > at; i--) chunk[i] = chunk[i - 1] as number;
+    chunk[at] = address;
+    if (at === 0) this.#firsts[index] = address;
+    if (chunk.length <= CHUNK_ROWS_MAX) return;
+    const upper = chunk.splice(chunk.length >>> 1);
+    this.#chunks.splice(index + 1, 0, upper);
+    this.#firsts.splice(index + 1, 0, upper[0] as number);
+  }
+}
+
+class RowMapCursor implements RowCursor {
+  readonly #arena: RowArena;
+  readonly #chunks: readonly (readonly number[])[];
+  readonly #firsts: readonly number[];
+  #index = 0;
+  #chunk: readonly number[] | undefined;
+  #at = 0;
+  /** The current row's key, made when it is first asked for. */
+  #key: Uint8Array | undefined;
+
+  constructor(arena: RowArena, chunks: readonly (readonly number[])[], firsts: readonly number[]) {
+    this.#arena = arena;
+    this.#chunks = chunks;
+    this.#firsts = firsts;
+  }
+
+  get live(): boolean {
+    return this.#chunk !== undefined;
+  }
+
+  get key(): Uint8Array {
+    return (this.#key ??= this.#arena.key((this.#chunk as number[])[this.#at] as number));
+  }
+
+  get value(): Uint8Array {
+    return this.#arena.value((this.#chunk as number[])[this.#at] as number);
+  }
+
+  seek(key: Uint8Array): boolean {
+    this.#index = chunkOf(this.#arena, this.#firsts, key);
+    this.#chunk = this.#chunks[this.#index];
+    return this.#chunk !== undefined && this.#moveTo(lowerBound(this.#arena, this.#chunk, key));
+  }
+
+  next(): boolean {
+    return this.#chunk !== undefined && this.#moveTo(this.#at + 1);
+  }
+
+  #moveTo(at: number): boolean {
+    this.#key = undefined;
+    this.#at = at;
+    if (at === this.#chunk?.length) {
+      this.#chunk = this.#chunks[++this.#index];
+      this.#at = 0;
+    }
+    return this.#chunk !== undefined;
+  }
+}
+
+/** The chunk that holds `key` if any does: the last one that starts at or before it, else the first. */
+function chunkOf(arena: RowArena, firsts: readonly number[], key: Uint8Array): number {
+  const found = arena.search(firsts, key);
+  return found >= 0 ? found : Math.max(~found - 1, 0);
+}
+
+/** The index of the first row whose key is not below `key`. */
+function lowerBound(arena: RowArena, chunk: readonly number[], key: Uint8Array): number {
+  const found = arena.search(chunk, key);
+  return found >= 0 ? found : ~found;
+}

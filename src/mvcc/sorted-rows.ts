@@ -1,0 +1,27 @@
+/** What layers hold: rows in key order, with DELETED for the value of a deleted one. */
+export interface SortedRows {
+  readonly size: number;
+  get(key: Uint8Array): Uint8Array | undefined;
+  /** Not positioned yet; invalid after the next change. */
+  cursor(): RowCursor;
+  /** The last row with key < `before` (undefined: the last row). */
+  last(before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined;
+}
+
+/** Moves over the rows of a layer in key order. */
+export interface RowCursor {
+  /** Whether it stands on a row. */
+  readonly live: boolean;
+  /** The current row's key; to be read only while the cursor is live. */
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /**
+   * If the current row is deleted: no key before this one is live, neither here nor in what lies below. undefined where that is not
+   * known. Who reads where many keys were deleted need not pass each of them.
+   */
+  readonly deletedUntil?: Uint8Array | undefined;
+  /** Goes to the first row with key >= `key` and returns whether there is one. */
+  seek(key: Uint8Array): boolean;
+  /** Goes to the next row; false at the end. */
+  next(): boolean;
+}
