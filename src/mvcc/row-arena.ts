@@ -63,13 +63,13 @@ export class RowArena {
   }
 
   /**
-   * Looks for `key` among rows that are in key order, from the index `from` on. Returns its index, or the complement (~) of the index that it
+   * Looks for `key` among rows that are in key order, at the indexes [from, to). Returns its index, or the complement (~) of the index that it
    * would have. Keys between two that share a prefix with `key` share the shorter of the two prefixes, so comparisons start after it.
    */
-  search(addresses: readonly number[], key: Uint8Array, from = 0): number {
+  search(addresses: readonly number[], key: Uint8Array, from = 0, to = addresses.length): number {
     const keyBytes = key.length;
     let low = from;
-    let high = addresses.length;
+    let high = to;
     let lowShared = 0;
     let highShared = 0;
     while (low < high) {

@@ -57,8 +57,10 @@ export class RowMap implements SortedRows {
     return address === undefined ? undefined : { key: arena.key(address), value: arena.value(address) };
   }
 
-  /** Looks at the last row first, because new revisions come behind all others. */
+  /** Looks at the ends first: new revisions come behind all rows, and the many old ones that a long read asks for come before them. */
   #find(key: Uint8Array): void {
+    const wasBeforeAll = this.#foundChunk === 0 && this.#foundAt === ~0;
+    if (wasBeforeAll && this.#arena.search(this.#firsts, key, 0, 1) === ~0) return;
     const last = this.#chunks.at(-1);
     this.#foundChunk = this.#chunks.length - 1;
     this.#foundAt = last === undefined ? ~0 : this.#arena.search(last, key, last.length - 1);
