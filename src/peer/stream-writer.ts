@@ -4,6 +4,8 @@
  */
 import type { ServerResponse } from 'node:http';
 import { MessageType, type Message } from '../gen/raftpb.ts';
+import type { Counter } from '../ports/metrics.ts';
+import { writeBodyPart } from './body-writer.ts';
 import { FrameBuffer } from './codec/frame-buffer.ts';
 import { MessageEncoder } from './codec/message-codec.ts';
 import { MsgAppEncoder } from './codec/msgapp-codec.ts';
@@ -34,6 +36,7 @@ export class StreamWriter {
   readonly #kind: StreamKind;
   readonly #queue: SendQueue;
   #connection: Connection | undefined;
+  #sentBytes: Counter | undefined;
 
   constructor(context: PeerContext, peer: bigint, kind: StreamKind) {
     this.#context = context;
@@ -103,9 +106,10 @@ export class StreamWriter {
   #write(connection: Connection, bytes: Uint8Array): void {
     connection.unwrittenBytes += bytes.length;
     connection.stalledSince ??= this.#context.clock.monotonicMs();
-    connection.response.write(bytes, (error) => {
+    writeBodyPart(connection.response, bytes, (error) => {
       if (error !== undefined && error !== null) return;
-      this.#context.metrics.peerSentBytes.with(hexId(this.#peer)).inc(bytes.length);
+      this.#sentBytes ??= this.#context.metrics.peerSentBytes.with(hexId(this.#peer));
+      this.#sentBytes.inc(bytes.length);
       connection.unwrittenBytes -= bytes.length;
       connection.stalledSince = connection.unwrittenBytes > 0 ? this.#context.clock.monotonicMs() : undefined;
       if (this.#connection === connection) this.flush();

@@ -1,7 +1,9 @@
 /** Where frames are put one behind the other, to be written to a socket in one piece. */
 import { putUint64BE } from '../../base/bytes.ts';
+import { Slab } from '../../base/slab.ts';
 
 const CAPACITY_BYTES_MIN = 256;
+const BUFFERS = new Slab(64 * 1024, 4 * 1024);
 
 export class FrameBuffer {
   #bytes: Uint8Array;
@@ -9,7 +11,7 @@ export class FrameBuffer {
 
   /** `capacity` spares growing when it is right; it is no limit. */
   constructor(capacity: number) {
-    this.#bytes = new Uint8Array(Math.max(capacity, CAPACITY_BYTES_MIN));
+    this.#bytes = BUFFERS.take(Math.max(capacity, CAPACITY_BYTES_MIN));
   }
 
   get length(): number {
