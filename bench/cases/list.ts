@@ -18,6 +18,8 @@ import { requestsFor } from './settle.ts';
 
 export const PODS = new KeySpace('/registry/pods/default/pod-');
 const PAGE = 500;
+/** About the size of a real pod. LMDB gives such a value pages of its own, which are read in another way. */
+const LARGE_OBJECT_BYTES = 5 * OBJECT_BYTES;
 
 export const listCases: readonly BenchCase[] = [
   {
@@ -36,6 +38,11 @@ export const listCases: readonly BenchCase[] = [
     run: (context) => run(context, 0, 4),
   },
   {
+    name: 'list-large',
+    title: 'LIST of 10,000 objects of 5 kB',
+    run: (context) => run(context, 0, 1, { valueBytes: LARGE_OBJECT_BYTES }),
+  },
+  {
     name: 'list-sorted',
     title: 'LIST of 10,000 objects of 1 kB, sorted by value',
     run: (context) => run(context, 0, 1, { sortTarget: SortTarget.VALUE, sortOrder: SortOrder.ASCEND }),
@@ -46,11 +53,11 @@ async function run(
   context: CaseContext,
   limit: number,
   connections: number,
-  order: RangeRequestInit = {},
+  { valueBytes = OBJECT_BYTES, ...order }: RangeRequestInit & { readonly valueBytes?: number } = {},
 ): Promise<Measurement[]> {
   const { sizes } = context;
   const server = await context.start();
-  await preload(server.port, { keys: PODS, count: sizes.listObjects, valueBytes: OBJECT_BYTES });
+  await preload(server.port, { keys: PODS, count: sizes.listObjects, valueBytes });
   const request: RangeRequestInit = { ...PODS.range, ...order, limit };
   const message = encodeRangeRequest(request);
   const client = await Client.open(server.port);
