@@ -11,6 +11,7 @@ import { payloadBytes } from '../../raft/raft-log.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { NONE, type ProposalOutcome, type RaftStatus, type Ready, type SoftState } from '../../raft/types.ts';
 import type { ApplyLoop } from '../state/apply-loop.ts';
+import { Acknowledgements } from './acknowledgements.ts';
 import { CommitPace } from './commit-pace.ts';
 import type { DurableLog } from './durable-log.ts';
 import { Outbox } from './outbox.ts';
@@ -60,6 +61,7 @@ const PASSING: ReadonlySet<ProposalOutcome> = new Set(['no-leader', 'transferrin
 export class RaftNode {
   readonly #parts: RaftNodeParts;
   readonly #outbox: Outbox;
+  readonly #acknowledgements = new Acknowledgements();
   readonly #reads: ReadRounds;
   readonly #succession: Succession;
   readonly #commitPace: CommitPace;
@@ -403,7 +405,8 @@ export class RaftNode {
 
   #write(ready: Ready): void {
     const { log, raft } = this.#parts;
-    const { hardState, entries, mustSync, messagesAfterAppend, sequence } = ready;
+    const { hardState, entries, mustSync, sequence } = ready;
+    const messagesAfterAppend = this.#acknowledgements.worthSending(ready);
     if (ready.snapshot !== undefined) this.#mark(ready.snapshot);
     if (!mustSync) {
       if (hardState !== undefined) log.append(hardState, entries, 'lazy', (error) => this.#wrote(error));
