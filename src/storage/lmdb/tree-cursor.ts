@@ -1,12 +1,11 @@
 /** A cursor over one tree of an LMDB data file, read from its pages. */
 import { assert } from '../../base/assert.ts';
-import { EMPTY } from '../../base/bytes.ts';
 import { Slab } from '../../base/slab.ts';
 import type { Borrower } from '../../mvcc/backend.ts';
 import { Branch, type KnownBranches } from './branch.ts';
+import { LargeValues } from './large-values.ts';
 import type { StoredCursor } from './stored-rows.ts';
 import {
-  LARGE_VALUE_START,
   PageWindow,
   compareNode,
   isBranchPage,
@@ -53,14 +52,14 @@ export class TreeCursor implements StoredCursor {
   keyBytes = 0;
   /** In a row from the root, since a key was found near the last one. */
   #descents = 0;
-  /** Values that have pages of their own are read into this, one after the other. New memory for each costs more than reading it. */
-  #large = EMPTY;
+  readonly #largeValues: LargeValues;
 
   constructor(file: PageFile, branches: KnownBranches, root: number | undefined) {
     this.#file = file;
     this.#branches = branches;
     this.#root = root;
     this.#window = new PageWindow(file);
+    this.#largeValues = new LargeValues(file);
   }
 
   seek(key: Uint8Array): boolean {
@@ -129,11 +128,7 @@ export class TreeCursor implements StoredCursor {
     const { bytes } = this.#window;
     const length = valueLength(bytes, this.#node);
     if (isLargeValue(bytes, this.#node)) {
-      const end = LARGE_VALUE_START + length;
-      if (end > this.#large.length) this.#large = new Uint8Array(Math.max(end, 2 * this.#large.length));
-      const page = valuePage(bytes, this.#node);
-      if (this.#file.readBytes(this.#large, end, page) < end) throw new Error(`page ${page} is cut short`);
-      borrower.take(this.#large, LARGE_VALUE_START, end);
+      this.#largeValues.lend(valuePage(bytes, this.#node), length, borrower);
     } else {
       const at = keyStart(this.#node) + this.keyBytes;
       borrower.take(bytes, at, at + length);

@@ -1,0 +1,41 @@
+/** Reads values that have pages of their own. They all go into one buffer, because new memory for each costs more than reading it. */
+import { EMPTY } from '../../base/bytes.ts';
+import type { Borrower } from '../../mvcc/backend.ts';
+import { LARGE_VALUE_START, type PageFile } from './tree-pages.ts';
+
+/** Where values lie one behind the other in the file, each read is twice as long as the one before, up to this. */
+const AHEAD_BYTES_MAX = 120 * 1024;
+
+export class LargeValues {
+  readonly #file: PageFile;
+  /** Its first #length bytes are those of the file from #page on. */
+  #bytes = EMPTY;
+  #page = 0;
+  #length = 0;
+
+  constructor(file: PageFile) {
+    this.#file = file;
+  }
+
+  lend(page: number, valueBytes: number, borrower: Borrower): void {
+    const { pageBytes } = this.#file;
+    const needed = LARGE_VALUE_START + valueBytes;
+    let at = (page - this.#page) * pageBytes;
+    if (at < 0 || at + needed > this.#length) {
+      // The rest of the last value's page, and a leaf, may lie in between.
+      const goesOn = at > 0 && at < this.#length + 2 * pageBytes;
+      this.#read(page, Math.max(needed, goesOn ? Math.min(2 * at, AHEAD_BYTES_MAX) : 0));
+      if (this.#length < needed) throw new Error(`page ${page} is cut short`);
+      at = 0;
+    }
+    borrower.take(this.#bytes, at + LARGE_VALUE_START, at + needed);
+  }
+
+  #read(page: number, length: number): void {
+    if (length > this.#bytes.length) this.#bytes = new Uint8Array(length);
+    this.#page = page;
+    // If the read throws, nothing in the buffer is valid.
+    this.#length = 0;
+    this.#length = this.#file.readBytes(this.#bytes, length, page);
+  }
+}
