@@ -9,6 +9,7 @@ import type { SortedRows } from './sorted-rows.ts';
 /** What a row counts beside its bytes: its place in the order, the object of a long value, and its instruction in the commit. */
 const ROW_OVERHEAD_BYTES = 160;
 const PACKED_OVERHEAD_BYTES = 8;
+const REPLACED_OVERHEAD_BYTES = 8;
 
 const NO_ROWS: SortedRows = new PackedRows();
 
@@ -27,7 +28,7 @@ export class Layer {
     const isNew = map.set(key, value);
     if (isNew) this.rows++;
     // The row that is replaced stays in memory.
-    this.bytes += key.length + value.length + (isNew ? ROW_OVERHEAD_BYTES : PACKED_OVERHEAD_BYTES);
+    this.bytes += key.length + value.length + (isNew ? ROW_OVERHEAD_BYTES : REPLACED_OVERHEAD_BYTES);
   }
 
   /**

@@ -30,7 +30,7 @@ export function leaseKeysFrom(
   const cursor = reader.cursor('leaseKeys');
   let found = cursor.seek(after === undefined ? prefix : successor(leaseKeyRow(lease, after)));
   for (; found && keys.length < keysMax && startsWithBytes(cursor.key, prefix); found = cursor.next()) {
-    // A view of the short key itself would make V8 move that to memory of its own, which takes longer than this copy.
+    // subarray() of an array of up to 64 bytes moves it out of V8's heap, which takes longer than this copy.
     keys.push(ROWS.copyOf(cursor.key).subarray(LEASE_ID_BYTES));
   }
   cursor.close();

@@ -1,6 +1,6 @@
 /**
- * Rows copied end to end into blocks of memory, each known by a number: its address. Rows wait for their flush for longer than young
- * objects live. As objects, each would be copied by two garbage collections and then lie about until one of the whole heap.
+ * Rows copied end to end into blocks of memory, each known by a number: its address. Rows wait for their flush for up to a second.
+ * As objects they would be copied by two collections of the young generation, and then take memory until a full collection.
  */
 import { assert } from '../base/assert.ts';
 import { getUint32LE, putUint32LE } from '../base/bytes.ts';
@@ -19,7 +19,7 @@ const HEADER_BYTES = 8;
 /** The code of a short value is its length. A longer value is kept as it came, because events for watchers share it. */
 const SHORT_BYTES_MAX = 64;
 const DELETED_CODE = 65;
-/** From here on, codes count the long values. */
+/** The code of a long value is this plus its index in #longValues. */
 const FIRST_LONG_CODE = 66;
 
 /** Nothing in it is ever changed or moved, so the views that it gives stay good. */
@@ -103,7 +103,7 @@ export class RowArena {
     return new Uint8Array(buffer, (address & PLACE_MASK) + offset, length);
   }
 
-  /** A row that is too long for a usual block fills one of its own, so no row begins at a place that an address cannot tell. */
+  /** A row that is too long for a usual block fills one of its own, so the place of every row fits into PLACE_BITS. */
   #addBlock(rowBytes: number): void {
     assert(this.#blocks.length < BLOCKS_MAX, 'more rows than addresses');
     this.#blockBytes = Math.max(Math.min(2 * this.#blockBytes, BLOCK_BYTES_MAX), BLOCK_BYTES_MIN, rowBytes);

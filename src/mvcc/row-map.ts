@@ -15,7 +15,7 @@ export class RowMap implements SortedRows {
   /** For each chunk, a row that has its first key. A search for the chunk touches nothing else. */
   readonly #firsts: number[] = [];
   #size = 0;
-  /** Where the last search ended: the chunk, and what RowArena.search said of it. */
+  /** Where the last search ended: the chunk, and the row's index in it. ~i stands for a missing key that belongs before row i. */
   #foundChunk = 0;
   #foundAt = 0;
   /** The key of that search, if it was a get. A set of the same object, which mostly follows, need not search again. */
@@ -32,7 +32,10 @@ export class RowMap implements SortedRows {
     return this.#arena.value((this.#chunks[this.#foundChunk] as number[])[this.#foundAt] as number);
   }
 
-  /** Returns whether the key is new. A row that is replaced keeps its memory as long as the map lives. */
+  /**
+   * Returns whether the key is new. A row that is replaced keeps its memory as long as the map lives. If this very `key` was given to
+   * the last get, its bytes must not have changed since.
+   */
   set(key: Uint8Array, value: Uint8Array): boolean {
     if (this.#gotKey !== key) this.#find(key);
     this.#gotKey = undefined;

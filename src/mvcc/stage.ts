@@ -52,7 +52,7 @@ export class Stage implements ScanReader {
     return this.#state.share();
   }
 
-  /** Keeps `key` and `value`: neither may change afterwards. */
+  /** Neither `key` nor `value` may change afterwards. */
   put(table: Table, key: Uint8Array, value: Uint8Array): void {
     assert(!this.#isOver, 'a write that is over goes on');
     const [upper, packed] = this.layers;

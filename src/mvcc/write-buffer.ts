@@ -16,8 +16,9 @@ import { Stage } from './stage.ts';
 
 /** Every read looks at each layer: above this many, those of like size are merged. */
 const FROZEN_LAYERS_MAX = 4;
-/** A layer with more rows is left as it is: merging it would take longer than anybody should wait. */
+/** A layer with more rows or bytes is left as it is: merging it would take longer than anybody should wait. */
 const MERGED_ROWS_MAX = 8192;
+const MERGED_BYTES_MAX = 8 * 1024 ** 2;
 
 /** A view of the backend and how many read through it: the buffer itself and every pin taken meanwhile. */
 class SharedView {
@@ -75,7 +76,7 @@ export class WriteBuffer implements ScanReader {
     return this.#active.bytes + bytesOf(this.#frozen);
   }
 
-  /** About how many bytes the flush under way writes; 0 when there is none. */
+  /** About how many bytes the flush under way holds in memory; 0 when there is none. */
   get flushingBytes(): number {
     return bytesOf(this.#flushing ?? []);
   }
@@ -126,7 +127,7 @@ export class WriteBuffer implements ScanReader {
     return this.#reader.last(table, before);
   }
 
-  /** Keeps `key` and `value`: neither may change afterwards. */
+  /** Neither `key` nor `value` may change afterwards. */
   put(table: Table, key: Uint8Array, value: Uint8Array): void {
     assert(value !== DELETED, 'the mark of deleted rows put as a value');
     if (this.#activePins > 0) this.#freezePinned();
@@ -251,12 +252,12 @@ export class WriteBuffer implements ScanReader {
   /** Merging only layers of like size moves each row O(log n) times between two flushes, however many pins there are. */
   #compactLayers(): void {
     const frozen = this.#frozen;
-    const firstLarge = frozen.findIndex(({ rows }) => rows > MERGED_ROWS_MAX);
+    const firstLarge = frozen.findIndex(isTooLargeToMerge);
     let mergeable = firstLarge === -1 ? frozen.length : firstLarge;
     if (mergeable <= FROZEN_LAYERS_MAX) return;
     for (; mergeable > 1; mergeable--) {
       const [top, below] = frozen as [Layer, Layer];
-      if (top.rows > MERGED_ROWS_MAX || (below.rows > 2 * top.rows && mergeable <= 2 * FROZEN_LAYERS_MAX)) break;
+      if (isTooLargeToMerge(top) || (below.rows > 2 * top.rows && mergeable <= 2 * FROZEN_LAYERS_MAX)) break;
       frozen.splice(0, 2, top.over(below));
     }
     this.#restack();
@@ -270,6 +271,10 @@ export class WriteBuffer implements ScanReader {
     this.#reader = new LayeredReader([this.#active, ...this.#frozenStack()], this.#base.view, this.#base.cursors);
     return this.#reader;
   }
+}
+
+function isTooLargeToMerge({ rows, bytes }: Layer): boolean {
+  return rows > MERGED_ROWS_MAX || bytes > MERGED_BYTES_MAX;
 }
 
 function bytesOf(layers: readonly Layer[]): number {

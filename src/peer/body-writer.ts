@@ -7,7 +7,7 @@ const LF = 0x0a;
 
 /**
  * Writes the next part of a response whose headers are sent. A short part is framed here and leaves at once. Node would hand it to the socket
- * in four pieces, and only after the work at hand, so a follower would wait for its entries while the leader applies earlier ones.
+ * in four pieces, and only on the next tick, so a follower would wait for its entries while the leader applies earlier ones.
  */
 export function writeBodyPart(response: ServerResponse, bytes: Uint8Array, done: (error?: Error | null) => void): void {
   const { socket } = response;

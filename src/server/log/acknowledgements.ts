@@ -1,9 +1,9 @@
 /**
- * Saves a follower's answer to the news of a commit. Raft answers every append, also one that only tells of a commit, and that answer
+ * Drops a follower's answer to the news of a commit. Raft answers every append, also one that only tells of a commit, and that answer
  * repeats the one before. With one write at a time these are a quarter of all messages, and each wakes the leader.
  *
- * Raft allows any message to be lost. If the earlier answer was lost too, the leader appends again after its next heartbeat. That append
- * brings new entries or no new commit, so it is answered.
+ * Raft allows any message to be lost. If the earlier answer was lost too, the leader appends after every heartbeat until it has one. It
+ * gets one, because an answer is dropped only when the commit index advances, and that ends at the index that the answer tells.
  */
 import { MessageType, type Message } from '../../gen/raftpb.ts';
 import type { Ready } from '../../raft/types.ts';

@@ -32,14 +32,14 @@ describe('RowMap', () => {
   test.each([1, 2, 3, 4, 5, 6])('equals a sorted list of rows, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const map = new RowMap();
-    const model = new Map();
+    const model = new Map<string, string | undefined>();
     let key = fromBinaryString('a');
     for (let i = 0; i < 4000; i++) {
       // The same object comes again at times, because the map remembers where it has looked for one.
       if (random.below(2) === 0) key = fromBinaryString(randomKey(random));
       const value = randomValue(random);
-      expect(map.set(key, value)).toBe(!model.has(textOf(key)));
-      model.set(textOf(key), textOf(value));
+      expect(map.set(key, value)).toBe(!model.has(toBinaryString(key)));
+      model.set(toBinaryString(key), textOf(value));
       expect(map.size).toBe(model.size);
       if (i % 3 === 1) continue;
       const other = randomKey(random);

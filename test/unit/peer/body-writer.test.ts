@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer, get } from 'node:http';
+import { createServer, get, type ServerResponse } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
@@ -9,7 +9,7 @@ import { writeBodyPart } from '../../../src/peer/body-writer.ts';
 const PARTS = [1, 0, 15, 16, 4000, 4001, 2, 3_000_000, 3, 256].map((length, i) => String(i).repeat(length));
 
 async function serve(isSpread: boolean): Promise<number> {
-  const server = createServer(async (_, response) => {
+  const answer = async (response: ServerResponse) => {
     response.flushHeaders();
     const written = [];
     for (const part of PARTS) {
@@ -18,7 +18,8 @@ async function serve(isSpread: boolean): Promise<number> {
     }
     await Promise.all(written);
     response.end();
-  });
+  };
+  const server = createServer((_, response) => void answer(response));
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return (server.address() as AddressInfo).port;
