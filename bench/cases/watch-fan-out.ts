@@ -1,6 +1,9 @@
 /** One key written, many watchers of it: how many events per second reach them, and how old an event is on arrival. */
-import { decodeEvent, decodeKeyValue } from '../../src/gen/mvccpb.ts';
+import { getUint32BE } from '../../src/base/bytes.ts';
+import { WireReader } from '../../src/base/wire.ts';
+import { decodeEvent } from '../../src/gen/mvccpb.ts';
 import { decodeWatchResponse, encodePutRequest, encodeWatchRequest } from '../../src/gen/rpc.ts';
+import { KeyValueHead } from '../../src/mvcc/key-value.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import type { CallHandler } from '../load/client-stream.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
@@ -18,6 +21,9 @@ const PACED_PUTS_PER_SECOND_MAX = 200;
 const ARRIVAL_DEADLINE_MS = 60_000;
 
 const KEY = new KeySpace('/bench/watched/').key(0);
+/** The tag of WatchResponse.events. */
+const EVENTS_TAG = 0x5a;
+const HEAD = new KeyValueHead();
 
 export function watchFanOutCase(watchers: number): BenchCase {
   return {
@@ -58,8 +64,8 @@ async function paced(writer: Client, arrivals: Arrivals, watchers: number, durat
   const intervalMs = 1000 / perSecond;
   const puts = Math.max(3, Math.floor(durationMs / intervalMs));
   const latencies = new Latencies();
-  const all = arrivals.expect(puts * watchers, (sequence, nowMs) =>
-    latencies.recordMs(nowMs - (sentMs[sequence] ?? NaN)),
+  const all = arrivals.expect(puts * watchers, (sequence) =>
+    latencies.recordMs(performance.now() - (sentMs[sequence] ?? NaN)),
   );
   const sentMs: number[] = [];
   const startMs = performance.now();
@@ -97,10 +103,10 @@ async function write(writer: Client, sequence: number): Promise<void> {
 /** The events that all watchers together wait for. */
 class Arrivals {
   #missing = 0;
-  #onEvent: (sequence: number, nowMs: number) => void = () => {};
+  #onEvent: (sequence: number) => void = () => {};
   #settle: { resolve: () => void; reject: (error: Error) => void } | undefined;
 
-  expect(events: number, onEvent: (sequence: number, nowMs: number) => void): Promise<void> {
+  expect(events: number, onEvent: (sequence: number) => void): Promise<void> {
     this.#missing = events;
     this.#onEvent = onEvent;
     return new Promise((resolve, reject) => {
@@ -120,8 +126,8 @@ class Arrivals {
     });
   }
 
-  arrived(sequence: number, nowMs: number): void {
-    this.#onEvent(sequence, nowMs);
+  arrived(sequence: number): void {
+    this.#onEvent(sequence);
     this.#missing--;
     if (this.#missing === 0) this.#settle?.resolve();
     else if (this.#missing < 0) this.fail(new Error('more events than puts'));
@@ -150,18 +156,29 @@ class Watcher implements CallHandler {
   }
 
   onMessage(message: Uint8Array): void {
-    const { created, canceled, events } = decodeWatchResponse(message);
+    // Only the events are decoded. With the header's 64-bit ids this client would need more for an event than the server does.
+    const reader = new WireReader(message);
+    const before = this.#modRevision;
+    while (reader.more()) {
+      const tag = reader.tag();
+      if (tag === EVENTS_TAG) this.#onEvent(reader.bytes());
+      else reader.skip(tag);
+    }
+    if (this.#modRevision > before) return;
+    const { created, canceled } = decodeWatchResponse(message);
     if (canceled) this.#fail(new Error('a watch was cancelled'));
     if (created) this.#onCreated?.resolve();
-    const nowMs = performance.now();
-    for (const bytes of events) {
-      const { kv } = decodeEvent(bytes);
-      if (kv === undefined) throw new Error('an event without a key');
-      const { value, modRevision } = decodeKeyValue(kv);
-      if (modRevision <= this.#modRevision) throw new Error(`revision ${modRevision} after ${this.#modRevision}`);
-      this.#modRevision = modRevision;
-      this.#arrivals.arrived(Buffer.from(value.buffer, value.byteOffset, 4).readUInt32BE(0), nowMs);
-    }
+  }
+
+  #onEvent(bytes: Uint8Array): void {
+    const { kv } = decodeEvent(bytes);
+    if (kv === undefined) throw new Error('an event without a key');
+    HEAD.read(kv, 0, kv.length);
+    const { modRevision } = HEAD;
+    if (modRevision <= this.#modRevision) throw new Error(`revision ${modRevision} after ${this.#modRevision}`);
+    this.#modRevision = modRevision;
+    // The key has no lease, so the value is the last field.
+    this.#arrivals.arrived(getUint32BE(kv, kv.length - VALUE_BYTES));
   }
 
   onEnd(status: number, text: string): void {

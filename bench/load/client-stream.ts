@@ -59,8 +59,8 @@ export class ClientStream {
   }
 
   #takePrefix(data: Buffer, at: number): number {
-    const taken = data.copy(this.#prefix, this.#prefixLength, at);
-    this.#prefixLength += taken;
+    const taken = Math.min(GRPC_PREFIX_BYTES - this.#prefixLength, data.length - at);
+    for (let i = 0; i < taken; i++) this.#prefix[this.#prefixLength++] = data[at + i] as number;
     if (this.#prefixLength === GRPC_PREFIX_BYTES) {
       if (this.#prefix[0] !== 0) throw new Error('a compressed message, which nobody asked for');
       this.#messageLength = this.#prefix.readUInt32BE(1);
