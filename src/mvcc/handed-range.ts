@@ -23,7 +23,7 @@ export interface HandedRange {
   readonly parts: readonly Part[];
   readonly currentRev: number;
   readonly compactRev: number;
-  /** Of the whole range; undefined where it has to be walked for that. */
+  /** Of the whole range; undefined where the reader has to count. */
   readonly count: number | undefined;
   /** Set where it is read chunk by chunk: see ChunkTaker. */
   readonly chunkBytes: number | undefined;
@@ -54,13 +54,15 @@ export function handRange(
     if (!isTaken) return undefined;
   }
   const { currentRev, compactRev } = store;
+  const isWhole = query.limit <= 0 && chunkBytes === undefined;
   return {
     // What they are cut from is not to be sent with them.
     query: { ...query, key: copyBytes(query.key), rangeEnd: copyBytes(query.rangeEnd), revision },
     parts: parts.map(({ begin, end }) => ({ begin: copyBytes(begin), end: end && copyBytes(end) })),
     currentRev,
     compactRev,
-    count: countParts(store, parts, revision),
+    // A reader that passes every key counts them by itself.
+    count: isWhole ? undefined : countParts(store, parts, revision),
     chunkBytes,
     changes: changes.pack(),
   };

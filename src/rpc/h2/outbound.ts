@@ -17,8 +17,8 @@ export class Outbound {
   /** Bytes of the first piece that are gone. */
   #offset = 0;
   #bytes = 0;
-  /** Pieces whose memory goes when they are sent: left to a garbage collection, the answers of a second would be more than all else. */
-  #own: Set<Uint8Array> | undefined;
+  /** Pieces with their memory, which goes when they are sent: left to a garbage collection, the answers of a second would be more than all else. */
+  #own: Map<Uint8Array, ArrayBufferLike> | undefined;
 
   get bytes(): number {
     return this.#bytes;
@@ -43,7 +43,7 @@ export class Outbound {
     for (const piece of pieces) {
       if (piece.length === 0) continue;
       this.#pieces.push(piece);
-      if (isOwn && piece.length >= FREED_BYTES_MIN) (this.#own ??= new Set()).add(piece);
+      if (isOwn && piece.length >= FREED_BYTES_MIN) (this.#own ??= new Map()).set(piece, piece.buffer);
     }
     this.#bytes += MESSAGE_PREFIX_BYTES + length;
   }
@@ -58,9 +58,10 @@ export class Outbound {
     for (let left = bytes; left > 0;) {
       const piece = this.#pieces.peek() as Uint8Array;
       const count = Math.min(left, piece.length - this.#offset);
-      const part = count === piece.length ? piece : piece.subarray(this.#offset, this.#offset + count);
-      if (this.#own?.has(piece)) writer.borrow(part);
-      else writer.copy(part);
+      const memory = this.#own?.get(piece);
+      // A socket would make a Buffer of any other view, and so a second object for each frame.
+      if (memory !== undefined) writer.borrow(Buffer.from(memory, piece.byteOffset + this.#offset, count));
+      else writer.copy(count === piece.length ? piece : piece.subarray(this.#offset, this.#offset + count));
       left -= count;
       this.#offset += count;
       if (this.#offset === piece.length) {
