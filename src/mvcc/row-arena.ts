@@ -18,9 +18,9 @@ const BLOCK_BYTES_MAX = 0x1_0000;
 const HEADER_BYTES = 8;
 /** The code of a short value is its length. A longer value is kept as it came, because events for watchers share it. */
 const SHORT_BYTES_MAX = 64;
-const DELETED_CODE = 65;
+const DELETED_CODE = SHORT_BYTES_MAX + 1;
 /** The code of a long value is this plus its index in #longValues. */
-const FIRST_LONG_CODE = 66;
+const FIRST_LONG_CODE = DELETED_CODE + 1;
 
 /** Nothing in it is ever changed or moved, so the views that it gives stay good. */
 export class RowArena {

@@ -124,6 +124,7 @@ describe('WriteBuffer', () => {
     put(buffer, 'a', 'x');
     // The row that was replaced is in memory until the flush.
     expect(buffer.bytes).toBeGreaterThan(1000);
+    expect(buffer.bytes).toBeLessThan(1500);
     beginFlush();
     expect([buffer.bytes, buffer.flushingBytes > 0, buffer.flushing]).toEqual([0, true, true]);
     later.shift()?.();
