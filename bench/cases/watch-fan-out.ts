@@ -2,7 +2,7 @@
 import { getUint32BE } from '../../src/base/bytes.ts';
 import { WireReader } from '../../src/base/wire.ts';
 import { decodeEvent } from '../../src/gen/mvccpb.ts';
-import { decodeWatchResponse, encodePutRequest, encodeWatchRequest } from '../../src/gen/rpc.ts';
+import { encodePutRequest, encodeWatchRequest } from '../../src/gen/rpc.ts';
 import { KeyValueHead } from '../../src/mvcc/key-value.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import type { CallHandler } from '../load/client-stream.ts';
@@ -21,7 +21,9 @@ const PACED_PUTS_PER_SECOND_MAX = 200;
 const ARRIVAL_DEADLINE_MS = 60_000;
 
 const KEY = new KeySpace('/bench/watched/').key(0);
-/** The tag of WatchResponse.events. */
+/** The tags of WatchResponse.created, canceled and events. */
+const CREATED_TAG = 0x18;
+const CANCELED_TAG = 0x20;
 const EVENTS_TAG = 0x5a;
 const HEAD = new KeyValueHead();
 
@@ -156,16 +158,17 @@ class Watcher implements CallHandler {
   }
 
   onMessage(message: Uint8Array): void {
-    // Only the events are decoded. With the header's 64-bit ids this client would need more for an event than the server does.
+    // The header is skipped. With its 64-bit ids this client would need more for an event than the server does.
     const reader = new WireReader(message);
-    const before = this.#modRevision;
+    let created = false;
+    let canceled = false;
     while (reader.more()) {
       const tag = reader.tag();
       if (tag === EVENTS_TAG) this.#onEvent(reader.bytes());
+      else if (tag === CREATED_TAG) created = reader.bool();
+      else if (tag === CANCELED_TAG) canceled = reader.bool();
       else reader.skip(tag);
     }
-    if (this.#modRevision > before) return;
-    const { created, canceled } = decodeWatchResponse(message);
     if (canceled) this.#fail(new Error('a watch was cancelled'));
     if (created) this.#onCreated?.resolve();
   }
