@@ -13,6 +13,8 @@ import type { UrlPicker } from './url-picker.ts';
 
 /** What a dial ends with when no process listens at the address. */
 const NOBODY_THERE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOENT']);
+/** The system closes the sockets of a process that ends one after the other. A dial that still reaches its listener ends with one of these. */
+const CUT_OFF: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE']);
 
 export type StreamKind = 'msgapp' | 'message';
 
@@ -66,10 +68,10 @@ export class StreamReader {
     request.setTimeout(context.timing.readMs, () => {
       request.destroy(new Error(`nothing came for ${context.timing.readMs} ms`));
     });
-    let isNobodyThere = false;
+    let code = '';
     request.on('error', (error: NodeJS.ErrnoException) => {
       reason = error.message;
-      isNobodyThere = NOBODY_THERE.has(error.code ?? '');
+      code = error.code ?? '';
     });
     request.on('response', (incoming) => {
       response = incoming;
@@ -83,7 +85,7 @@ export class StreamReader {
     request.on('close', () => {
       const isRefused = response !== undefined && response.statusCode !== 200;
       if (response === undefined || isRefused) urls.failed(address);
-      if (response === undefined) this.#noteFailedDial(isNobodyThere);
+      if (response === undefined) this.#noteFailedDial(code);
       if (!isRefused) this.#ended(reason);
     });
     request.end();
@@ -126,9 +128,10 @@ export class StreamReader {
   }
 
   /** After a stream that stood, dials that are refused at every address say more than one that is lost on the way. */
-  #noteFailedDial(isNobodyThere: boolean): void {
+  #noteFailedDial(code: string): void {
     if (this.#refusalsUntilGone === undefined || this.#isStopped) return;
-    this.#refusalsUntilGone = isNobodyThere ? this.#refusalsUntilGone - 1 : undefined;
+    if (NOBODY_THERE.has(code)) this.#refusalsUntilGone--;
+    else this.#refusalsUntilGone = CUT_OFF.has(code) ? this.#parts.urls.count : undefined;
     if (this.#refusalsUntilGone !== 0) return;
     this.#refusalsUntilGone = undefined;
     this.#parts.context.handler.reportGone(this.#parts.peer);

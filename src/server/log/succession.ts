@@ -14,6 +14,11 @@ import { NONE } from '../../raft/types.ts';
 const NOTICE_MS = 20;
 /** For an election, before the next one stands. */
 const HEAD_START_MS = 100;
+/**
+ * Each stands up to so many times. The only one whose log is long enough may have asked before the others had the news, and they
+ * cannot win in its place. After that the election timeout is near.
+ */
+const TURNS = 3;
 
 export interface SuccessionParts {
   readonly raft: Raft;
@@ -40,12 +45,16 @@ export class Succession {
     if (!isVoter(configuration, raft.id)) return;
     const voters = new Set([...configuration.voters, ...configuration.votersOutgoing]);
     const before = [...voters].filter((voter) => voter !== id && voter < raft.id).length;
-    this.#cancel?.();
-    this.#cancel = clock.after(NOTICE_MS + before * HEAD_START_MS, () => {
-      if (raft.leader !== NONE || raft.term !== term || raft.role !== 'follower') return;
+    const roundMs = (voters.size - 1) * HEAD_START_MS;
+    const stand = (turn: number): void => {
+      // A candidate and a leader have a later term, so this is a follower or one whose pre-vote has no result.
+      if (raft.leader !== NONE || raft.term !== term) return;
+      if (turn < TURNS) this.#cancel = clock.after(roundMs, () => stand(turn + 1));
       raft.campaign();
       onChange();
-    });
+    };
+    this.#cancel?.();
+    this.#cancel = clock.after(NOTICE_MS + before * HEAD_START_MS, () => stand(1));
   }
 
   stop(): void {

@@ -10,6 +10,7 @@ import { freePort } from '../../support/free-port.ts';
 import {
   CLUSTER,
   FAST,
+  PATIENT,
   TestNode,
   append,
   connect,
@@ -86,6 +87,33 @@ describe('a peer that goes away', () => {
     expect(a.metrics.get('active', 'a', 'b')).toBe(1);
     await expectHeard(a, again);
     await expectHeard(again, a);
+  });
+
+  test('is noticed where its listener outlives its streams for a moment, as in a process that is being ended', async () => {
+    const streams: Socket[] = [];
+    const late: Socket[] = [];
+    const dying = createServer((socket) => {
+      socket.on('error', () => {});
+      socket.once('data', (request) => {
+        if (!request.includes('/raft/stream/')) socket.destroy();
+        else if (streams.length === 2) late.push(socket);
+        else {
+          streams.push(socket);
+          socket.write('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n');
+        }
+      });
+    });
+    cleanups.push(() => dying.close());
+    await new Promise<void>((resolve) => dying.listen(0, '127.0.0.1', resolve));
+    const a = await TestNode.start({ id: 0xan, transport: { timing: PATIENT } });
+    a.transport.addPeer(0xbn, [`http://127.0.0.1:${(dying.address() as AddressInfo).port}`]);
+    await expectSoon(() => streams.length === 2);
+    for (const socket of streams) socket.end();
+    await expectSoon(() => late.length === 2);
+    expect(a.handler.gone).toEqual([]);
+    dying.close();
+    for (const socket of late) socket.resetAndDestroy();
+    await expectSoon(() => a.handler.gone.includes(0xbn));
   });
 
   test('is found at a new address after updatePeer', async () => {

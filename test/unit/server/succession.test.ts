@@ -42,6 +42,24 @@ test('one that heard of it too early does not stand in the way of the next', asy
   expect(leaders(cluster, [1, 2])).toEqual([2n, 2n]);
 });
 
+test.each([40, 130, 300])(
+  'the only one that can win stands again, where the other hears of it after %d ms',
+  async (lateMs) => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(3);
+    cluster.cutOff.add(2n);
+    cluster.member(3).raft.propose([new Uint8Array(0)]);
+    await cluster.advance(150);
+    cluster.cutOff.clear();
+    cluster.cutOff.add(3n);
+    cluster.member(1).node.reportGone(3n);
+    await cluster.advance(lateMs);
+    cluster.member(2).node.reportGone(3n);
+    await cluster.advance(280);
+    expect(leaders(cluster, [1, 2])).toEqual([1n, 1n]);
+  },
+);
+
 test('false news changes nothing: the others refuse, and the next heartbeat makes the leader known again', async () => {
   const cluster = new ClusterRig(3);
   await cluster.elect(3);
