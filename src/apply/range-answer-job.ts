@@ -1,11 +1,10 @@
 /** A range read into the message that answers it, in slices. */
-import { must } from '../base/assert.ts';
 import type { Reader } from '../mvcc/backend.ts';
 import { handedRangeJob, type HandedRange } from '../mvcc/handed-range.ts';
 import { type ChunkCut, ChunkTaker } from '../mvcc/range-chunk.ts';
 import type { KeyValueTaker, RangeResult } from '../mvcc/range.ts';
 import type { Job } from '../ports/job.ts';
-import { AppendJob, RangeResponseBuilder } from './range-response-builder.ts';
+import { RangeResponseBuilder } from './range-response-builder.ts';
 
 /** Reads into memory that it counts. */
 export interface AnswerJob<T> extends Job<T> {
@@ -26,9 +25,6 @@ export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
   readonly #builder = new RangeResponseBuilder();
   readonly #chunk: ChunkTaker | undefined;
   readonly #range: Job<RangeResult>;
-  #read: RangeResult | undefined;
-  /** Those that were read in another order than that of keys, and so not into the message. */
-  #append: AppendJob | undefined;
 
   /** `read`: begins the range, which shows its KeyValues to the taker. `chunkBytes`: see ChunkTaker. */
   constructor(read: (taker: KeyValueTaker) => Job<RangeResult>, chunkBytes?: number) {
@@ -46,16 +42,11 @@ export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
   }
 
   step(units: number): boolean {
-    if (this.#append !== undefined) return this.#append.step(units);
-    if (!this.#range.step(units)) return false;
-    this.#read = this.#range.result();
-    if (this.#read.kvs.length === 0) return true;
-    this.#append = new AppendJob(this.#builder, this.#read.kvs);
-    return false;
+    return this.#range.step(units);
   }
 
   result(): RangeAnswer {
-    const { revision, count, more } = must(this.#read, 'result of an unfinished range');
+    const { revision, count, more } = this.#range.result();
     return { builder: this.#builder, revision, count, more, cut: this.#chunk?.cut };
   }
 

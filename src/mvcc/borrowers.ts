@@ -36,3 +36,21 @@ export class KeyTaker implements Borrower {
     this.key = copyBytes(keyOf(bytes.subarray(start, end)));
   }
 }
+
+/** Copying so many bytes counts as one unit of a job's work. */
+const BYTES_PER_UNIT = 4096;
+
+/** Passes values on and counts the work that they make, so that a step with large ones is no longer than a step with small ones. */
+export class WorkMeter implements Borrower {
+  units = 0;
+  readonly #borrower: Borrower;
+
+  constructor(borrower: Borrower) {
+    this.#borrower = borrower;
+  }
+
+  take(bytes: Uint8Array, start: number, end: number): void {
+    this.units += 1 + Math.floor((end - start) / BYTES_PER_UNIT);
+    this.#borrower.take(bytes, start, end);
+  }
+}

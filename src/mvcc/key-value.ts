@@ -77,11 +77,6 @@ export function keyOf(kv: Uint8Array): Uint8Array {
   return decodeKeyValue(kv).key;
 }
 
-/** The value of an encoded KeyValue, as a view into it. */
-export function valueOf(kv: Uint8Array): Uint8Array {
-  return decodeKeyValue(kv).value;
-}
-
 /** `key` and `value` are views into the input. */
 export function decodeKeyValue(kv: Uint8Array): KeyValueFields {
   const out: KeyValueFields = { key: EMPTY, createRevision: 0, modRevision: 0, version: 0, value: EMPTY, lease: 0n };
@@ -101,9 +96,11 @@ export function decodeKeyValue(kv: Uint8Array): KeyValueFields {
 
 /** Reads KeyValues where they lie, without an object for each: for walks over many. */
 export class KeyValueHead {
-  /** Of the last one that was read: where its key is, and what decodeKeyValue tells of the rest. */
+  /** Of the last one that was read: where its key and its value are, and what decodeKeyValue tells of the rest. */
   keyStart = 0;
   keyEnd = 0;
+  valueStart = 0;
+  valueEnd = 0;
   createRevision = 0;
   modRevision = 0;
   version = 0;
@@ -128,6 +125,8 @@ export class KeyValueHead {
     this.modRevision = this.#number(MOD_REVISION_TAG);
     this.version = this.#number(VERSION_TAG);
     const valueBytes = this.#number(VALUE_TAG);
+    this.valueStart = this.#at;
+    this.valueEnd = end;
     this.lease = 0n;
     const isWhole = this.createRevision > 0 && this.modRevision > 0 && this.version > 0 && valueBytes > 0;
     return isWhole && this.#at + valueBytes === end;
@@ -150,9 +149,11 @@ export class KeyValueHead {
   }
 
   #readAny(bytes: Uint8Array, start: number, end: number): void {
-    const { key, createRevision, modRevision, version, lease } = decodeKeyValue(bytes.subarray(start, end));
+    const { key, createRevision, modRevision, version, value, lease } = decodeKeyValue(bytes.subarray(start, end));
     this.keyStart = key.length === 0 ? start : key.byteOffset - bytes.byteOffset;
     this.keyEnd = this.keyStart + key.length;
+    this.valueStart = value.length === 0 ? start : value.byteOffset - bytes.byteOffset;
+    this.valueEnd = this.valueStart + value.length;
     this.createRevision = createRevision;
     this.modRevision = modRevision;
     this.version = version;

@@ -1,9 +1,10 @@
 /** Range: the keys of an interval at a revision, filtered, sorted and cut as a RangeRequest says. See etcd-behaviour §2.3. */
 import { assert, must, unreachable } from '../base/assert.ts';
-import { EMPTY, successor } from '../base/bytes.ts';
+import { EMPTY, copyBytes, successor } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Job } from '../ports/job.ts';
 import type { Borrower, Reader } from './backend.ts';
+import { WorkMeter } from './borrowers.ts';
 import type { Tail } from './count-index.ts';
 import { type KeyVersion, decodePointer } from './key-index.ts';
 import { encodeKeyValue } from './key-value.ts';
@@ -13,7 +14,7 @@ import { type Part, countParts, scanParts, wholeOf } from './parts.ts';
 import { encodeRevision, revisionMain } from './revision.ts';
 import { SlicedSort } from './sliced-sort.ts';
 import type { Snapshot } from './snapshot.ts';
-import { KeyValueLoader, type LoadedKeyValue, compareValues } from './value-order.ts';
+import { ValueOrder } from './value-order.ts';
 
 /** The fields of etcdserverpb.RangeRequest that the store looks at; 0 and empty are "not set". */
 export interface RangeQuery {
@@ -112,10 +113,9 @@ function rangeOneKey(source: RangeSource, query: RangeQuery, borrower: Borrower 
 }
 
 interface Selected {
+  /** Empty unless only keys are wanted: otherwise the KeyValue has it. */
   readonly key: Uint8Array;
   readonly version: KeyVersion;
-  /** Its KeyValue, when sorting needed it. */
-  loaded: LoadedKeyValue | undefined;
 }
 
 /** So many keys are found before their values are fetched, because each switch between the two makes LMDB seek again. */
@@ -123,15 +123,12 @@ const BURST_KEYS = 64;
 
 /** Gets KeyValues one by one. */
 export interface KeyValueTaker extends Borrower {
-  /** Asked before each of them: false ends the range there, and makes its `count` and `more` meaningless. */
+  /** Asked before each of them, in the order of keys only: false ends the range there, and makes its `count` and `more` meaningless. */
   takesMore?(): boolean;
 }
 
 export interface RangeOptions {
-  /**
-   * Gets the KeyValues of a range in key order, one by one, in place of the result; values are then never objects of their
-   * own. Ranges in another order put them into the result all the same.
-   */
+  /** Gets the KeyValues one by one, in place of the result; values are then never objects of their own. */
   readonly borrower?: KeyValueTaker | undefined;
   /** In key order: what is read in place of the query's interval. At least one. */
   readonly parts?: readonly Part[] | undefined;
@@ -153,12 +150,15 @@ export class RangeJob implements Job<RangeResult> {
   #started = false;
   /** While the phase is scan. */
   #scan: LiveScan | undefined;
-  #loader: KeyValueLoader | undefined;
-  #sort: SlicedSort<Selected> | undefined;
+  /** Has the KeyValues of #selected, under their indexes, where they are sorted by value. */
+  #values: ValueOrder | undefined;
+  #sort: SlicedSort<number> | undefined;
   #phase: 'scan' | 'load' | 'sort' | 'fetch' | 'done' = 'scan';
   /** Keys chosen, to be sorted or fetched. */
-  #selected: Selected[] = [];
-  /** How many of #selected the current phase is done with. */
+  readonly #selected: Selected[] = [];
+  /** Indexes of #selected. In the phase fetch they are those of the answer, in its order. */
+  #indexes: number[] = [];
+  /** How many of #indexes the current phase is done with. */
   #at = 0;
   #revision = 0;
   #readRevision = 0;
@@ -176,7 +176,7 @@ export class RangeJob implements Job<RangeResult> {
   #isCut = false;
   /** Found by a plain scan, and not fetched yet. */
   readonly #burstRows: Uint8Array[] = [];
-  readonly #burst: { readonly key: Uint8Array; readonly version: KeyVersion }[] = [];
+  readonly #burst: Selected[] = [];
   /** How many keys have passed. */
   #chosen = 0;
   #more = false;
@@ -187,7 +187,7 @@ export class RangeJob implements Job<RangeResult> {
     this.#query = query;
     this.#parts = options.parts ?? wholeOf(query);
     this.#order = orderOf(query);
-    this.#isPlain = this.#order.compare === undefined && !this.#order.reverse;
+    this.#isPlain = !this.#order.sorts && !this.#order.reverse;
     this.#isBare = this.#isPlain && !query.keysOnly && !hasFilters(query);
     this.#borrower = options.borrower;
     this.#fullCount = options.count;
@@ -291,7 +291,7 @@ export class RangeJob implements Job<RangeResult> {
         this.#chooseRow(scan.revisionKey());
       } else {
         const version = scan.version();
-        if (passes(this.#query, version)) this.#choose(scan.key, version);
+        if (passes(this.#query, version)) this.#choose(this.#query.keysOnly ? scan.key : EMPTY, version);
       }
       if (!this.#isCut) {
         if (this.#chosen < selectMax) continue;
@@ -308,7 +308,8 @@ export class RangeJob implements Job<RangeResult> {
   #choose(key: Uint8Array, version: KeyVersion): void {
     this.#chosen++;
     if (!this.#isPlain) {
-      this.#selected.push({ key, version, loaded: undefined });
+      this.#indexes.push(this.#selected.length);
+      this.#selected.push({ key, version });
       return;
     }
     if (this.#isBeyondLimit()) return;
@@ -374,69 +375,87 @@ export class RangeJob implements Job<RangeResult> {
       this.#phase = 'done';
       return;
     }
-    const { compare, reverse, byValue } = this.#order;
+    const { sorts, reverse, field } = this.#order;
     if (reverse) {
-      this.#selected.reverse();
+      this.#indexes.reverse();
       this.#count = this.#fullCount ?? this.#count;
     }
-    if (compare === undefined) this.#cut();
-    else this.#phase = byValue ? 'load' : 'sort';
+    if (sorts) this.#phase = field === undefined ? 'load' : 'sort';
+    else this.#cut();
   }
 
   #loadSome(units: number): number {
-    const loader = (this.#loader ??= new KeyValueLoader());
-    const end = Math.min(this.#at + units, this.#selected.length);
-    for (const selected of this.#selected.slice(this.#at, end)) {
-      lendKeyValue(must(this.#reader, 'reader'), selected.version, loader);
-      selected.loaded = loader.last;
+    const reader = must(this.#reader, 'reader');
+    const meter = new WorkMeter((this.#values ??= new ValueOrder()));
+    while (meter.units < units && this.#at < this.#selected.length) {
+      lendKeyValue(reader, (this.#selected[this.#at++] as Selected).version, meter);
     }
-    const done = end - this.#at;
-    this.#at = end;
-    if (end === this.#selected.length) this.#phase = 'sort';
-    return Math.max(done, 1);
+    if (this.#at === this.#selected.length) this.#phase = 'sort';
+    return Math.max(meter.units, 1);
   }
 
   #sortSome(units: number): number {
-    this.#sort ??= new SlicedSort(this.#selected, must(this.#order.compare, 'comparison'));
+    this.#sort ??= new SlicedSort(this.#indexes, this.#comparison());
     const done = this.#sort.work(units);
     if (this.#sort.done) {
-      this.#selected = this.#sort.result();
+      this.#indexes = this.#sort.result();
       this.#cut();
     }
     return Math.max(done, 1);
   }
 
+  /** Compares indexes of #selected. */
+  #comparison(): (a: number, b: number) => number {
+    const { field } = this.#order;
+    const selected = this.#selected;
+    const ascending: (a: number, b: number) => number =
+      field === undefined
+        ? (a, b) => must(this.#values, 'values').compare(a, b)
+        : (a, b) => field((selected[a] as Selected).version) - field((selected[b] as Selected).version);
+    return this.#query.sortOrder === DESCEND ? (a, b) => ascending(b, a) : ascending;
+  }
+
   #cut(): void {
     const { limit } = this.#query;
-    if (limit > 0 && this.#selected.length > limit) {
-      this.#selected.length = limit;
+    if (limit > 0 && this.#indexes.length > limit) {
+      this.#indexes.length = limit;
       this.#more = true;
     }
     this.#at = 0;
-    this.#phase = this.#selected.length === 0 ? 'done' : 'fetch';
+    this.#phase = this.#indexes.length === 0 ? 'done' : 'fetch';
   }
 
   #fetchSome(units: number): number {
     const reader = must(this.#reader, 'reader');
-    const end = Math.min(this.#at + units, this.#selected.length);
-    const done = end - this.#at;
-    for (; this.#at < end; this.#at++) {
-      const { key, version, loaded } = this.#selected[this.#at] as Selected;
-      this.#kvs.push(
-        this.#query.keysOnly ? withoutValue(key, version) : (loaded?.kv ?? fetchKeyValue(reader, version)),
-      );
+    const meter = new WorkMeter(
+      this.#borrower ?? { take: (bytes, start, end) => this.#keep(bytes.subarray(start, end)) },
+    );
+    while (meter.units < units && this.#at < this.#indexes.length) {
+      const index = this.#indexes[this.#at++] as number;
+      const selected = this.#selected[index] as Selected;
+      if (this.#query.keysOnly) {
+        const kv = withoutValue(selected.key, selected.version);
+        meter.take(kv, 0, kv.length);
+      } else if (this.#values === undefined) lendKeyValue(reader, selected.version, meter);
+      else this.#values.lend(index, meter);
     }
-    if (end === this.#selected.length) this.#phase = 'done';
-    return done;
+    if (this.#at === this.#indexes.length) this.#phase = 'done';
+    return meter.units;
+  }
+
+  /** What #values lends stays as it is, while the reader may use its memory again. */
+  #keep(kv: Uint8Array): void {
+    this.#kvs.push(this.#values === undefined ? copyBytes(kv) : kv);
   }
 }
 
 /** How the selected keys are put in order, and how many are selected at all. */
 interface Order {
-  /** undefined: they stay as they came, or reversed. */
-  readonly compare: ((a: Selected, b: Selected) => number) | undefined;
+  /** false: they stay as they came, or reversed. */
+  readonly sorts: boolean;
+  /** What they are sorted by, unless that is the value. */
+  readonly field: ((version: KeyVersion) => number) | undefined;
   readonly reverse: boolean;
-  readonly byValue: boolean;
   /** Keys beyond these are only counted: one more than the limit tells that there is more. */
   readonly selectMax: number;
 }
@@ -445,30 +464,24 @@ function orderOf(query: RangeQuery): Order {
   const { sortOrder, sortTarget, limit } = query;
   const selectMax = limit > 0 ? limit + 1 : Infinity;
   if (sortTarget === TARGET_KEY) {
-    if (sortOrder !== DESCEND) return { compare: undefined, reverse: false, byValue: false, selectMax };
-    return { compare: undefined, reverse: true, byValue: false, selectMax: Infinity };
+    if (sortOrder !== DESCEND) return { sorts: false, field: undefined, reverse: false, selectMax };
+    return { sorts: false, field: undefined, reverse: true, selectMax: Infinity };
   }
   // Without an order the target still sorts, ascending, but only the keys that the limit let through.
   const limitFirst = sortOrder !== ASCEND && sortOrder !== DESCEND && !hasFilters(query);
-  const ascending = comparisonOf(sortTarget);
-  return {
-    compare: sortOrder === DESCEND ? (a, b) => ascending(b, a) : ascending,
-    reverse: false,
-    byValue: sortTarget === TARGET_VALUE,
-    selectMax: limitFirst ? selectMax : Infinity,
-  };
+  return { sorts: true, field: fieldOf(sortTarget), reverse: false, selectMax: limitFirst ? selectMax : Infinity };
 }
 
-function comparisonOf(sortTarget: number): (a: Selected, b: Selected) => number {
+function fieldOf(sortTarget: number): Order['field'] {
   switch (sortTarget) {
     case TARGET_VERSION:
-      return (a, b) => a.version.version - b.version.version;
+      return ({ version }) => version;
     case TARGET_CREATE:
-      return (a, b) => a.version.createRevision - b.version.createRevision;
+      return ({ createRevision }) => createRevision;
     case TARGET_MOD:
-      return (a, b) => a.version.main - b.version.main;
+      return ({ main }) => main;
     case TARGET_VALUE:
-      return (a, b) => compareValues(must(a.loaded, 'value'), must(b.loaded, 'value'));
+      return undefined;
     default:
       throw etcdError('InvalidSortOption');
   }

@@ -46,16 +46,18 @@ export class SlicedSort<T> {
     const from = this.#from;
     const middle = Math.min(this.#low + this.#width, from.length);
     const high = Math.min(middle + this.#width, from.length);
-    let moved = 0;
-    while (moved < units && this.#low + this.#left + this.#right < high) {
-      const left = this.#low + this.#left;
-      const right = middle + this.#right;
-      const takeLeft = right >= high || (left < middle && this.#compare(from[left] as T, from[right] as T) <= 0);
-      this.#to.push(from[takeLeft ? left : right] as T);
-      if (takeLeft) this.#left++;
-      else this.#right++;
-      moved++;
+    const to = this.#to;
+    const compare = this.#compare;
+    let left = this.#low + this.#left;
+    let right = middle + this.#right;
+    const first = left + this.#right;
+    const moved = Math.min(Math.ceil(units), high - first);
+    for (let at = first; at < first + moved; at++) {
+      const takeLeft = right >= high || (left < middle && compare(from[left] as T, from[right] as T) <= 0);
+      to[at] = from[takeLeft ? left++ : right++] as T;
     }
+    this.#left = left - this.#low;
+    this.#right = right - middle;
     if (this.#low + this.#left + this.#right >= high) {
       this.#low = high;
       this.#left = 0;
@@ -66,8 +68,7 @@ export class SlicedSort<T> {
   }
 
   #endPass(width: number): void {
-    this.#from = this.#to;
-    this.#to = [];
+    [this.#from, this.#to] = [this.#to, this.#from];
     this.#low = 0;
     this.#width = width;
   }

@@ -1,79 +1,133 @@
 /** KeyValues that are held in memory to be sorted by their values. Each is compared many times, so its value is looked for only once. */
 import { EMPTY } from '../base/bytes.ts';
 import type { Borrower } from './backend.ts';
-import { valueOf } from './key-value.ts';
+import { KeyValueHead } from './key-value.ts';
 
 /** Blocks begin small, because most sorted ranges are short. */
 const BLOCK_BYTES_MIN = 1024;
 const BLOCK_BYTES_MAX = 64 * 1024;
+/** So many bytes fit into one of V8's small integers. */
+const LEAD_BYTES = 3;
+/** Values are compared so many bytes at a time. */
+const WORD_BYTES = 8;
+/** The map of leads stops growing at this size, because a Map grows in one step that nothing can interrupt. */
+const LEADS_MAX = 4096;
 
-export interface LoadedKeyValue {
-  /** The encoded KeyValue. */
-  readonly kv: Uint8Array;
-  /** The first three bytes of its value as a number. They decide many comparisons without a look at memory that lies far away. */
-  readonly lead: number;
-  /** Its value is `length` bytes of `view`, from `start` on. */
-  readonly view: DataView;
+interface Place {
+  /** The encoded KeyValue is in `block`, from `start` to `end`. A view for each would keep the garbage collector busy. */
+  readonly block: Uint8Array;
   readonly start: number;
-  readonly length: number;
-  /** Another one that was found to have the same value. Following these links never leads in a circle. */
-  same: LoadedKeyValue | undefined;
+  readonly end: number;
+  /** This is the same memory as `block`. */
+  readonly words: BigInt64Array;
+  /** The value begins here in `block`, at a multiple of WORD_BYTES. */
+  readonly valueStart: number;
+  readonly valueLength: number;
 }
 
-/** Copies the KeyValues that it is lent end to end into blocks: memory of its own for each would cost more than sorting it. */
-export class KeyValueLoader implements Borrower {
-  last: LoadedKeyValue | undefined;
+/**
+ * Copies the KeyValues that it is lent into blocks, and numbers them from 0. What most comparisons need stands in arrays of
+ * numbers, which stay in the processor's cache where objects would not.
+ */
+export class ValueOrder implements Borrower {
+  readonly #places: Place[] = [];
+  /** The lead of a value is its first bytes as a number. */
+  readonly #leads: number[] = [];
+  /** Each has the number of another that was found to have the same value, or else its own. These links form no other circles. */
+  readonly #same: number[] = [];
+  readonly #firstByLead = new Map<number, number>();
+  readonly #head = new KeyValueHead();
   #blockBytes = BLOCK_BYTES_MIN;
   #block = EMPTY;
-  #view = new DataView(EMPTY.buffer);
+  #words = new BigInt64Array(0);
   #used = 0;
 
   take(bytes: Uint8Array, start: number, end: number): void {
-    const length = end - start;
-    if (this.#used + length > this.#block.length) {
-      this.#blockBytes = Math.min(2 * this.#blockBytes, BLOCK_BYTES_MAX);
-      // A large one gets a block of its size, because the rest of a usual block might be too small for the next.
-      this.#block = new Uint8Array(4 * length > this.#blockBytes ? length : this.#blockBytes);
-      this.#view = new DataView(this.#block.buffer);
-      this.#used = 0;
+    const place = this.#copy(bytes, start, end);
+    const lead = leadOf(place);
+    const number = this.#places.length;
+    this.#places.push(place);
+    this.#leads.push(lead);
+    this.#same.push(number);
+    // Equal values have to be read to their ends once. That is quickest now, while this one is in the processor's cache.
+    const alike = this.#firstByLead.get(lead);
+    if (alike !== undefined) this.compare(alike, number);
+    else if (this.#firstByLead.size < LEADS_MAX) this.#firstByLead.set(lead, number);
+  }
+
+  lend(number: number, borrower: Borrower): void {
+    const { block, start, end } = this.#places[number] as Place;
+    borrower.take(block, start, end);
+  }
+
+  /** As compareBytes of the two values. Equal values take longest to compare, so it remembers which are. */
+  compare(first: number, second: number): number {
+    const byLead = (this.#leads[first] as number) - (this.#leads[second] as number);
+    if (byLead !== 0) return byLead;
+    const a = this.#representative(first);
+    const b = this.#representative(second);
+    if (a === b) return 0;
+    const difference = compareValues(this.#places[a] as Place, this.#places[b] as Place);
+    if (difference === 0) this.#same[b] = a;
+    return difference;
+  }
+
+  /** The one that stands for all that are known to have this value (union-find, with path halving). */
+  #representative(number: number): number {
+    const same = this.#same;
+    let at = number;
+    while (same[at] !== at) {
+      same[at] = same[same[at] as number] as number;
+      at = same[at] as number;
     }
-    const kv = this.#block.subarray(this.#used, this.#used + length);
-    kv.set(bytes.subarray(start, end));
-    this.#used += length;
-    const value = valueOf(kv);
-    const lead = ((value[0] ?? 0) << 16) | ((value[1] ?? 0) << 8) | (value[2] ?? 0);
-    this.last = { kv, lead, view: this.#view, start: value.byteOffset, length: value.length, same: undefined };
+    return at;
+  }
+
+  #copy(bytes: Uint8Array, from: number, to: number): Place {
+    const head = this.#head;
+    head.read(bytes, from, to);
+    this.#reserve(to - from + WORD_BYTES);
+    const bytesBeforeValue = head.valueStart - from;
+    const valueStart = wordsFor(this.#used + bytesBeforeValue) * WORD_BYTES;
+    const valueLength = head.valueEnd - head.valueStart;
+    const start = valueStart - bytesBeforeValue;
+    this.#block.set(bytes.subarray(from, to), start);
+    this.#used = start + to - from;
+    return { block: this.#block, start, end: this.#used, words: this.#words, valueStart, valueLength };
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#used + bytes <= this.#block.length) return;
+    this.#blockBytes = Math.min(2 * this.#blockBytes, BLOCK_BYTES_MAX);
+    // A large one gets a block of its size, because the rest of a usual block might be too small for the next.
+    this.#words = new BigInt64Array(wordsFor(4 * bytes > this.#blockBytes ? bytes : this.#blockBytes));
+    this.#block = new Uint8Array(this.#words.buffer);
+    this.#used = 0;
   }
 }
 
-/** As compareBytes of the two values. Equal values take longest to compare, so it remembers which are. */
-export function compareValues(first: LoadedKeyValue, second: LoadedKeyValue): number {
-  if (first.lead !== second.lead) return first.lead - second.lead;
-  const a = representative(first);
-  const b = representative(second);
-  if (a === b) return 0;
-  const difference = firstDifference(a.view, a.start, b.view, b.start, Math.min(a.length, b.length));
-  if (difference !== 0) return difference;
-  if (a.length === b.length) b.same = a;
-  return a.length - b.length;
+function wordsFor(bytes: number): number {
+  return Math.ceil(bytes / WORD_BYTES);
 }
 
-function firstDifference(a: DataView, aStart: number, b: DataView, bStart: number, length: number): number {
-  let i = 0;
-  while (i < length - 3 && a.getInt32(aStart + i, true) === b.getInt32(bStart + i, true)) i += 4;
-  for (; i < length; i++) {
-    const difference = a.getUint8(aStart + i) - b.getUint8(bStart + i);
+function leadOf({ block, valueStart, valueLength }: Place): number {
+  let lead = 0;
+  for (let i = 0; i < LEAD_BYTES; i++) lead = (lead << 8) | (i < valueLength ? (block[valueStart + i] as number) : 0);
+  return lead;
+}
+
+function compareValues(a: Place, b: Place): number {
+  const length = Math.min(a.valueLength, b.valueLength);
+  const aWords = a.words;
+  const bWords = b.words;
+  const aFirst = (a.valueStart / WORD_BYTES) | 0;
+  const bFirst = (b.valueStart / WORD_BYTES) | 0;
+  const whole = (length / WORD_BYTES) | 0;
+  let equal = 0;
+  while (equal < whole && aWords[aFirst + equal] === bWords[bFirst + equal]) equal++;
+  for (let i = equal * WORD_BYTES; i < length; i++) {
+    const difference = (a.block[a.valueStart + i] as number) - (b.block[b.valueStart + i] as number);
     if (difference !== 0) return difference;
   }
-  return 0;
-}
-
-/** The one that stands for all that are known to have this value (union-find, with path halving). */
-function representative(loaded: LoadedKeyValue): LoadedKeyValue {
-  let at = loaded;
-  while (at.same !== undefined) {
-    at.same = at.same.same ?? at.same;
-    at = at.same;
-  }
-  return at;
+  return a.valueLength - b.valueLength;
 }

@@ -239,7 +239,11 @@ function rangeInSlices(rig: StoreRig, random: SeededRandom): void {
     () => rig.model.range(query),
     () => undefined,
   );
-  const job = rig.store.rangeJob(toQuery(query));
+  const lent: Uint8Array[] = [];
+  const take = (bytes: Uint8Array, start: number, end: number): void =>
+    void lent.push(Uint8Array.from(bytes.subarray(start, end)));
+  const lends = random.below(2) === 0;
+  const job = rig.store.rangeJob(toQuery(query), lends ? { take } : undefined);
   const both = bothOrError(
     () => runJob(job, random, () => meanwhile(rig, random)),
     () => undefined,
@@ -248,7 +252,7 @@ function rangeInSlices(rig: StoreRig, random: SeededRandom): void {
     assert.equal('errors' in both && both.errors[0], 'errors' in expected && expected.errors[0]);
     return;
   }
-  expectSameRange({ a: both.a, b: expected.a }, query);
+  expectSameRange({ a: lends ? { ...both.a, kvs: lent } : both.a, b: expected.a }, query);
 }
 
 /** Everything that can be read, at every revision that can be read. */

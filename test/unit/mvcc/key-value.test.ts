@@ -7,7 +7,7 @@ import {
   encodeKeyValue,
   encodeTombstone,
   keyOf,
-  valueOf,
+  KeyValueHead,
 } from '../../../src/mvcc/key-value.ts';
 import { toHex } from '../../support/hex.ts';
 
@@ -29,7 +29,10 @@ describe('KeyValue bytes', () => {
           expect(toHex(kv)).toBe(toHex(encodeGenerated(fields)));
           expect(decodeKeyValue(kv)).toEqual(fields);
           expect(toBinaryString(keyOf(kv))).toBe(text);
-          expect(toHex(valueOf(kv))).toBe(toHex(value));
+          const head = new KeyValueHead();
+          const amid = Buffer.concat([Buffer.of(9), kv, Buffer.of(9)]);
+          head.read(amid, 1, 1 + kv.length);
+          expect(toHex(amid.subarray(head.valueStart, head.valueEnd))).toBe(toHex(value));
           cases++;
         }
       }

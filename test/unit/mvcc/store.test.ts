@@ -312,3 +312,20 @@ describe('MvccStore', () => {
     expect([keys(7n), keys(8n)]).toEqual([[], ['b']]);
   });
 });
+
+test.each([0, 1, 4])('a range that descends by target %d gives few large values in a step', (sortTarget) => {
+  const rig = StoreRig.inMemory();
+  for (let i = 0; i < 20; i++) put(rig, `k${i}`, 'v'.repeat(100_000));
+  let given = 0;
+  const job = rig.store.rangeJob(
+    { ...toQuery(modelQuery('k', 'l')), sortOrder: 2, sortTarget },
+    { take: () => given++ },
+  );
+  for (let done = false; !done;) {
+    const before = given;
+    done = job.step(50);
+    expect(given - before).toBeLessThanOrEqual(2);
+  }
+  job.close();
+  expect(given).toBe(20);
+});
