@@ -33,6 +33,8 @@ export class StreamReader {
   #isStopped = false;
   /** Dials that have to be refused before the peer counts as gone; undefined unless a stream that stood has just ended. */
   #refusalsUntilGone: number | undefined;
+  /** A dial was cut off since the stream ended. What does so again is no process that ends, but a proxy, for example. */
+  #wasCutOff = false;
   /** Since when the stream stands; undefined while it does not. */
   #upSinceMs: number | undefined;
 
@@ -75,6 +77,8 @@ export class StreamReader {
     });
     request.on('response', (incoming) => {
       response = incoming;
+      this.#refusalsUntilGone = undefined;
+      this.#wasCutOff = false;
       // What breaks a running stream shows here, not on the request.
       incoming.on('error', (error) => {
         reason = error.message;
@@ -131,7 +135,10 @@ export class StreamReader {
   #noteFailedDial(code: string): void {
     if (this.#refusalsUntilGone === undefined || this.#isStopped) return;
     if (NOBODY_THERE.has(code)) this.#refusalsUntilGone--;
-    else this.#refusalsUntilGone = CUT_OFF.has(code) ? this.#parts.urls.count : undefined;
+    else if (CUT_OFF.has(code) && !this.#wasCutOff) {
+      this.#wasCutOff = true;
+      this.#refusalsUntilGone = this.#parts.urls.count;
+    } else this.#refusalsUntilGone = undefined;
     if (this.#refusalsUntilGone !== 0) return;
     this.#refusalsUntilGone = undefined;
     this.#parts.context.handler.reportGone(this.#parts.peer);

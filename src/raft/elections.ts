@@ -10,7 +10,8 @@ import { NONE } from './types.ts';
 /** Marks a vote request that the leader itself asked for, which leader stickiness must let through. */
 const CAMPAIGN_TRANSFER = utf8Encode('CampaignTransfer');
 
-export type CampaignKind = 'timeout' | 'transfer';
+/** A suspicion that the leader is gone may be wrong, so it always begins with a pre-vote, which disturbs nobody. */
+export type CampaignKind = 'timeout' | 'suspicion' | 'transfer';
 
 /** Starts an election unless this member leads, may not be elected, or would do so under an outdated configuration. */
 export function campaign(state: RaftState, kind: CampaignKind): boolean {
@@ -27,7 +28,7 @@ export function campaign(state: RaftState, kind: CampaignKind): boolean {
     return false;
   }
   // A transfer is wanted by the leader, so there is nothing to find out first.
-  if (state.limits.preVote && kind === 'timeout') startPreVote(state);
+  if (kind === 'suspicion' || (state.limits.preVote && kind === 'timeout')) startPreVote(state);
   else startVote(state, kind);
   return true;
 }

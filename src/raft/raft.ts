@@ -169,8 +169,8 @@ export class Raft {
    * Starts an election now. False if this member leads already, is no voter, or has still to apply a committed
    * configuration change or to install a snapshot.
    */
-  campaign(): boolean {
-    return campaign(this.#state, 'timeout');
+  campaign(kind: 'timeout' | 'suspicion' = 'timeout'): boolean {
+    return campaign(this.#state, kind);
   }
 
   /** Takes in a message from another member. What does not concern the current state is ignored, as Raft demands. */

@@ -16,7 +16,7 @@ const NOTICE_MS = 20;
 const HEAD_START_MS = 100;
 /**
  * Each stands up to so many times. The only one whose log is long enough may have asked before the others had the news, and they
- * cannot win in its place. After that the election timeout is near.
+ * cannot win in its place.
  */
 const TURNS = 3;
 
@@ -44,13 +44,14 @@ export class Succession {
     onChange();
     if (!isVoter(configuration, raft.id)) return;
     const voters = new Set([...configuration.voters, ...configuration.votersOutgoing]);
-    const before = [...voters].filter((voter) => voter !== id && voter < raft.id).length;
-    const roundMs = (voters.size - 1) * HEAD_START_MS;
+    voters.delete(id);
+    const before = [...voters].filter((voter) => voter < raft.id).length;
+    const roundMs = voters.size * HEAD_START_MS;
     const stand = (turn: number): void => {
       // A candidate and a leader have a later term, so this is a follower or one whose pre-vote has no result.
       if (raft.leader !== NONE || raft.term !== term) return;
       if (turn < TURNS) this.#cancel = clock.after(roundMs, () => stand(turn + 1));
-      raft.campaign();
+      raft.campaign('suspicion');
       onChange();
     };
     this.#cancel?.();

@@ -14,14 +14,17 @@ async function end(cluster: ClusterRig, id: number, told: readonly number[]): Pr
   for (const other of told) cluster.member(other).node.reportGone(BigInt(id));
 }
 
-test('the voter with the lowest id takes over long before an election timeout', async () => {
-  const cluster = new ClusterRig(3);
-  await end(cluster, 2, [1, 3]);
-  expect(leaders(cluster, [1, 3])).toEqual([0n, 0n]);
-  await cluster.advance(100);
-  expect(leaders(cluster, [1, 3])).toEqual([1n, 1n]);
-  expect(ELECTION_MS).toBeGreaterThan(500);
-});
+test.each([true, false])(
+  'the lowest id takes over long before an election timeout, with --pre-vote=%s',
+  async (preVote) => {
+    const cluster = new ClusterRig(3, { preVote });
+    await end(cluster, 2, [1, 3]);
+    expect(leaders(cluster, [1, 3])).toEqual([0n, 0n]);
+    await cluster.advance(100);
+    expect(leaders(cluster, [1, 3])).toEqual([1n, 1n]);
+    expect(ELECTION_MS).toBeGreaterThan(500);
+  },
+);
 
 test('if that one does not, the next one does', async () => {
   const cluster = new ClusterRig(5);
@@ -60,9 +63,11 @@ test.each([40, 130, 300])(
   },
 );
 
-test('false news changes nothing: the others refuse, and the next heartbeat makes the leader known again', async () => {
-  const cluster = new ClusterRig(3);
+test.each([true, false])('false news changes nothing, with --pre-vote=%s: the others refuse', async (preVote) => {
+  const cluster = new ClusterRig(3, { preVote });
   await cluster.elect(3);
+  // The news comes between two heartbeats.
+  await cluster.advance(30);
   const { term } = cluster.member(3).node;
   cluster.member(1).node.reportGone(3n);
   await cluster.advance(ELECTION_MS);

@@ -100,7 +100,7 @@ export class NodeRig {
   readonly activeSince = new Map<bigint, number>();
   outbox: Message[] = [];
 
-  constructor(id: bigint, voters: readonly bigint[]) {
+  constructor(id: bigint, voters: readonly bigint[], preVote = true) {
     this.id = id;
     this.log = new HeldLog(this.clock);
     this.raft = new Raft({
@@ -108,7 +108,7 @@ export class NodeRig {
       electionTicks: ELECTION_TICKS,
       heartbeatTicks: 1,
       random: new SeededRandom(Number(id)),
-      preVote: true,
+      preVote,
       checkQuorum: true,
       maxSizePerMessageBytes: 1 << 20,
       inflightMessagesMax: 64,
@@ -241,9 +241,9 @@ export class ClusterRig {
   readonly cutOff = new Set<bigint>();
   readonly #inboxes = new Map<bigint, Message[]>();
 
-  constructor(count: number) {
+  constructor(count: number, { preVote = true } = {}) {
     const ids = Array.from({ length: count }, (_, at) => BigInt(at + 1));
-    this.members = ids.map((id) => new NodeRig(id, ids));
+    this.members = ids.map((id) => new NodeRig(id, ids, preVote));
   }
 
   member(id: number): NodeRig {
