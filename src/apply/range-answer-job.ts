@@ -2,7 +2,7 @@
 import type { Reader } from '../mvcc/backend.ts';
 import { handedRangeJob, type HandedRange } from '../mvcc/handed-range.ts';
 import { type ChunkCut, ChunkTaker } from '../mvcc/range-chunk.ts';
-import type { KeyValueTaker, RangeResult } from '../mvcc/range.ts';
+import type { KeyValueTaker, RangeJob } from '../mvcc/range.ts';
 import type { Job } from '../ports/job.ts';
 import { RangeResponseBuilder } from './range-response-builder.ts';
 
@@ -24,16 +24,21 @@ export interface RangeAnswer {
 export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
   readonly #builder = new RangeResponseBuilder();
   readonly #chunk: ChunkTaker | undefined;
-  readonly #range: Job<RangeResult>;
+  readonly #range: RangeJob;
 
   /** `read`: begins the range, which shows its KeyValues to the taker. `chunkBytes`: see ChunkTaker. */
-  constructor(read: (taker: KeyValueTaker) => Job<RangeResult>, chunkBytes?: number) {
+  constructor(read: (taker: KeyValueTaker) => RangeJob, chunkBytes?: number) {
     if (chunkBytes !== undefined) this.#chunk = new ChunkTaker(this.#builder, chunkBytes);
     this.#range = read(this.#chunk ?? this.#builder);
   }
 
   get heldBytes(): number {
-    return this.#builder.heldBytes;
+    return this.#builder.heldBytes + this.sortBytes;
+  }
+
+  /** The part of heldBytes that is not of the message: see RangeJob. */
+  get sortBytes(): number {
+    return this.#range.sortBytes;
   }
 
   /** See PieceWriter. */

@@ -30,6 +30,8 @@ export interface FromReader {
   readonly id: number;
   /** Of a range's answer, in the order in which they come; of history the fields, then the facts. */
   readonly pieces: readonly Uint8Array[];
+  /** What the thread holds in order to sort this range. */
+  readonly sortBytes?: number;
   /** Nothing follows, and the pages are not read any more. */
   readonly end?: ReadEnd | undefined;
 }

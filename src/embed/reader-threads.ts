@@ -48,7 +48,7 @@ export interface PagesSource {
 
 /** Hears what a thread makes of something that it was given. */
 interface Listener {
-  come(pieces: readonly Uint8Array[], end: ReadEnd | undefined): void;
+  come(pieces: readonly Uint8Array[], end: ReadEnd | undefined, sortBytes?: number): void;
 }
 
 interface Thread {
@@ -180,7 +180,7 @@ export class ReaderThreads implements Readers {
       if (message.end !== undefined) thread.given.delete(message.id);
       // A thread that waits for work is no reason for the process to stay.
       if (thread.given.size === 0) worker.unref();
-      listener?.come(message.pieces, message.end);
+      listener?.come(message.pieces, message.end, message.sortBytes);
     });
     worker.on('error', (reason) => {
       error = asError(reason);
@@ -208,7 +208,8 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
   readonly #shared: SharedPages;
   readonly #want: (isWanted: boolean) => void;
   readonly #pieces: Uint8Array[] = [];
-  heldBytes = 0;
+  #pieceBytes = 0;
+  #sortBytes = 0;
   /** Portions that have come and that next() has not told of. */
   #untold = 0;
   #end: ReadEnd | undefined;
@@ -221,7 +222,12 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
     this.#want = want;
   }
 
-  come(pieces: readonly Uint8Array[], end: ReadEnd | undefined): void {
+  get heldBytes(): number {
+    return this.#pieceBytes + this.#sortBytes;
+  }
+
+  come(pieces: readonly Uint8Array[], end: ReadEnd | undefined, sortBytes = 0): void {
+    this.#sortBytes = sortBytes;
     if (end !== undefined) {
       this.#end = end;
       this.#shared.close();
@@ -229,7 +235,7 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
     if (this.#isClosed) return;
     for (const piece of pieces) {
       this.#pieces.push(piece);
-      this.heldBytes += piece.buffer.byteLength;
+      this.#pieceBytes += piece.buffer.byteLength;
     }
     this.#untold++;
     this.#wake?.();

@@ -83,15 +83,18 @@ function end({ id, job, view }: Running, pieces: readonly Uint8Array[], how: Rea
 function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: PageView): Running {
   const job = handedAnswerJob(range, view);
   let credit = PORTIONS_AHEAD;
+  // Memory for sorting is told of in portions too, so that a range waits for room before it takes more.
+  let toldSortBytes = 0;
   const go: Running['go'] = () => {
     const startMs = performance.now();
     while (!job.step(STEP_UNITS)) {
-      if (job.heldBytes < PORTION_BYTES) {
+      if (job.heldBytes - toldSortBytes < PORTION_BYTES) {
         if (performance.now() - startMs > TURN_MS) return undefined;
         continue;
       }
       credit--;
-      tell({ id, pieces: job.takeComplete() });
+      toldSortBytes = job.sortBytes;
+      tell({ id, pieces: job.takeComplete(), sortBytes: toldSortBytes });
       return undefined;
     }
     const { builder, count, more, cut } = job.result();

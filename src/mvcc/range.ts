@@ -85,7 +85,7 @@ export function lendKeyValue(reader: Reader, version: KeyVersion, borrower: Borr
   assert(found, 'indexed version has no row', { main: version.main, sub: version.sub });
 }
 
-/** Range within the call. `borrower`: as in RangeOptions. */
+/** Range within the call. `borrower`: as in RangeOptions, but a single key without its value may be in the result all the same. */
 export function rangeNow(source: RangeSource, query: RangeQuery, borrower?: Borrower): RangeResult {
   if (query.rangeEnd.length === 0 && !hasFilters(query)) {
     const at = readRevision(source, query.revision);
@@ -120,6 +120,8 @@ interface Selected {
 
 /** So many keys are found before their values are fetched, because each switch between the two makes LMDB seek again. */
 const BURST_KEYS = 64;
+/** The objects of a key that waits to be put in order take about so much. */
+const SELECTED_BYTES = 200;
 
 /** Gets KeyValues one by one. */
 export interface KeyValueTaker extends Borrower {
@@ -191,6 +193,11 @@ export class RangeJob implements Job<RangeResult> {
     this.#isBare = this.#isPlain && !query.keysOnly && !hasFilters(query);
     this.#borrower = options.borrower;
     this.#fullCount = options.count;
+  }
+
+  /** What it holds in order to sort or to reverse. That grows with the interval, whatever the limit is. */
+  get sortBytes(): number {
+    return this.#selected.length * SELECTED_BYTES + (this.#values?.bytes ?? 0);
   }
 
   step(units: number): boolean {

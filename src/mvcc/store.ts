@@ -199,10 +199,10 @@ export class MvccStore implements RangeSource {
   }
 
   /**
-   * Range in slices. Its first step fixes the revision, and throws Compacted or FutureRev. `borrower` gets the KeyValues of a
-   * range in key order as they are read; then they are not in the result. `parts`: see RangeJob.
+   * Range in slices. Its first step fixes the revision, and throws Compacted or FutureRev. `borrower` gets the KeyValues
+   * one by one; then they are not in the result. `parts`: see RangeJob.
    */
-  rangeJob(query: RangeQuery, borrower?: Borrower, parts?: readonly Part[]): Job<RangeResult> {
+  rangeJob(query: RangeQuery, borrower?: Borrower, parts?: readonly Part[]): RangeJob {
     this.totals.ranges++;
     return new RangeJob(this, query, { borrower, parts });
   }

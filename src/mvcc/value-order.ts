@@ -41,6 +41,12 @@ export class ValueOrder implements Borrower {
   #block = EMPTY;
   #words = new BigInt64Array(0);
   #used = 0;
+  #bytes = 0;
+
+  /** What the blocks take in memory. */
+  get bytes(): number {
+    return this.#bytes;
+  }
 
   take(bytes: Uint8Array, start: number, end: number): void {
     const place = this.#copy(bytes, start, end);
@@ -102,6 +108,7 @@ export class ValueOrder implements Borrower {
     // A large one gets a block of its size, because the rest of a usual block might be too small for the next.
     this.#words = new BigInt64Array(wordsFor(4 * bytes > this.#blockBytes ? bytes : this.#blockBytes));
     this.#block = new Uint8Array(this.#words.buffer);
+    this.#bytes += this.#block.length;
     this.#used = 0;
   }
 }

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { RangeAnswerJob } from '../../src/apply/range-answer-job.ts';
 import { must } from '../../src/base/assert.ts';
 import { concatBytes, fromBinaryString } from '../../src/base/bytes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
@@ -143,6 +144,28 @@ test('a hash and a snapshot are of the moment in which they were asked for', { t
 function fail(message: string, fields?: object): void {
   throw new Error(`${message} ${JSON.stringify(fields)}`);
 }
+
+test('what is held for sorting counts, however little is answered, and grows no further than it is let', async () => {
+  write(new SeededRandom(7), 3 * KEYS);
+  await rig.flushed();
+  await readyThread();
+  const bytes = rig.store.range(ALL).kvs.reduce((sum, kv) => sum + kv.length, 0);
+  const query = { ...ALL, limit: 1, sortOrder: 1, sortTarget: 4 };
+
+  const here = new RangeAnswerJob((taker) => rig.store.rangeJob(query, taker));
+  while (!here.step(100));
+  const heldHere = here.heldBytes;
+  here.close();
+  expect(heldHere).toBeGreaterThan(bytes);
+
+  const there = must(begin(query), 'read');
+  await there.next();
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  const heldThere = there.heldBytes;
+  expect(await finish(there)).toEqual(expected(query));
+  expect(heldThere).toBeGreaterThan(bytes / 10);
+  expect(heldThere).toBeLessThan(bytes * 0.7);
+});
 
 test('reads that nobody waits for any more let the file go', async () => {
   write(new SeededRandom(6), KEYS);

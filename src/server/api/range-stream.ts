@@ -8,8 +8,7 @@ import { PieceWriter } from '../../base/piece-writer.ts';
 import type { AuthInfo } from '../../auth/auth-info.ts';
 import { SortOrder, SortTarget, type RangeRequest } from '../../gen/rpc.ts';
 import type { RangeChunk } from '../../mvcc/range-stream.ts';
-import type { RangeResult } from '../../mvcc/range.ts';
-import type { Job } from '../../ports/job.ts';
+import type { RangeJob, RangeResult } from '../../mvcc/range.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 import type { HeldBytes } from '../callers/held-bytes.ts';
@@ -116,13 +115,16 @@ async function* sorted(
   }
 }
 
-/** What it reads is counted when it is there. */
+/** Its KeyValues are counted when they are all there. */
 class SortedRange implements AnswerJob<RangeResult> {
-  readonly heldBytes = 0;
-  readonly #job: Job<RangeResult>;
+  readonly #job: RangeJob;
 
-  constructor(job: Job<RangeResult>) {
+  constructor(job: RangeJob) {
     this.#job = job;
+  }
+
+  get heldBytes(): number {
+    return this.#job.sortBytes;
   }
 
   step(units: number): boolean {
