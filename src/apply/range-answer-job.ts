@@ -38,7 +38,7 @@ export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
 
   /** The part of heldBytes that is not of the message: see RangeJob. */
   get sortBytes(): number {
-    return this.#range.sortBytes;
+    return this.#range.heldBytes;
   }
 
   /** See PieceWriter. */

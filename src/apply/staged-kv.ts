@@ -16,6 +16,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from '../gen/rpc.ts';
+import { BYTES_PER_UNIT } from '../mvcc/borrowers.ts';
 import { RangeJob } from '../mvcc/range.ts';
 import type { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
@@ -44,8 +45,6 @@ const RESPONSE_PUT_TAG = 0x12;
 const RESPONSE_DELETE_RANGE_TAG = 0x1a;
 const RESPONSE_TXN_TAG = 0x22;
 
-/** Copying so many bytes counts as one unit. */
-const BYTES_PER_UNIT = 4096;
 /** Looking whether so many operations write a key counts as one unit. */
 const LOOKS_PER_UNIT = 16;
 

@@ -38,7 +38,7 @@ export class KeyTaker implements Borrower {
 }
 
 /** Copying so many bytes counts as one unit of a job's work. */
-const BYTES_PER_UNIT = 4096;
+export const BYTES_PER_UNIT = 4096;
 
 /** Passes values on and counts the work that they make, so that a step with large ones is no longer than a step with small ones. */
 export class WorkMeter implements Borrower {

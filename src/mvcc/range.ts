@@ -195,8 +195,8 @@ export class RangeJob implements Job<RangeResult> {
     this.#fullCount = options.count;
   }
 
-  /** What it holds in order to sort or to reverse. That grows with the interval, whatever the limit is. */
-  get sortBytes(): number {
+  /** What it holds in order to sort or to reverse, without its result. That grows with the interval, whatever the limit is. */
+  get heldBytes(): number {
     return this.#selected.length * SELECTED_BYTES + (this.#values?.bytes ?? 0);
   }
 

@@ -1,6 +1,5 @@
 /** RangeStream: a range in chunks at one revision, so that a long answer is never whole in memory. */
 import { authorizeRange } from '../../apply/authorize.ts';
-import type { AnswerJob } from '../../apply/range-answer-job.ts';
 import { rangeAnswer, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { validateRange } from '../../apply/validate.ts';
 import { Code, EtcdError } from '../../base/etcd-error.ts';
@@ -8,7 +7,6 @@ import { PieceWriter } from '../../base/piece-writer.ts';
 import type { AuthInfo } from '../../auth/auth-info.ts';
 import { SortOrder, SortTarget, type RangeRequest } from '../../gen/rpc.ts';
 import type { RangeChunk } from '../../mvcc/range-stream.ts';
-import type { RangeJob, RangeResult } from '../../mvcc/range.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 import type { HeldBytes } from '../callers/held-bytes.ts';
@@ -90,7 +88,7 @@ async function* sorted(
   request: RangeRequest,
 ): AsyncGenerator<Uint8Array[]> {
   const { core, store, authenticator, limits } = server;
-  const { kvs, count, more, revision } = await large.run(caller, () => new SortedRange(store.rangeJob(request)));
+  const { kvs, count, more, revision } = await large.run(caller, () => store.rangeJob(request));
   let heldBytes = kvs.reduce((sum, kv) => sum + kv.length, 0);
   held.otherChanged(heldBytes);
   try {
@@ -112,31 +110,6 @@ async function* sorted(
     yield messageOf(builder.answer(core.header(revision), count, more));
   } finally {
     held.otherChanged(-heldBytes);
-  }
-}
-
-/** Its KeyValues are counted when they are all there. */
-class SortedRange implements AnswerJob<RangeResult> {
-  readonly #job: RangeJob;
-
-  constructor(job: RangeJob) {
-    this.#job = job;
-  }
-
-  get heldBytes(): number {
-    return this.#job.sortBytes;
-  }
-
-  step(units: number): boolean {
-    return this.#job.step(units);
-  }
-
-  result(): RangeResult {
-    return this.#job.result();
-  }
-
-  close(): void {
-    this.#job.close();
   }
 }
 
