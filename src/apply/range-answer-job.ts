@@ -1,19 +1,20 @@
 /** A range read into the message that answers it, in slices. */
-import type { Reader } from '../mvcc/backend.ts';
+import type { BlockPool } from '../base/block-pool.ts';
+import type { Borrower, Reader } from '../mvcc/backend.ts';
 import { handedRangeJob, type HandedRange } from '../mvcc/handed-range.ts';
 import { type ChunkCut, ChunkTaker } from '../mvcc/range-chunk.ts';
 import type { KeyValueTaker, RangeJob } from '../mvcc/range.ts';
 import type { Job } from '../ports/job.ts';
-import { RangeResponseBuilder } from './range-response-builder.ts';
+import { RangeBlocksBuilder } from './range-response-builder.ts';
 
 /** Reads into memory that it counts. */
 export interface AnswerJob<T> extends Job<T> {
   readonly heldBytes: number;
 }
 
-export interface RangeAnswer {
+export interface RangeAnswer<Builder> {
   /** Holds the KeyValues. */
-  readonly builder: RangeResponseBuilder;
+  readonly builder: Builder;
   readonly revision: number;
   readonly count: number;
   readonly more: boolean;
@@ -21,19 +22,22 @@ export interface RangeAnswer {
   readonly cut: ChunkCut | undefined;
 }
 
-export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
-  readonly #builder = new RangeResponseBuilder();
+export class RangeAnswerJob<Builder extends Borrower & { readonly heldBytes: number }> implements AnswerJob<
+  RangeAnswer<Builder>
+> {
+  readonly builder: Builder;
   readonly #chunk: ChunkTaker | undefined;
   readonly #range: RangeJob;
 
   /** `read`: begins the range, which shows its KeyValues to the taker. `chunkBytes`: see ChunkTaker. */
-  constructor(read: (taker: KeyValueTaker) => RangeJob, chunkBytes?: number) {
-    if (chunkBytes !== undefined) this.#chunk = new ChunkTaker(this.#builder, chunkBytes);
-    this.#range = read(this.#chunk ?? this.#builder);
+  constructor(builder: Builder, read: (taker: KeyValueTaker) => RangeJob, chunkBytes?: number) {
+    this.builder = builder;
+    if (chunkBytes !== undefined) this.#chunk = new ChunkTaker(this.builder, chunkBytes);
+    this.#range = read(this.#chunk ?? this.builder);
   }
 
   get heldBytes(): number {
-    return this.#builder.heldBytes + this.sortBytes;
+    return this.builder.heldBytes + this.sortBytes;
   }
 
   /** The part of heldBytes that is not of the message: see RangeJob. */
@@ -41,18 +45,13 @@ export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
     return this.#range.heldBytes;
   }
 
-  /** See PieceWriter. */
-  takeComplete(): Uint8Array[] {
-    return this.#builder.takeComplete();
-  }
-
   step(units: number): boolean {
     return this.#range.step(units);
   }
 
-  result(): RangeAnswer {
+  result(): RangeAnswer<Builder> {
     const { revision, count, more } = this.#range.result();
-    return { builder: this.#builder, revision, count, more, cut: this.#chunk?.cut };
+    return { builder: this.builder, revision, count, more, cut: this.#chunk?.cut };
   }
 
   close(): void {
@@ -61,6 +60,10 @@ export class RangeAnswerJob implements AnswerJob<RangeAnswer> {
 }
 
 /** Reads a range that was handed over: see handedRangeJob. */
-export function handedAnswerJob(range: HandedRange, base: Reader): RangeAnswerJob {
-  return new RangeAnswerJob((taker) => handedRangeJob(range, base, taker), range.chunkBytes);
+export function handedAnswerJob(range: HandedRange, base: Reader, pool: BlockPool): RangeAnswerJob<RangeBlocksBuilder> {
+  return new RangeAnswerJob(
+    new RangeBlocksBuilder(pool),
+    (taker) => handedRangeJob(range, base, taker),
+    range.chunkBytes,
+  );
 }

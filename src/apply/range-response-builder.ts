@@ -1,4 +1,5 @@
 /** Puts a RangeResponse together while its range is read: KeyValues go from where they are stored into the message. */
+import { BlockWriter } from '../base/block-writer.ts';
 import { PieceWriter } from '../base/piece-writer.ts';
 import { encodeRangeResponse, type ResponseHeaderInit } from '../gen/rpc.ts';
 import type { Borrower } from '../mvcc/backend.ts';
@@ -15,6 +16,13 @@ export class RangeResponseBuilder extends PieceWriter implements Borrower {
   /** The whole message in pieces, end to end. */
   answer(header: ResponseHeaderInit, count: number, more: boolean): Uint8Array[] {
     return rangeAnswer(header, this.finish(), count, more);
+  }
+}
+
+/** Writes field `kvs` alone, for an answer that is expected to be long. */
+export class RangeBlocksBuilder extends BlockWriter implements Borrower {
+  take(bytes: Uint8Array, start: number, end: number): void {
+    this.field(KVS_TAG, bytes, start, end);
   }
 }
 

@@ -36,6 +36,7 @@ import {
 import { writeOpAnswer } from './pieced-answer.ts';
 import { RangeAnswerJob } from './range-answer-job.ts';
 import { rangeOf } from './range-of.ts';
+import { RangeResponseBuilder } from './range-response-builder.ts';
 
 /** Tag of DeleteRangeResponse.prev_kvs. */
 const PREV_KVS_TAG = 0x1a;
@@ -186,7 +187,7 @@ function* rangeWork(txn: StagedTxn, request: RangeRequest): Work<readonly Uint8A
   if (request.rangeEnd.length === 0) return [encodeRangeResponse(applyRange(txn, request))];
   txn.countRange();
   const { builder, count, more } = yield* workOf(
-    new RangeAnswerJob((borrower) => new RangeJob(txn, request, { borrower })),
+    new RangeAnswerJob(new RangeResponseBuilder(), (borrower) => new RangeJob(txn, request, { borrower })),
   );
   return builder.answer({ revision: txn.revision }, count, more);
 }

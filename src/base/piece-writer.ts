@@ -1,16 +1,14 @@
 /** Puts a protobuf message together in pieces of bounded size, so that nobody ever copies it as a whole. */
-import { putFieldPrefix } from './wire.ts';
+import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from './wire.ts';
 
 /** The first piece is small, as most answers are; the others are of this size. */
 const FIRST_PIECE_BYTES = 4096;
 const PIECE_BYTES = 64 * 1024;
-/** A tag of one byte, and at most 5 bytes of length. */
-const PREFIX_BYTES_MAX = 6;
 /** A nested message up to this size is copied; a larger one keeps its pieces. */
 const COPIED_BYTES_MAX = 4096;
 
 export class PieceWriter {
-  #pieces: Uint8Array[] = [];
+  readonly #pieces: Uint8Array[] = [];
   #piece = new Uint8Array(FIRST_PIECE_BYTES);
   #used = 0;
   #endedBytes = 0;
@@ -23,7 +21,7 @@ export class PieceWriter {
   /** A field with these bytes, which are copied. `tag` is of one byte. */
   field(tag: number, bytes: Uint8Array, start = 0, end = bytes.length): void {
     let length = end - start;
-    this.#reserve(PREFIX_BYTES_MAX + length);
+    this.#reserve(FIELD_PREFIX_BYTES_MAX + length);
     const piece = this.#piece;
     piece[this.#used++] = tag;
     for (; length > 0x7f; length >>>= 7) piece[this.#used++] = (length & 0x7f) | 0x80;
@@ -34,7 +32,7 @@ export class PieceWriter {
 
   /** The head of a field of `length` bytes, which follow: by raw() and field(). */
   begin(tag: number, length: number): void {
-    this.#reserve(PREFIX_BYTES_MAX);
+    this.#reserve(FIELD_PREFIX_BYTES_MAX);
     this.#used = putFieldPrefix(this.#piece, this.#used, tag, length);
   }
 
@@ -48,7 +46,7 @@ export class PieceWriter {
   /** A field with a message that is there in pieces. They must not change afterwards. */
   message(tag: number, pieces: readonly Uint8Array[]): void {
     const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    this.#reserve(PREFIX_BYTES_MAX + (length <= COPIED_BYTES_MAX ? length : 0));
+    this.#reserve(FIELD_PREFIX_BYTES_MAX + (length <= COPIED_BYTES_MAX ? length : 0));
     this.#used = putFieldPrefix(this.#piece, this.#used, tag, length);
     if (length <= COPIED_BYTES_MAX) {
       for (const piece of pieces) {
@@ -62,14 +60,6 @@ export class PieceWriter {
     this.#piece = rest;
     for (const piece of pieces) this.#pieces.push(piece);
     this.#endedBytes += length - rest.length;
-  }
-
-  /** What is complete of it, for who wants it before the end; finish() gives the rest. Each piece is the only one in its buffer. */
-  takeComplete(): Uint8Array[] {
-    const pieces = this.#pieces;
-    this.#pieces = [];
-    this.#endedBytes = 0;
-    return pieces;
   }
 
   /** All that was written, end to end. */

@@ -467,7 +467,10 @@ function varintLength(value: number): number {
   return length;
 }
 
-/** What comes before the bytes of a field: its tag of one byte and their length, at most 5. Returns where they begin. */
+/** A tag of one byte, and at most 5 bytes of length. */
+export const FIELD_PREFIX_BYTES_MAX = 6;
+
+/** Writes what comes before the bytes of a field: its tag and their length. Returns where they begin. */
 export function putFieldPrefix(out: Uint8Array, start: number, tag: number, bytes: number): number {
   let at = start;
   let length = bytes;

@@ -10,8 +10,10 @@ import type { HistoryQuery } from '../watch/encoded-history.ts';
 export const PORTION_BYTES = 1024 ** 2;
 /** So many portions may be on their way or wait to be looked at: the next one is made meanwhile. */
 export const PORTIONS_AHEAD = 2;
+/** A thread keeps the memory for so many blocks: enough for the portions that it may be ahead, and the one that it begins. */
+export const SPARE_BLOCKS_MAX = 6;
 
-export type ToReader =
+export type ReadOrder =
   | { readonly id: number; readonly pages: StoredPages; readonly range: HandedRange }
   | { readonly id: number; readonly pages: StoredPages; readonly history: HistoryQuery }
   | {
@@ -19,16 +21,23 @@ export type ToReader =
       readonly pages: StoredPages;
       readonly task: DistantTask;
       readonly layers: readonly PackedLayer[];
-    }
+    };
+
+export type ToReader = (
+  | ReadOrder
   /** Whether one more portion of a range may come, or nothing of it is wanted any more. */
-  | { readonly id: number; readonly isWanted: boolean };
+  | { readonly id: number; readonly isWanted: boolean }
+) & {
+  /** The memory of blocks that have been sent, for the next ones. */
+  readonly spare?: readonly ArrayBuffer[];
+};
 
 /** What a thread says first: it has read its code. */
 export const READY = 'ready';
 
 export interface FromReader {
   readonly id: number;
-  /** Of a range's answer, in the order in which they come; of history the fields, then the facts. */
+  /** Of a range's answer the blocks (base/framed-block.ts), in the order in which they come; of history the fields, then the facts. */
   readonly pieces: readonly Uint8Array[];
   /** What the thread holds in order to sort this range. */
   readonly sortBytes?: number;

@@ -4,6 +4,9 @@
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
+import { BlockPool } from '../base/block-pool.ts';
+import { BLOCK_BYTES, FramedBlock } from '../base/framed-block.ts';
+import { reuseAfterwards } from '../base/shared-memory.ts';
 import { asError, messageOf } from '../base/thrown.ts';
 import type { StoredBackend } from '../mvcc/backend.ts';
 import type { HandedRange } from '../mvcc/handed-range.ts';
@@ -23,12 +26,23 @@ import {
 import { LmdbBackend } from '../storage/lmdb/backend.ts';
 import type { SharedPages } from '../storage/lmdb/shared-pages.ts';
 import type { EncodedHistory, HistoryQuery } from '../watch/encoded-history.ts';
-import { READY, type FromReader, type ReadEnd, type ToReader } from './reader-messages.ts';
+import {
+  READY,
+  SPARE_BLOCKS_MAX,
+  type FromReader,
+  type ReadEnd,
+  type ReadOrder,
+  type ToReader,
+} from './reader-messages.ts';
+import { tidyTimer } from './tidy-timer.ts';
 
 /** More are of no use: the main thread sends what they read. */
 const THREADS_MAX = 8;
 /** A busy one takes about 40 MB. In little memory there are fewer of them, or none. */
 const MEMORY_PER_THREAD = 256 * 1024 ** 2;
+/** The blocks of answers that were sent are kept for the next ones, up to this size and this share of the memory. */
+const POOL_BYTES_MAX = 64 * 1024 ** 2;
+const POOL_SHARE_MAX = 1 / 32;
 
 /** undefined: none are wanted, or the machine is too small for them. */
 export function openReaderThreads(
@@ -56,6 +70,8 @@ interface Thread {
   /** It has read its code. */
   isReady: boolean;
   readonly given: Map<number, Listener>;
+  /** How many blocks have come from it that it was not given new memory for. */
+  owed: number;
 }
 
 export class ReaderThreads implements Readers {
@@ -64,6 +80,17 @@ export class ReaderThreads implements Readers {
   readonly #threadsMax: number;
   readonly #logger: LimitedLogger;
   readonly #threads = new Set<Thread>();
+  /**
+   * The memory waits here and not in the threads. V8 collects this thread's whole heap whenever its array buffers have grown by some 16 MB
+   * from their lowest level, which would be for nearly every long answer.
+   */
+  readonly #pool = new BlockPool(
+    Math.floor(Math.min(POOL_BYTES_MAX, memoryLimitBytes() * POOL_SHARE_MAX) / BLOCK_BYTES),
+  );
+  readonly #tidyLater = tidyTimer(() => {
+    this.#pool.dropUnused();
+    return this.#pool.size > 0;
+  });
   #nextId = 1;
   #isStopped = false;
 
@@ -84,8 +111,8 @@ export class ReaderThreads implements Readers {
     if (ready === undefined) return undefined;
     const { thread, shared } = ready;
     const id = this.#nextId++;
-    const reading = new Reading(shared, (isWanted) => tell(thread, { id, isWanted }));
-    give(thread, { id, range, pages: shared.pages }, reading);
+    const reading = new Reading(shared, (isWanted) => this.#tell(thread, { id, isWanted }), this.#reuse);
+    this.#give(thread, { id, range, pages: shared.pages }, reading);
     return reading;
   }
 
@@ -100,8 +127,25 @@ export class ReaderThreads implements Readers {
           resolve({ fields, facts: new Float64Array(facts.buffer), nextRev: end.nextRev });
         } else reject(new Error(end !== undefined && 'error' in end ? end.error : 'history without an answer'));
       };
-      give(thread, { id: this.#nextId++, history, pages: shared.pages }, { come });
+      this.#give(thread, { id: this.#nextId++, history, pages: shared.pages }, { come });
     });
+  }
+
+  readonly #reuse = (buffer: ArrayBuffer): void => {
+    this.#pool.give(buffer);
+    this.#tidyLater();
+  };
+
+  #give(thread: Thread, order: ReadOrder, listener: Listener): void {
+    thread.given.set(order.id, listener);
+    thread.worker.ref();
+    this.#tell(thread, order);
+  }
+
+  #tell(thread: Thread, message: ToReader): void {
+    const spare = this.#pool.takeSpare(thread.owed);
+    thread.owed -= spare.length;
+    thread.worker.postMessage({ ...message, spare } satisfies ToReader, spare);
   }
 
   #ready(): { readonly thread: Thread; readonly shared: SharedPages } | undefined {
@@ -141,7 +185,7 @@ export class ReaderThreads implements Readers {
           if (end !== undefined && 'answer' in end) resolve(end.answer);
           else reject(new Error(end !== undefined && 'error' in end ? end.error : 'a task without an answer'));
         };
-        give(thread, { id: this.#nextId++, task, layers, pages: shared.pages }, { come });
+        this.#give(thread, { id: this.#nextId++, task, layers, pages: shared.pages }, { come });
       });
     return { run: run as HeldBackend['run'], release };
   }
@@ -167,7 +211,7 @@ export class ReaderThreads implements Readers {
   #start(): Thread | undefined {
     const worker = this.#orNone(() => new Worker(workerUrl(import.meta.url, './reader-worker.ts')));
     if (worker === undefined) return undefined;
-    const thread: Thread = { worker, isReady: false, given: new Map() };
+    const thread: Thread = { worker, isReady: false, given: new Map(), owed: 0 };
     this.#threads.add(thread);
     let error = new Error('the thread that reads the database has ended');
     worker.unref();
@@ -176,6 +220,8 @@ export class ReaderThreads implements Readers {
         thread.isReady = true;
         return;
       }
+      const blocks = message.pieces.filter(({ buffer }) => buffer.byteLength === BLOCK_BYTES);
+      thread.owed = Math.min(thread.owed + blocks.length, SPARE_BLOCKS_MAX);
       const listener = thread.given.get(message.id);
       if (message.end !== undefined) thread.given.delete(message.id);
       // A thread that waits for work is no reason for the process to stay.
@@ -193,20 +239,10 @@ export class ReaderThreads implements Readers {
   }
 }
 
-function tell({ worker }: Thread, message: ToReader): void {
-  // oxlint-disable-next-line unicorn/require-post-message-target-origin
-  worker.postMessage(message);
-}
-
-function give(thread: Thread, message: ToReader, listener: Listener): void {
-  thread.given.set(message.id, listener);
-  thread.worker.ref();
-  tell(thread, message);
-}
-
 class Reading implements DistantRead<DistantAnswer>, Listener {
   readonly #shared: SharedPages;
   readonly #want: (isWanted: boolean) => void;
+  readonly #reuse: (buffer: ArrayBuffer) => void;
   readonly #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
   #sortBytes = 0;
@@ -216,8 +252,9 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
   #wake: (() => void) | undefined;
   #isClosed = false;
 
-  /** `want`: tells the thread whether it may go on. */
-  constructor(shared: SharedPages, want: (isWanted: boolean) => void) {
+  /** `want`: tells the thread whether it may go on. `reuse` gets the memory of each block that has been sent. */
+  constructor(shared: SharedPages, want: (isWanted: boolean) => void, reuse: (buffer: ArrayBuffer) => void) {
+    this.#reuse = reuse;
     this.#shared = shared;
     this.#want = want;
   }
@@ -226,16 +263,17 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
     return this.#pieceBytes + this.#sortBytes;
   }
 
-  come(pieces: readonly Uint8Array[], end: ReadEnd | undefined, sortBytes = 0): void {
+  come(blocks: readonly Uint8Array[], end: ReadEnd | undefined, sortBytes = 0): void {
     this.#sortBytes = sortBytes;
     if (end !== undefined) {
       this.#end = end;
       this.#shared.close();
     }
     if (this.#isClosed) return;
-    for (const piece of pieces) {
-      this.#pieces.push(piece);
-      this.#pieceBytes += piece.buffer.byteLength;
+    for (const block of blocks) {
+      reuseAfterwards(block, this.#reuse);
+      this.#pieces.push(...new FramedBlock(block).pieces);
+      this.#pieceBytes += block.buffer.byteLength;
     }
     this.#untold++;
     this.#wake?.();

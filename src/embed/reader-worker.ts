@@ -1,6 +1,7 @@
 /** The thread that src/embed/reader-threads.ts starts. Its own file, because threads begin with one. */
 import { parentPort } from 'node:worker_threads';
 import { handedAnswerJob } from '../apply/range-answer-job.ts';
+import { BlockPool } from '../base/block-pool.ts';
 import { messageOf } from '../base/thrown.ts';
 import { packedState } from '../mvcc/packed-layer.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
@@ -12,17 +13,18 @@ import {
   PORTIONS_AHEAD,
   PORTION_BYTES,
   READY,
+  SPARE_BLOCKS_MAX,
   type FromReader,
   type ReadEnd,
+  type ReadOrder,
   type ToReader,
 } from './reader-messages.ts';
+import { tidyTimer } from './tidy-timer.ts';
 
 /** Of a job, between two looks at what else there is to do. */
 const STEP_UNITS = 256;
 /** How long a task may take until others have their turn. */
 const TURN_MS = 5;
-/** What a burst of reads leaves is given back after this. */
-const IDLE_MS = 5000;
 
 interface Running {
   readonly id: number;
@@ -40,10 +42,12 @@ const running = new Map<number, Running>();
 let isScheduled = false;
 /** See PageFile. */
 const spareBlocks: Uint8Array[] = [];
-const idle = setTimeout(() => {
+const pool = new BlockPool(SPARE_BLOCKS_MAX);
+const tidyLater = tidyTimer(() => {
+  pool.dropUnused();
   if (running.size === 0) spareBlocks.length = 0;
-  else idle.refresh();
-}, IDLE_MS).unref();
+  return running.size > 0 || pool.size > 0;
+});
 
 function tell(message: FromReader): void {
   const buffers = message.pieces.map(({ buffer }) => buffer as ArrayBuffer);
@@ -75,13 +79,12 @@ function end({ id, job, view }: Running, pieces: readonly Uint8Array[], how: Rea
   running.delete(id);
   job.close();
   view.close();
-  idle.refresh();
   tell({ id, pieces, end: how });
 }
 
 /** Sends the answer in portions, no more of them than are wanted. Where little of what it reads is wanted, others have their turn in between. */
 function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: PageView): Running {
-  const job = handedAnswerJob(range, view);
+  const job = handedAnswerJob(range, view, pool);
   let credit = PORTIONS_AHEAD;
   // Memory for sorting is told of in portions too, so that a range waits for room before it takes more.
   let toldSortBytes = 0;
@@ -94,7 +97,7 @@ function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: P
       }
       credit--;
       toldSortBytes = job.sortBytes;
-      tell({ id, pieces: job.takeComplete(), sortBytes: toldSortBytes });
+      tell({ id, pieces: job.builder.takeComplete(), sortBytes: toldSortBytes });
       return undefined;
     }
     const { builder, count, more, cut } = job.result();
@@ -123,12 +126,12 @@ function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view
   return { id, view, job, isReady: () => true, go, want: () => {} };
 }
 
-function runningOf(message: Exclude<ToReader, { isWanted: boolean }>, view: PageView): Running {
+function runningOf(message: ReadOrder, view: PageView): Running {
   if ('range' in message) return readRange(message, view);
   return 'history' in message ? readHistory(message, view) : doTask(message, view);
 }
 
-function begin(message: Exclude<ToReader, { isWanted: boolean }>): void {
+function begin(message: ReadOrder): void {
   try {
     const view = new PageView(message.pages, spareBlocks);
     running.set(message.id, runningOf(message, view));
@@ -138,6 +141,8 @@ function begin(message: Exclude<ToReader, { isWanted: boolean }>): void {
 }
 
 parentPort?.on('message', (message: ToReader) => {
+  for (const buffer of message.spare ?? []) pool.give(buffer);
+  tidyLater();
   if ('pages' in message) begin(message);
   else {
     const one = running.get(message.id);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { RangeAnswerJob } from '../../src/apply/range-answer-job.ts';
+import { RangeResponseBuilder } from '../../src/apply/range-response-builder.ts';
 import { must } from '../../src/base/assert.ts';
 import { concatBytes, fromBinaryString } from '../../src/base/bytes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
@@ -152,7 +153,7 @@ test('what is held for sorting counts, however little is answered, and grows no 
   const bytes = rig.store.range(ALL).kvs.reduce((sum, kv) => sum + kv.length, 0);
   const query = { ...ALL, limit: 1, sortOrder: 1, sortTarget: 4 };
 
-  const here = new RangeAnswerJob((taker) => rig.store.rangeJob(query, taker));
+  const here = new RangeAnswerJob(new RangeResponseBuilder(), (taker) => rig.store.rangeJob(query, taker));
   while (!here.step(100));
   const heldHere = here.heldBytes;
   here.close();

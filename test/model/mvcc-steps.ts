@@ -1,6 +1,7 @@
 /** Random operations on a store and the model, each checked. */
 import assert from 'node:assert/strict';
 import { handedAnswerJob } from '../../src/apply/range-answer-job.ts';
+import { POOL, piecesOf } from '../support/blocks.ts';
 import { concatBytes, fromBinaryString, toBinaryString } from '../../src/base/bytes.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
 import { EtcdError, etcdError } from '../../src/base/etcd-error.ts';
@@ -204,8 +205,8 @@ function nextChunk(rig: StoreRig, random: SeededRandom, stream: RangeStream, kvs
   }
   const view = rig.backend.view();
   try {
-    const read = runJob(handedAnswerJob(range, view), random, between);
-    kvs.push(...decodeRangeResponse(concatBytes(...read.builder.finish())).kvs);
+    const read = runJob(handedAnswerJob(range, view, POOL), random, between);
+    kvs.push(...decodeRangeResponse(concatBytes(...piecesOf(read.builder.finish()))).kvs);
     return stream.took(read);
   } finally {
     view.close();

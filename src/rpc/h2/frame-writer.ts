@@ -4,6 +4,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { type FramedBlock, STRIDE_BYTES } from '../../base/framed-block.ts';
 import { letGo } from '../../base/shared-memory.ts';
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
 import type { ErrorCode } from './protocol.ts';
@@ -41,12 +42,16 @@ export class FrameWriter {
   #at = 0;
   /** Of the chunks that follow in this turn. */
   #chunkBytes = CHUNK_BYTES;
-  /** The chunks of this turn, and the pieces whose last bytes were borrowed in it. */
+  /** The chunks of this turn, the pieces whose last bytes were borrowed in it, and the blocks that were lent in it. */
   #chunks: Buffer[] = [];
   #spent: Uint8Array[] = [];
+  #lent: FramedBlock[] = [];
   /** The same of earlier turns. The socket may still read them, so none may be used again or freed before it is empty. */
   #givenChunks: Buffer[] = [];
   #givenPieces: Uint8Array[] = [];
+  #givenBlocks: FramedBlock[] = [];
+  /** See prepareFor(). */
+  #portionBytes = 0;
 
   /** `borrows` is for sockets that write a list of pieces without copying them, which those with TLS do not. */
   constructor({ borrows } = { borrows: false }) {
@@ -58,20 +63,36 @@ export class FrameWriter {
     return this.#partsBytes + this.#at - this.#from;
   }
 
+  /** Whether nothing more should be written in this turn: a socket with TLS would copy lent frames together with what follows them. */
+  get isComplete(): boolean {
+    return this.#lent.length > 0 && !this.#borrows;
+  }
+
+  /** How much payload lend() may be given now. */
+  get lendableBytes(): number {
+    const { pendingBytes } = this;
+    if (!this.#borrows && pendingBytes > 0) return 0;
+    // As without lending, a portion ends with the frame that fills it.
+    return Math.ceil(Math.max(this.#portionBytes - pendingBytes, 0) / FRAME_BYTES_MAX) * FRAME_BYTES_MAX;
+  }
+
   /** Called before so much is written in one turn. */
   prepareFor(bytes: number): void {
+    this.#portionBytes = bytes;
     if (bytes <= CHUNK_BYTES) return;
     this.#chunkBytes = bytes <= PORTION_BYTES || this.#borrows ? PORTION_CHUNK_BYTES : LARGE_CHUNK_BYTES;
   }
 
   /** Writes a header and leaves room for the payload, whose place in `target` it returns. */
   frame(type: number, flags: number, streamId: number, length: number): number {
-    return this.#header(this.#reserve(FRAME_HEADER_BYTES + length), type, flags, streamId, length);
+    const at = this.#reserve(FRAME_HEADER_BYTES + length);
+    return putHeader(this.target, at, type, flags, streamId, length);
   }
 
   /** Writes the header of a DATA frame. Its `length` bytes must follow at once, by copy() and borrow(). */
   beginData(streamId: number, flags: number, length: number): void {
-    this.#header(this.#reserve(FRAME_HEADER_BYTES), FrameType.Data, flags, streamId, length);
+    const at = this.#reserve(FRAME_HEADER_BYTES);
+    putHeader(this.target, at, FrameType.Data, flags, streamId, length);
   }
 
   copy(bytes: Uint8Array): void {
@@ -82,29 +103,23 @@ export class FrameWriter {
   /** As copy(), for bytes of a piece that nobody changes, and that is freed by spend() only. */
   borrow(bytes: Uint8Array): void {
     if (!this.#borrows || bytes.length < BORROWED_BYTES_MIN) return this.copy(bytes);
-    this.#endPart();
-    this.#parts.push(bytes);
-    this.#partsBytes += bytes.length;
+    this.#addPart(bytes);
+  }
+
+  /** Writes headers into the gaps of the block from `start` to `end`, which then goes to the socket as it is. */
+  lend(streamId: number, block: FramedBlock, start: number, end: number): void {
+    const { bytes } = block;
+    for (let at = start; at < end; at += STRIDE_BYTES) {
+      putHeader(bytes, at, FrameType.Data, 0, streamId, Math.min(STRIDE_BYTES, end - at) - FRAME_HEADER_BYTES);
+    }
+    block.isLent = true;
+    this.#lent.push(block);
+    this.#addPart(Buffer.from(bytes.buffer, start, end - start));
   }
 
   /** Lets go of the piece as soon as the socket does not need what was borrowed from it. */
   spend(piece: Uint8Array): void {
-    if (this.#borrows) this.#spent.push(piece);
-    else letGo(piece);
-  }
-
-  #header(at: number, type: number, flags: number, streamId: number, length: number): number {
-    const out = this.target;
-    out[at] = length >>> 16;
-    out[at + 1] = length >>> 8;
-    out[at + 2] = length;
-    out[at + 3] = type;
-    out[at + 4] = flags;
-    out[at + 5] = streamId >>> 24;
-    out[at + 6] = streamId >>> 16;
-    out[at + 7] = streamId >>> 8;
-    out[at + 8] = streamId;
-    return at + FRAME_HEADER_BYTES;
+    this.#spent.push(piece);
   }
 
   /** The buffer that the last frame() is in. */
@@ -166,25 +181,24 @@ export class FrameWriter {
 
   /** Hands everything to the socket. */
   flushTo(socket: Socket): void {
-    if (this.#chunk === undefined) return;
-    // Over TLS, what is written is taken a little later, and nobody is told.
+    if (this.pendingBytes === 0) return;
+    // Over TLS, what is written is taken a little later, and mostly nobody is told.
     if (socket.writableLength === 0) this.taken();
     this.#endPart();
-    const isList = this.#parts.length > 1;
-    if (isList) socket.cork();
-    for (const part of this.#parts) socket.write(part);
-    if (isList) socket.uncork();
     for (const chunk of this.#chunks) this.#givenChunks.push(chunk);
     for (const piece of this.#spent) this.#givenPieces.push(piece);
+    for (const block of this.#lent) this.#givenBlocks.push(block);
+    this.#writeParts(socket);
     if (socket.writableLength === 0) this.taken();
     // The socket was never found empty: these are left to the garbage collection.
-    else if (this.#givenChunks.length > GIVEN_MAX) this.#forgetGiven();
+    else if (this.#givenChunks.length + this.#givenBlocks.length > GIVEN_MAX) this.#forgetGiven();
     this.clear();
   }
 
   /** Nothing is left in the socket: the system has taken it all, and the chunks are free again. */
   taken(): void {
     for (const chunk of this.#givenChunks) release(chunk);
+    for (const block of this.#givenBlocks) block.isLent = false;
     for (const piece of this.#givenPieces) letGo(piece);
     this.#forgetGiven();
   }
@@ -195,15 +209,39 @@ export class FrameWriter {
     this.#partsBytes = 0;
     this.#chunks = [];
     this.#spent = [];
+    this.#lent = [];
+    this.#portionBytes = 0;
     this.#chunk = undefined;
     this.#chunkBytes = CHUNK_BYTES;
     this.#from = 0;
     this.#at = 0;
   }
 
+  #writeParts(socket: Socket): void {
+    const last = this.#parts.pop() as Uint8Array;
+    const isList = this.#parts.length > 0;
+    if (isList) socket.cork();
+    for (const part of this.#parts) socket.write(part);
+    if (this.#givenPieces.length + this.#givenBlocks.length === 0) socket.write(last);
+    else {
+      // A short write is followed by no 'drain', and the connection may stay idle with the memory of its last answer.
+      socket.write(last, () => {
+        if (socket.writableLength === 0) this.taken();
+      });
+    }
+    if (isList) socket.uncork();
+  }
+
   #forgetGiven(): void {
     this.#givenChunks = [];
     this.#givenPieces = [];
+    this.#givenBlocks = [];
+  }
+
+  #addPart(bytes: Uint8Array): void {
+    this.#endPart();
+    this.#parts.push(bytes);
+    this.#partsBytes += bytes.length;
   }
 
   #endPart(): void {
@@ -236,6 +274,20 @@ function release(chunk: Buffer): void {
   const spare = spareChunks.get(chunk.length);
   if (spare !== undefined && spare.length * chunk.length < SPARE_BYTES_MAX) spare.push(chunk);
   else (chunk.buffer as ArrayBuffer).transfer(0);
+}
+
+/** Returns where the payload begins. */
+function putHeader(out: Uint8Array, at: number, type: number, flags: number, streamId: number, length: number): number {
+  out[at] = length >>> 16;
+  out[at + 1] = length >>> 8;
+  out[at + 2] = length;
+  out[at + 3] = type;
+  out[at + 4] = flags;
+  out[at + 5] = streamId >>> 24;
+  out[at + 6] = streamId >>> 16;
+  out[at + 7] = streamId >>> 8;
+  out[at + 8] = streamId;
+  return at + FRAME_HEADER_BYTES;
 }
 
 /** Not compressed, `length` bytes. */

@@ -490,7 +490,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
     const { scheduler, writer } = this;
     if (scheduler.hasReady) {
       writer.prepareFor(Math.min(scheduler.nextBytes, portionBytes));
-      if (scheduler.pump(() => this.#hasRoom(portionBytes)) > 0) this.#pings.onSend();
+      if (scheduler.pump(() => !writer.isComplete && this.#hasRoom(portionBytes)) > 0) this.#pings.onSend();
     }
     const { pendingBytes } = writer;
     writer.flushTo(this.#socket);

@@ -188,10 +188,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     const outbound = this.#outbound;
     if (outbound === undefined || !this.canSend()) return 0;
     this.#writeHeaders();
-    const bytes = Math.min(outbound.bytes, windowBytes, this.sendWindow, FRAME_BYTES_MAX);
-    const { writer } = this.#owner;
-    writer.beginData(this.id, 0, bytes);
-    outbound.take(bytes, writer);
+    const bytes = this.#writeData(outbound, Math.min(windowBytes, this.sendWindow));
     this.sendWindow -= bytes;
     this.#account();
     if (outbound.bytes === 0 && this.#pendingStatus !== undefined) {
@@ -204,6 +201,17 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     if (!this.#isAboveMark || this.backlogBytes > DRAIN_MARK_BYTES) return;
     this.#isAboveMark = false;
     this.#receiver?.drained();
+  }
+
+  #writeData(outbound: Outbound, windowBytes: number): number {
+    const { scheduler, writer } = this.#owner;
+    // Many frames at once would keep the connection's other streams waiting.
+    const lentBytes = scheduler.hasReady ? 0 : outbound.lend(this.id, windowBytes, writer);
+    if (lentBytes > 0) return lentBytes;
+    const bytes = Math.min(outbound.frameBytes, windowBytes, FRAME_BYTES_MAX);
+    writer.beginData(this.id, 0, bytes);
+    outbound.take(bytes, writer);
+    return bytes;
   }
 
   #input(): Inbound {
@@ -281,7 +289,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     const held =
       this.#baseBytes +
       (this.#inbound?.heldBytes ?? 0) +
-      (this.#outbound?.bytes ?? 0) +
+      (this.#outbound?.heldBytes ?? 0) +
       (this.#receiver?.heldBytes ?? 0);
     if (held === this.#reportedBytes) return;
     this.#owner.heldChanged(held - this.#reportedBytes);

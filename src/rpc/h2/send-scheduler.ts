@@ -11,7 +11,7 @@ export interface QueuedSender {
   isScheduled: boolean;
   /** What it has queued. */
   readonly backlogBytes: number;
-  /** Writes one frame of at most `windowBytes` and returns how much of the window it took. */
+  /** Writes one frame, or several where no other stream waits, of at most `windowBytes`, and returns how much of the window it took. */
   writeSome(windowBytes: number): number;
   /** Has something queued and its own window is open. */
   canSend(): boolean;

@@ -57,7 +57,7 @@ export function registerKv(
   registry.serverStream(RangeStream.path, async (call, bytes) => {
     for await (const pieces of kv.rangeStream(call.ctx, decodeRangeRequest(bytes))) {
       if (call.ctx.cancelled) return;
-      call.sendPieces(new PiecedMessage(pieces));
+      call.sendPieces(new PiecedMessage(pieces, true));
       if (call.backlogBytes > STREAM_BACKLOG_BYTES) await drained(call);
     }
     call.end();

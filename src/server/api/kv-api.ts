@@ -6,7 +6,7 @@ import { OneKeyAnswer } from '../../apply/one-key-answer.ts';
 import type { Proposal } from '../../apply/proposal.ts';
 import { isCompactionMark, putCost, txnCost } from '../../apply/quota-cost.ts';
 import { RangeAnswerJob } from '../../apply/range-answer-job.ts';
-import { rangeAnswer } from '../../apply/range-response-builder.ts';
+import { rangeAnswer, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { isSerializableTxn, readsSingleKeys } from '../../apply/txn-kind.ts';
 import { validateDeleteRange, validatePut, validateRange, validateTxn } from '../../apply/validate.ts';
 import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
@@ -218,7 +218,7 @@ export class KvApi {
     const { store } = this.#parts;
     const { builder, ...read } = await this.#large.run(caller, () => {
       onBegun?.(store.currentRev);
-      return new RangeAnswerJob((taker) => store.rangeJob(request, taker, parts));
+      return new RangeAnswerJob(new RangeResponseBuilder(), (taker) => store.rangeJob(request, taker, parts));
     });
     return { pieces: builder.finish(), ...read };
   }

@@ -3,6 +3,7 @@ import { readQueries } from '../../apply/kv.ts';
 import { RangeComparison } from '../../apply/compare.ts';
 import { RangeAnswerJob, type AnswerJob } from '../../apply/range-answer-job.ts';
 import { rangeOf } from '../../apply/range-of.ts';
+import { RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { must } from '../../base/assert.ts';
 import { putFieldPrefix } from '../../base/wire.ts';
 import { encodeTxnResponse, type RangeRequest, type ResponseHeaderInit, type TxnRequest } from '../../gen/rpc.ts';
@@ -27,7 +28,7 @@ export class TxnAnswerJob implements AnswerJob<TxnAnswer> {
   /** The branch that was taken; undefined while comparing. */
   #branch: { readonly succeeded: boolean; readonly queries: readonly RangeRequest[] } | undefined;
   /** The range under way, the one after those in #answers. */
-  #range: RangeAnswerJob | undefined;
+  #range: RangeAnswerJob<RangeResponseBuilder> | undefined;
   readonly #answers: (readonly Uint8Array[])[] = [];
   #answeredBytes = 0;
 
@@ -85,7 +86,10 @@ export class TxnAnswerJob implements AnswerJob<TxnAnswer> {
 
   #read(source: PinnedSource, queries: readonly RangeRequest[], units: number): void {
     const query = must(queries[this.#answers.length], 'a range that is not answered');
-    this.#range ??= new RangeAnswerJob((borrower) => new RangeJob(source, query, { borrower }));
+    this.#range ??= new RangeAnswerJob(
+      new RangeResponseBuilder(),
+      (borrower) => new RangeJob(source, query, { borrower }),
+    );
     if (!this.#range.step(units)) return;
     const { builder, count, more } = this.#range.result();
     this.#answeredBytes += builder.heldBytes;

@@ -1,5 +1,6 @@
 /** Reads ranges as other threads do: some time after they were asked for, from the backend as it was, while all else goes on. */
-import { handedAnswerJob, type RangeAnswer, type RangeAnswerJob } from '../../../src/apply/range-answer-job.ts';
+import { handedAnswerJob, type RangeAnswerJob } from '../../../src/apply/range-answer-job.ts';
+import type { RangeBlocksBuilder } from '../../../src/apply/range-response-builder.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import type { SeededRandom } from '../../../src/base/random.ts';
 import type { Backend, BackendView } from '../../../src/mvcc/backend.ts';
@@ -10,6 +11,7 @@ import type { FileSystem } from '../../../src/ports/file-system.ts';
 import type { DistantRead } from '../../../src/server/api/large-reads.ts';
 import type { DistantAnswer, HeldBackend, Readers } from '../../../src/server/state/readers.ts';
 import { encodeHistory, type EncodedHistory, type HistoryQuery } from '../../../src/watch/encoded-history.ts';
+import { POOL, piecesOf } from '../../support/blocks.ts';
 import type { Scheduler } from './scheduler.ts';
 
 const STEP_MS_MAX = 4;
@@ -121,7 +123,7 @@ interface Held extends HeldBackend {
 }
 
 class SimRead implements DistantRead<DistantAnswer> {
-  readonly #job: RangeAnswerJob;
+  readonly #job: RangeAnswerJob<RangeBlocksBuilder>;
   readonly #view: BackendView;
   readonly #pause: () => Promise<void>;
   readonly #onClose: () => void;
@@ -131,7 +133,7 @@ class SimRead implements DistantRead<DistantAnswer> {
     this.#view = view;
     this.#pause = pause;
     this.#onClose = onClose;
-    this.#job = handedAnswerJob(range, view);
+    this.#job = handedAnswerJob(range, view, POOL);
   }
 
   get heldBytes(): number {
@@ -145,8 +147,8 @@ class SimRead implements DistantRead<DistantAnswer> {
   }
 
   result(): DistantAnswer {
-    const { builder, count, more, cut }: RangeAnswer = this.#job.result();
-    return { pieces: builder.finish(), count, more, cut };
+    const { builder, count, more, cut } = this.#job.result();
+    return { pieces: piecesOf(builder.finish()), count, more, cut };
   }
 
   close(): void {

@@ -1,6 +1,7 @@
 /** What frames are written into serves again, also where a socket takes it a little later, as over TLS. */
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
+import { BLOCK_BYTES, FramedBlock } from '../../../../src/base/framed-block.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { shareAmong } from '../../../../src/base/shared-memory.ts';
 import { FrameWriter } from '../../../../src/rpc/h2/frame-writer.ts';
@@ -60,10 +61,11 @@ class SlowSocket extends LateSocket {
     this.writableLength = 0;
   }
 
-  payload(): Buffer {
+  payload(streamId = 1): Buffer {
     const all = Buffer.concat(this.#read);
     const payloads: Buffer[] = [];
     for (let at = 0; at < all.length; at += 9 + all.readUIntBE(at, 3)) {
+      expect(all.readUInt32BE(at + 5)).toBe(streamId);
       payloads.push(all.subarray(at + 9, at + 9 + all.readUIntBE(at, 3)));
     }
     return Buffer.concat(payloads);
@@ -101,4 +103,39 @@ test('a shared answer is whole for clients at any pace, and is freed when the la
     }
     expect(pieces.filter(({ length }) => length > 0)).toHaveLength(0);
   }
+});
+
+test.each([true, false])('a block is lent to one socket at a time (sockets that borrow: %s)', (borrows) => {
+  const { pieces } = new FramedBlock(new Uint8Array(BLOCK_BYTES).map((_, at) => at % 251));
+  const expected = Buffer.concat(pieces);
+  shareAmong(pieces[0]!, 3);
+  const send = (streamId: number) => {
+    const [outbound, writer, socket] = [new Outbound(), new FrameWriter({ borrows }), new SlowSocket()];
+    outbound.pushPieces(new PiecedMessage(pieces, true));
+    let lentBytes = 0;
+    while (outbound.bytes > 0) {
+      writer.prepareFor(BLOCK_BYTES);
+      const lent = outbound.lend(streamId, 2 ** 30, writer);
+      lentBytes += lent;
+      if (lent === 0) {
+        const bytes = Math.min(outbound.frameBytes, 16_384);
+        writer.beginData(streamId, 0, bytes);
+        outbound.take(bytes, writer);
+      }
+      // Over TLS a block is lent only at the beginning of a turn.
+      if (outbound.bytes > 400_000 || outbound.bytes === 0) writer.flushTo(socket as unknown as Socket);
+    }
+    const read = (): void => {
+      socket.read();
+      writer.taken();
+      expect(socket.payload(streamId).subarray(5).equals(expected)).toBe(true);
+    };
+    return { hasLent: lentBytes > 0, read };
+  };
+  const [first, second] = [send(1), send(3)];
+  first.read();
+  const third = send(5);
+  second.read();
+  third.read();
+  expect([first.hasLent, second.hasLent, third.hasLent]).toEqual([true, false, true]);
 });

@@ -1,0 +1,121 @@
+/** Answers in blocks of frames, which several streams send from the same memory, over real sockets and to nghttp2. */
+import { once } from 'node:events';
+import http2 from 'node:http2';
+import net, { type AddressInfo, type Socket } from 'node:net';
+import tls from 'node:tls';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { BlockWriter } from '../../../src/base/block-writer.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import { reuseAfterwards, shareAmong } from '../../../src/base/shared-memory.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
+import { silentLogger } from '../../../src/ports/logger.ts';
+import { FrameWriter } from '../../../src/rpc/h2/frame-writer.ts';
+import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
+import { PiecedMessage, type TransportCall } from '../../../src/rpc/transport.ts';
+import { HeldBytes } from '../../../src/server/callers/held-bytes.ts';
+import { POOL, piecesOf } from '../../support/blocks.ts';
+import { CertificateFolder } from '../../support/certificates.ts';
+import { answerOf, grpcFrame, openCall } from './raw-http2.ts';
+
+const WIDE = 2 ** 30;
+const certificates = new CertificateFolder();
+afterAll(() => certificates.remove());
+
+/** A transport whose calls the test answers. */
+async function startRig(isTls: boolean) {
+  const calls: TransportCall[] = [];
+  const receiver = { heldBytes: 0, message() {}, halfClosed() {}, reset() {}, drained() {} };
+  const opener = { maxReceiveBytes: 1 << 20, open: (_: string, call: TransportCall) => (calls.push(call), receiver) };
+  const clock = new NodeClock();
+  const held = new HeldBytes(clock);
+  const transport = new H2Transport({ opener, clock, held, logger: silentLogger });
+  const accept = (socket: Socket): void => transport.accept(socket);
+  const authority = await certificates.authority('blocks');
+  const { cert, key } = await authority.issue('server');
+  const server = isTls ? tls.createServer({ cert, key, ALPNProtocols: ['h2'] }, accept) : net.createServer(accept);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(async () => {
+    server.close();
+    await transport.stop(10);
+  });
+  const url = `${isTls ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const connect = async (initialWindowSize: number): Promise<http2.ClientHttp2Session> => {
+    const session = http2.connect(url, { ca: authority.cert, settings: { initialWindowSize }, maxSessionMemory: 500 });
+    session.on('error', () => {});
+    await once(session, 'remoteSettings');
+    session.setLocalWindowSize(WIDE);
+    return session;
+  };
+  /** Resolves with the calls once so many are open. */
+  const opened = async (count: number): Promise<TransportCall[]> => {
+    await vi.waitFor(() => expect(calls).toHaveLength(count), { timeout: 15_000, interval: 2 });
+    return calls.splice(0);
+  };
+  return { connect, opened, held };
+}
+
+/** Answers all calls with one message. Its memory is written over as soon as it is given back. */
+function answerAll(calls: readonly TransportCall[], bytes: number) {
+  const writer = new BlockWriter(POOL);
+  const field = Uint8Array.from({ length: 1009 }, (_, at) => at % 251);
+  for (let at = 0; at < bytes; at += field.length) writer.field(0x12, field, at % 7, field.length);
+  const blocks = writer.finish();
+  const pieces = [Uint8Array.of(1, 2, 3), ...piecesOf(blocks), Uint8Array.of(4, 5)];
+  const answer = { body: grpcFrame(Buffer.concat(pieces)), blocksOut: blocks.length };
+  for (const block of blocks) {
+    shareAmong(block, calls.length);
+    reuseAfterwards(block, (buffer) => {
+      new Uint8Array(buffer).fill(0xff);
+      answer.blocksOut--;
+    });
+  }
+  for (const call of calls) call.sendUnary(new PiecedMessage(pieces, true));
+  return answer;
+}
+
+describe.each([false, true])('blocks of frames, over TLS: %s', (isTls) => {
+  it('reach every stream whole, whatever its number and its window, and are given back', async () => {
+    const lend = vi.spyOn(FrameWriter.prototype, 'lend');
+    onTestFinished(() => lend.mockRestore());
+    const random = new SeededRandom(isTls ? 1 : 2);
+    const { connect, opened, held } = await startRig(isTls);
+    const sessions = await Promise.all([WIDE, WIDE, WIDE, 65_535, 100_001, 1_000_000].map(connect));
+    for (const bytes of [1, 16_000, 300_000, 524_288, 2_000_000, 12_000_000, 12_000_000]) {
+      const streams = sessions.flatMap((session, at) =>
+        Array.from({ length: at === 0 ? 1 : random.below(3) }, () => openCall(session, '/t/List').end()),
+      );
+      const answers = Promise.all(streams.map(answerOf));
+      const answer = answerAll(await opened(streams.length), bytes);
+      const whole = (await answers).filter(({ body, trailers }) => body.equals(answer.body) && trailers !== undefined);
+      expect(whole.length, `${bytes} bytes`).toBe(streams.length);
+      await vi.waitFor(() => expect([answer.blocksOut, held.total]).toEqual([0, 0]), { timeout: 15_000 });
+    }
+    expect(lend.mock.calls.length).toBeGreaterThan(20);
+    for (const session of sessions) session.destroy();
+  });
+
+  it('reach the others when a client goes away or cancels in the middle', async () => {
+    const { connect, opened } = await startRig(isTls);
+    const sessions = await Promise.all([WIDE, WIDE, WIDE].map(connect));
+    const [leaving, cancelling, staying] = sessions.map((session) => openCall(session, '/t/List').end());
+    const answers = Promise.all([leaving!, cancelling!, staying!].map(answerOf));
+    leaving!.once('data', () => sessions[0]!.destroy());
+    cancelling!.once('data', () => cancelling!.close(http2.constants.NGHTTP2_CANCEL));
+    const { body } = answerAll(await opened(3), 20_000_000);
+    expect((await answers).map((answer) => answer.body.equals(body))).toEqual([false, false, true]);
+    for (const session of sessions) session.destroy();
+  });
+
+  it('count whole while a client leaves their last bytes unread', async () => {
+    const { connect, opened, held } = await startRig(isTls);
+    const session = await connect(0);
+    const stream = openCall(session, '/t/List').end();
+    stream.on('error', () => {});
+    const { body } = answerAll(await opened(1), 500_000);
+    session.settings({ initialWindowSize: body.length - 100 });
+    await vi.waitFor(() => expect(held.total).toBeLessThan(600_000), { timeout: 15_000 });
+    await new Promise((resolve) => session.ping(resolve));
+    expect(held.total).toBeGreaterThan(500_000);
+    session.destroy();
+  });
+});
