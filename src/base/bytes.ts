@@ -12,6 +12,16 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
+/** As compareBytes, with `length` bytes of `bytes` from `start` on in the place of `a`. */
+export function compareBytesAt(bytes: Uint8Array, start: number, length: number, b: Uint8Array): number {
+  const n = length < b.length ? length : b.length;
+  for (let i = 0; i < n; i++) {
+    const d = (bytes[start + i] as number) - (b[i] as number);
+    if (d !== 0) return d;
+  }
+  return length - b.length;
+}
+
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;

@@ -4,7 +4,7 @@ const POLYNOMIAL = 0x82f63b78;
 /** What is done in one go: each byte has a table of its own, so that none waits for the one before. */
 const BLOCK_BYTES = 16;
 /** Below this, a view takes longer to make than it saves. */
-const VIEWED_BYTES_MIN = 128;
+export const VIEWED_BYTES_MIN = 128;
 
 /**
  * The 256 entries from k * 0x100 on advance a byte that stands k places before the end of a block. They are one array, and a function takes

@@ -1,5 +1,6 @@
 /** What threads do with all of a database (server/state/readers.ts). */
 import { unreachable } from '../base/assert.ts';
+import { FoldedCrc32c } from '../base/folded-crc32c.ts';
 import type { Reader } from '../mvcc/backend.ts';
 import { HashKvJob } from '../mvcc/hash-kv.ts';
 import { type PackedLayer, packedState } from '../mvcc/packed-layer.ts';
@@ -18,7 +19,7 @@ export function taskJob(
   const state = packedState(base, layers);
   switch (task.kind) {
     case 'hashKv':
-      return new HashKvJob({ ...task, pin: () => state.share() }, task.revision, []);
+      return new HashKvJob({ ...task, pin: () => state.share() }, task.revision, [], new FoldedCrc32c());
     case 'snapshot':
       return new SnapshotFileJob(files, task.path, state, task.meta);
     default:

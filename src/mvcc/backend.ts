@@ -40,6 +40,10 @@ export interface Cursor {
   readonly value: Uint8Array;
   /** As `value`, for values that are only looked at or copied somewhere else: walks over many rows leave no garbage. */
   lendValue(borrower: Borrower): void;
+  /** Likewise for the key. */
+  lendKey(borrower: Borrower): void;
+  /** As compareBytes(this.key, key), without a copy of this one. */
+  compareKey(key: Uint8Array): number;
 }
 
 /** Gets a value without owning it: `bytes` from `start` to `end` are valid during the call only. */

@@ -1,11 +1,15 @@
 /** What is done with values that are only lent. */
 import { EMPTY, copyBytes } from '../base/bytes.ts';
-import { crc32c, crc32cOfView } from '../base/crc32c.ts';
+import { VIEWED_BYTES_MIN, crc32c, crc32cOfView, crc32cRange } from '../base/crc32c.ts';
 import type { Borrower } from './backend.ts';
 import { keyOf } from './key-value.ts';
 
-/** Goes on with a checksum over each value that it gets. */
-export class Checksum implements Borrower {
+/** Goes on with a CRC-32C over all that it gets. */
+export interface RunningChecksum extends Borrower {
+  readonly value: number;
+}
+
+export class Checksum implements RunningChecksum {
   #crc = 0;
   /** A view of what the last value was lent from. Most values lie in the same memory as the one before. */
   #viewed = EMPTY;
@@ -20,6 +24,10 @@ export class Checksum implements Borrower {
   }
 
   take(bytes: Uint8Array, start: number, end: number): void {
+    if (end - start < VIEWED_BYTES_MIN) {
+      this.#crc = crc32cRange(this.#crc, bytes, start, end);
+      return;
+    }
     if (bytes !== this.#viewed) {
       this.#viewed = bytes;
       this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -2,6 +2,7 @@
 import { assert } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Job } from '../ports/job.ts';
+import type { RunningChecksum } from './borrowers.ts';
 import type { RangeSource } from './range.ts';
 import { RevisionHasher } from './revision-hasher.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -33,12 +34,19 @@ export class HashKvJob implements Job<HashKv> {
   readonly #askedRevision: number;
   /** The hashes made by compactions: asked for such a revision, etcd answers with them. */
   readonly #compactions: readonly CompactionHash[];
+  readonly #checksum: RunningChecksum | undefined;
   /** Set by the first step, unless the answer was there already. */
   #walk:
     { readonly hasher: RevisionHasher; readonly snapshot: Snapshot; readonly answer: Omit<HashKv, 'hash'> } | undefined;
   #result: HashKv | undefined;
 
-  constructor(source: HashSource, revision: number, compactions: readonly CompactionHash[]) {
+  constructor(
+    source: HashSource,
+    revision: number,
+    compactions: readonly CompactionHash[],
+    checksum?: RunningChecksum,
+  ) {
+    this.#checksum = checksum;
     this.#source = source;
     this.#askedRevision = revision;
     this.#compactions = compactions;
@@ -74,7 +82,7 @@ export class HashKvJob implements Job<HashKv> {
     if (asked > 0 && asked < compactRevision) throw etcdError('Compacted');
     if (asked > revision) throw etcdError('FutureRev');
     const answer = { hashRevision: asked === 0 ? revision : asked, compactRevision, revision };
-    const hasher = new RevisionHasher(answer, { tombstonesAreKept: false });
+    const hasher = new RevisionHasher(answer, { tombstonesAreKept: false, checksum: this.#checksum });
     this.#walk = { hasher, snapshot: this.#source.pin(), answer };
   }
 }

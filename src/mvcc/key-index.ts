@@ -8,7 +8,7 @@
  * inverted revision makes "the newest version at or before r" one forward seek.
  */
 import { assert } from '../base/assert.ts';
-import { encodeRevision } from './revision.ts';
+import { REVISION_BYTES, putRevision } from './revision.ts';
 import { ROWS } from './row-bytes.ts';
 import { getUint32BE, getUint64BE, putUint32BE, putUint64BE } from '../base/bytes.ts';
 
@@ -60,8 +60,9 @@ export function decodePointer(row: Uint8Array): KeyVersion {
 }
 
 /** The row of `rev` that the pointer at `bytes[at]` is to, without decoding the rest of it. */
-export function pointerRevisionKey(bytes: Uint8Array, at: number): Uint8Array {
-  return encodeRevision(getUint64BE(bytes, at), getUint32BE(bytes, at + 8));
+export function pointerRevisionKey(bytes: Uint8Array, at: number, into = ROWS.take(REVISION_BYTES)): Uint8Array {
+  putRevision(into, getUint64BE(bytes, at), getUint32BE(bytes, at + 8));
+  return into;
 }
 
 /** The id of the lease in a pointer; undefined where there is none. */

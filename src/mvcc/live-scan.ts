@@ -16,7 +16,7 @@ import {
 } from './key-index.ts';
 import type { Borrower } from './backend.ts';
 import type { ScanCursor, ScanReader } from './overlay.ts';
-import { encodeRevision } from './revision.ts';
+import { putRevision } from './revision.ts';
 
 /** What advance() came to: the end of the range, a live key, or one that is not live at the revision. */
 export const END = 0;
@@ -33,8 +33,8 @@ export interface LiveScan {
   /** The current key; to be read after advance() came to LIVE. */
   readonly key: Uint8Array;
   version(): KeyVersion;
-  /** Where it is in `rev`: all that a walk has to know of it which only copies what it finds. */
-  revisionKey(): Uint8Array;
+  /** Writes its key in `rev` into REVISION_BYTES bytes. A walk that only copies what it finds needs nothing else. */
+  revisionKey(into: Uint8Array): void;
   /** Goes on from here in another reader of the same state. */
   moveTo(reader: ScanReader): void;
   /** Gives the cursor back. Only moveTo may follow. */
@@ -61,16 +61,18 @@ export function liveScan(
 }
 
 class PointerTaker implements Borrower {
-  revisionKey: Uint8Array = EMPTY;
+  into: Uint8Array = EMPTY;
 
   take(bytes: Uint8Array, start: number): void {
-    this.revisionKey = pointerRevisionKey(bytes, start);
+    pointerRevisionKey(bytes, start, this.into);
   }
 }
 
 /** At the current revision: every row of `cur` is a live key. */
 class CurrentScan implements LiveScan {
-  key: Uint8Array = EMPTY;
+  /** The current key, once the cursor is given back. Most walks never look at it. */
+  #keptKey: Uint8Array = EMPTY;
+  #isOnRow = false;
   #cursor: ScanCursor;
   readonly #pointer = new PointerTaker();
   #open = true;
@@ -84,24 +86,28 @@ class CurrentScan implements LiveScan {
     this.#end = end;
   }
 
+  get key(): Uint8Array {
+    return this.#isOnRow ? this.#cursor.key : this.#keptKey;
+  }
+
   advance(): Step {
-    const found = this.#start === undefined ? this.#cursor.next() : this.#cursor.seek(this.#start);
+    this.#isOnRow = this.#start === undefined ? this.#cursor.next() : this.#cursor.seek(this.#start);
     this.#start = undefined;
-    if (!found) return END;
-    this.key = this.#cursor.key;
-    return this.#end !== undefined && compareBytes(this.key, this.#end) >= 0 ? END : LIVE;
+    return !this.#isOnRow || (this.#end !== undefined && this.#cursor.compareKey(this.#end) >= 0) ? END : LIVE;
   }
 
   version(): KeyVersion {
     return decodePointer(this.#cursor.value);
   }
 
-  revisionKey(): Uint8Array {
+  revisionKey(into: Uint8Array): void {
+    this.#pointer.into = into;
     this.#cursor.lendValue(this.#pointer);
-    return this.#pointer.revisionKey;
   }
 
   close(): void {
+    this.#keptKey = this.key;
+    this.#isOnRow = false;
     if (this.#open) this.#cursor.close();
     this.#open = false;
   }
@@ -153,8 +159,8 @@ class PastScan implements LiveScan {
     return decodeHist(this.#row, this.#value);
   }
 
-  revisionKey(): Uint8Array {
-    return encodeRevision(histMain(this.#row), histSub(this.#row));
+  revisionKey(into: Uint8Array): void {
+    putRevision(into, histMain(this.#row), histSub(this.#row));
   }
 
   close(): void {

@@ -100,8 +100,6 @@ class OverlayCursor implements ScanCursor {
   readonly #base: Cursor;
   #closed = false;
   #baseLive = false;
-  /** The base cursor's key while it is live and an overlay is too: reading it may be costly. */
-  #baseKey: Uint8Array = DELETED;
   /** The layer whose row is the current one; undefined when it is the base's. */
   #current: RowCursor | undefined;
   /** Whether any overlay cursor is live; if not, the base alone is left. */
@@ -137,25 +135,29 @@ class OverlayCursor implements ScanCursor {
     borrower.take(value, 0, value.length);
   }
 
+  lendKey(borrower: Borrower): void {
+    if (this.#current === undefined) this.#base.lendKey(borrower);
+    else borrower.take(this.#current.key, 0, this.#current.key.length);
+  }
+
+  compareKey(key: Uint8Array): number {
+    return this.#current === undefined ? this.#base.compareKey(key) : compareBytes(this.#current.key, key);
+  }
+
   seek(key: Uint8Array): boolean {
     assert(!this.#closed, 'closed cursor used');
     if (this.#overlays.length === 0) return this.#base.seek(key);
     for (const overlay of this.#overlays) overlay.seek(key);
-    this.#baseMoved(this.#base.seek(key));
+    this.#baseLive = this.#base.seek(key);
     return this.#settle();
   }
 
   next(): boolean {
     assert(!this.#closed, 'closed cursor used');
     if (!this.#overlayLive) return this.#base.next();
-    if (this.#current === undefined) this.#baseMoved(this.#base.next());
+    if (this.#current === undefined) this.#baseLive = this.#base.next();
     else this.#pass(this.#current.key);
     return this.#settle();
-  }
-
-  #baseMoved(live: boolean): void {
-    this.#baseLive = live;
-    if (live) this.#baseKey = this.#base.key;
   }
 
   /** Finds the row to stand on at or after where the sources are. */
@@ -165,7 +167,7 @@ class OverlayCursor implements ScanCursor {
       this.#current = undefined;
       this.#overlayLive = overlay !== undefined;
       if (overlay === undefined) return this.#baseLive;
-      if (this.#baseLive && compareBytes(this.#baseKey, overlay.key) < 0) return true;
+      if (this.#baseLive && this.#base.compareKey(overlay.key) < 0) return true;
       if (overlay.value !== DELETED) {
         this.#current = overlay;
         return true;
@@ -181,7 +183,7 @@ class OverlayCursor implements ScanCursor {
     for (const overlay of this.#overlays.slice(this.#overlays.indexOf(from))) {
       if (overlay.live && compareBytes(overlay.key, end) < 0) overlay.seek(end);
     }
-    if (this.#baseLive && compareBytes(this.#baseKey, end) < 0) this.#baseMoved(this.#base.seek(end));
+    if (this.#baseLive && this.#base.compareKey(end) < 0) this.#baseLive = this.#base.seek(end);
   }
 
   /** The newest of the overlays that stand on the smallest key. */
@@ -196,6 +198,6 @@ class OverlayCursor implements ScanCursor {
   /** Moves every source that stands on `key` past it. */
   #pass(key: Uint8Array): void {
     for (const overlay of this.#overlays) if (overlay.live && compareBytes(overlay.key, key) === 0) overlay.next();
-    if (this.#baseLive && compareBytes(this.#baseKey, key) === 0) this.#baseMoved(this.#base.next());
+    if (this.#baseLive && this.#base.compareKey(key) === 0) this.#baseLive = this.#base.next();
   }
 }

@@ -2,7 +2,7 @@
  * Rows in key order, packed end to end into a few large buffers. A row costs its bytes and eight more, where objects of its own would
  * cost some hundred: a large write has hundreds of thousands of them, and its memory is free again with a few buffers.
  */
-import { compareBytes, equalBytes, successor } from '../base/bytes.ts';
+import { compareBytes, compareBytesAt, equalBytes, successor } from '../base/bytes.ts';
 import { DELETED } from './row-bytes.ts';
 import { RowMap } from './row-map.ts';
 import type { RowCursor, SortedRows } from './sorted-rows.ts';
@@ -212,10 +212,5 @@ function lowerBound(chunk: Chunk, key: Uint8Array): number {
 function isBefore({ bytes, bounds }: Chunk, at: number, key: Uint8Array): boolean {
   const start = bounds[2 * at] as number;
   const length = ((bounds[2 * at + 1] as number) & ~DELETED_BIT) - start;
-  const shared = Math.min(length, key.length);
-  for (let i = 0; i < shared; i++) {
-    const difference = (bytes[start + i] as number) - (key[i] as number);
-    if (difference !== 0) return difference < 0;
-  }
-  return length < key.length;
+  return compareBytesAt(bytes, start, length, key) < 0;
 }

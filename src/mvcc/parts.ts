@@ -84,8 +84,8 @@ class PartsScan implements LiveScan {
     return this.#scan.version();
   }
 
-  revisionKey(): Uint8Array {
-    return this.#scan.revisionKey();
+  revisionKey(into: Uint8Array): void {
+    this.#scan.revisionKey(into);
   }
 
   moveTo(reader: ScanReader): void {

@@ -11,7 +11,7 @@ import { encodeKeyValue } from './key-value.ts';
 import { DEAD, END, type LiveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
 import { type Part, countParts, scanParts, wholeOf } from './parts.ts';
-import { encodeRevision, revisionMain } from './revision.ts';
+import { REVISION_BYTES, encodeRevision, revisionMain } from './revision.ts';
 import { SlicedSort } from './sliced-sort.ts';
 import type { Snapshot } from './snapshot.ts';
 import { ValueOrder } from './value-order.ts';
@@ -176,8 +176,9 @@ export class RangeJob implements Job<RangeResult> {
   readonly #borrower: KeyValueTaker | undefined;
   /** The borrower takes no more. */
   #isCut = false;
-  /** Found by a plain scan, and not fetched yet. */
+  /** Found by a plain scan, and not fetched yet. Of #burstRows only the first #burstRowCount are: each burst writes over those of the last. */
   readonly #burstRows: Uint8Array[] = [];
+  #burstRowCount = 0;
   readonly #burst: Selected[] = [];
   /** How many keys have passed. */
   #chosen = 0;
@@ -295,7 +296,7 @@ export class RangeJob implements Job<RangeResult> {
       this.#count++;
       if (countOnly || this.#chosen >= selectMax || this.#count <= this.#skipped) continue;
       if (this.#isBare) {
-        this.#chooseRow(scan.revisionKey());
+        this.#chooseRow(scan);
       } else {
         const version = scan.version();
         if (passes(this.#query, version)) this.#choose(this.#query.keysOnly ? scan.key : EMPTY, version);
@@ -324,11 +325,11 @@ export class RangeJob implements Job<RangeResult> {
     if (this.#burst.length === BURST_KEYS) this.#fetchBurst();
   }
 
-  #chooseRow(revisionKey: Uint8Array): void {
+  #chooseRow(scan: LiveScan): void {
     this.#chosen++;
     if (this.#isBeyondLimit()) return;
-    this.#burstRows.push(revisionKey);
-    if (this.#burstRows.length === BURST_KEYS) this.#fetchBurst();
+    scan.revisionKey((this.#burstRows[this.#burstRowCount++] ??= new Uint8Array(REVISION_BYTES)));
+    if (this.#burstRowCount === BURST_KEYS) this.#fetchBurst();
   }
 
   #isBeyondLimit(): boolean {
@@ -340,11 +341,10 @@ export class RangeJob implements Job<RangeResult> {
 
   #fetchBurst(): void {
     const reader = must(this.#reader, 'reader');
-    for (const row of this.#burstRows) {
-      if (this.#endsHere()) break;
-      this.#fetchRow(reader, row);
+    for (let at = 0; at < this.#burstRowCount && !this.#endsHere(); at++) {
+      this.#fetchRow(reader, this.#burstRows[at] as Uint8Array);
     }
-    this.#burstRows.length = 0;
+    this.#burstRowCount = 0;
     for (const { key, version } of this.#burst) {
       if (this.#endsHere()) break;
       if (this.#query.keysOnly) this.#give(withoutValue(key, version));

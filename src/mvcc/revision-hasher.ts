@@ -1,9 +1,8 @@
 /** The walk over table `rev` that HashKV is made of. See etcd-behaviour §2.11. */
 import { assert } from '../base/assert.ts';
-import { successor } from '../base/bytes.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Cursor } from './backend.ts';
-import { Checksum, KeyTaker } from './borrowers.ts';
+import { Checksum, KeyTaker, type RunningChecksum } from './borrowers.ts';
 import { histKey, histMain, histSameKey, histSub } from './key-index.ts';
 import { END, LIVE, type LiveScan, liveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
@@ -19,6 +18,12 @@ export interface HashBounds {
   readonly compactRevision: number;
 }
 
+export interface HasherOptions {
+  readonly tombstonesAreKept: boolean;
+  /** One that has had no bytes yet. */
+  readonly checksum?: RunningChecksum | undefined;
+}
+
 /**
  * Rows at or before the compact revision count only if a compaction at the hashed revision would keep them as a live
  * version. When such a compaction would keep nothing at all, etcd leaves this rule out: then all rows count that the last
@@ -31,19 +36,20 @@ export class RevisionHasher {
   /** Whether a compaction at the hashed revision keeps a tombstone: then it keeps something. */
   readonly #tombstonesAreKept: boolean;
   /** Where that makes a difference: the hash of the rows after the compact revision, as if tombstones were kept. */
-  #withTombstones: Checksum | undefined;
+  #withTombstones: RunningChecksum | undefined;
   #phase: 'liveness' | 'rows' | 'done';
   /** The newest versions at this revision are those that are kept. */
   #keepRevision: number;
   #liveness: LiveScan | undefined;
   /** Rows of `rev` before this are done. */
   #position: Uint8Array = FIRST_KEY;
-  readonly #checksum = new Checksum();
+  readonly #checksum: RunningChecksum;
   readonly #keyTaker = new KeyTaker();
 
-  constructor(bounds: HashBounds, { tombstonesAreKept }: { tombstonesAreKept: boolean }) {
+  constructor(bounds: HashBounds, { tombstonesAreKept, checksum = new Checksum() }: HasherOptions) {
     this.#bounds = bounds;
-    this.#checksum.add(BUCKET);
+    this.#checksum = checksum;
+    this.#checksum.take(BUCKET, 0, BUCKET.length);
     this.#tombstonesAreKept = tombstonesAreKept;
     this.#keepRevision = bounds.hashRevision;
     // Without rows at or before the compact revision it does not matter what is kept of them.
@@ -101,44 +107,44 @@ export class RevisionHasher {
     const isTombstone = last !== undefined && revisionMain(last.key) === hashRevision && revisionIsTombstone(last.key);
     if (!isTombstone) return;
     this.#withTombstones = new Checksum();
-    this.#withTombstones.add(BUCKET);
+    this.#withTombstones.take(BUCKET, 0, BUCKET.length);
   }
 
   #hashRows(reader: ScanReader, units: number): void {
     const rows = reader.cursor('rev');
     const history = reader.cursor('hist');
-    let found = rows.seek(this.#position);
-    let last: Uint8Array | undefined;
-    for (let left = units; left > 0; left--) {
-      const key = found ? rows.key : undefined;
-      if (key === undefined || revisionMain(key) > this.#bounds.hashRevision) {
-        this.#phase = 'done';
-        break;
-      }
-      if (this.#counts(history, key, rows)) {
-        this.#checksum.add(key);
-        rows.lendValue(this.#checksum);
-        if (this.#withTombstones !== undefined && revisionMain(key) > this.#bounds.compactRevision) {
-          this.#withTombstones.add(key);
-          rows.lendValue(this.#withTombstones);
-        }
-      }
-      last = key;
-      found = rows.next();
+    const { hashRevision, compactRevision } = this.#bounds;
+    const end = encodeRevision(hashRevision + 1, 0);
+    const uncompacted = encodeRevision(Math.max(compactRevision, 0) + 1, 0);
+    let isRow = rows.seek(this.#position) && rows.compareKey(end) < 0;
+    let isUncompacted = false;
+    for (let left = units; isRow && left > 0; left--) {
+      isUncompacted ||= rows.compareKey(uncompacted) >= 0;
+      if (isUncompacted || this.#isKept(history, rows)) hashRow(rows, this.#checksum);
+      if (isUncompacted && this.#withTombstones !== undefined) hashRow(rows, this.#withTombstones);
+      isRow = rows.next() && rows.compareKey(end) < 0;
     }
-    if (last !== undefined) this.#position = successor(last);
+    if (isRow) this.#position = rows.key;
+    else this.#phase = 'done';
     rows.close();
     history.close();
   }
 
-  #counts(history: Cursor, revKey: Uint8Array, row: Cursor): boolean {
-    const main = revisionMain(revKey);
-    if (main > this.#bounds.compactRevision) return true;
+  /** Of a row at or before the compact revision. */
+  #isKept(history: Cursor, row: Cursor): boolean {
+    const revKey = row.key;
     if (revisionIsTombstone(revKey)) return false;
     row.lendValue(this.#keyTaker);
     const sought = histKey(this.#keyTaker.key, this.#keepRevision, SUB_MAX);
     if (!history.seek(sought)) return false;
     const kept = history.key;
-    return histSameKey(kept, sought) && histMain(kept) === main && histSub(kept) === revisionSub(revKey);
+    return (
+      histSameKey(kept, sought) && histMain(kept) === revisionMain(revKey) && histSub(kept) === revisionSub(revKey)
+    );
   }
+}
+
+function hashRow(row: Cursor, checksum: RunningChecksum): void {
+  row.lendKey(checksum);
+  row.lendValue(checksum);
 }

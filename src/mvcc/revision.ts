@@ -14,11 +14,16 @@ const TOMBSTONE_BYTES = 18;
 
 export function encodeRevision(main: number, sub: number, tombstone = false): Uint8Array {
   const out = ROWS.take(tombstone ? TOMBSTONE_BYTES : REVISION_BYTES);
+  putRevision(out, main, sub);
+  if (tombstone) out[REVISION_BYTES] = TOMBSTONE;
+  return out;
+}
+
+/** Writes the first REVISION_BYTES of `out`. */
+export function putRevision(out: Uint8Array, main: number, sub: number): void {
   putUint64BE(out, 0, main);
   out[8] = UNDERSCORE;
   putUint64BE(out, 9, sub);
-  if (tombstone) out[REVISION_BYTES] = TOMBSTONE;
-  return out;
 }
 
 export function revisionMain(key: Uint8Array): number {

@@ -1,6 +1,6 @@
 /** The Backend port in memory: for tests and the simulator. Nothing survives the process. */
 import { assert } from '../../src/base/assert.ts';
-import { copyBytes } from '../../src/base/bytes.ts';
+import { compareBytes, copyBytes } from '../../src/base/bytes.ts';
 import { type Borrower, TABLES } from '../../src/mvcc/backend.ts';
 import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '../../src/mvcc/backend.ts';
 import { imageOf, rowsOf } from './memory-image.ts';
@@ -241,6 +241,15 @@ class MemoryCursor implements Cursor {
   lendValue(borrower: Borrower): void {
     const { value } = this.#current();
     borrower.take(value, 0, value.length);
+  }
+
+  lendKey(borrower: Borrower): void {
+    const { key } = this.#current();
+    borrower.take(key, 0, key.length);
+  }
+
+  compareKey(key: Uint8Array): number {
+    return compareBytes(this.#current().key, key);
   }
 
   #current(): RowsCursor {

@@ -1,6 +1,6 @@
 /** The Cursor of the Backend port over stored rows, with long keys put together again; see long-keys.ts. */
 import { assert } from '../../base/assert.ts';
-import { EMPTY, concatBytes, equalBytes } from '../../base/bytes.ts';
+import { EMPTY, compareBytes, concatBytes, equalBytes } from '../../base/bytes.ts';
 import type { Borrower, Cursor, Table } from '../../mvcc/backend.ts';
 import { LONG_KEYS } from './environment.ts';
 import { CHUNK_BYTES, isLongKey, nodeOf } from './long-keys.ts';
@@ -54,6 +54,17 @@ export class LmdbCursor implements Cursor {
   lendValue(borrower: Borrower): void {
     assert(this.#onRow, 'cursor is on no row');
     this.#current().cursor.lendValue(borrower);
+  }
+
+  lendKey(borrower: Borrower): void {
+    assert(this.#onRow, 'cursor is on no row');
+    if (this.#depth === 0) this.#top.lendKey(borrower);
+    else borrower.take(this.key, 0, this.key.length);
+  }
+
+  compareKey(key: Uint8Array): number {
+    assert(this.#onRow, 'cursor is on no row');
+    return this.#depth === 0 && this.#key === undefined ? this.#top.compareKey(key) : compareBytes(this.key, key);
   }
 
   /** From a row at the current level, or (`found` false) its end, to the nearest row that is no pointer. */

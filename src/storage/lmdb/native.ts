@@ -10,6 +10,7 @@
  * Sizes are bytes. A negative result is an LMDB error code, or a negated errno.
  */
 import { messageOf } from '../../base/thrown.ts';
+import { compareBytesAt } from '../../base/bytes.ts';
 import { Slab } from '../../base/slab.ts';
 import type { Borrower } from '../../mvcc/backend.ts';
 import { getSystemErrorName } from 'node:util';
@@ -191,6 +192,16 @@ export function takeValue(length: number): Uint8Array {
 /** Lends the value that was just read, in place of takeValue. */
 export function lendValue(length: number, borrower: Borrower): void {
   borrower.take(valueBuffer, 0, length);
+}
+
+/** Lends the key that a cursor was just moved to. */
+export function lendKey(length: number, borrower: Borrower): void {
+  borrower.take(keyBuffer, KEY_AT, KEY_AT + length);
+}
+
+/** As compareBytes(that key, key). */
+export function compareKey(length: number, key: Uint8Array): number {
+  return compareBytesAt(keyBuffer, KEY_AT, length, key);
 }
 
 /** Byte at `at` of the key that a cursor was just moved to. */

@@ -45,15 +45,15 @@ class TreeRows implements StoredRows {
   }
 
   scratch(table: StoredTable): TreeCursor {
-    const cursor = this.#scratch.get(table) ?? this.create(table);
-    this.#scratch.set(table, cursor);
+    let cursor = this.#scratch.get(table);
+    if (cursor === undefined) this.#scratch.set(table, (cursor = this.create(table)));
     return cursor;
   }
 
   /** The cursor on the row, if there is one. */
   find(table: StoredTable, key: Uint8Array): StoredCursor | undefined {
     const cursor = this.scratch(table);
-    return cursor.seek(key) && cursor.isOn(key) ? cursor : undefined;
+    return cursor.find(key) ? cursor : undefined;
   }
 
   get(table: StoredTable, key: Uint8Array): Uint8Array | undefined {

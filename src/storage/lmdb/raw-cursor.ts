@@ -5,8 +5,10 @@ import type { Environment, StoredTable } from './environment.ts';
 import {
   BACKWARD,
   FORWARD,
+  compareKey,
   currentRead,
   keyByte,
+  lendKey,
   lendValue,
   native,
   nativeGet,
@@ -110,6 +112,16 @@ export class RawCursor implements StoredCursor {
 
   isOn(key: Uint8Array): boolean {
     return this.keyBytes === key.length && this.startsWith(key);
+  }
+
+  compareKey(key: Uint8Array): number {
+    this.#reread();
+    return compareKey(this.keyBytes, key);
+  }
+
+  lendKey(borrower: Borrower): void {
+    this.#reread();
+    lendKey(this.keyBytes, borrower);
   }
 
   takeKey(): Uint8Array {

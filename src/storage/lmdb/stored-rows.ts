@@ -14,6 +14,8 @@ export interface StoredCursor {
   next(): boolean;
   startsWith(prefix: Uint8Array): boolean;
   isOn(key: Uint8Array): boolean;
+  compareKey(key: Uint8Array): number;
+  lendKey(borrower: Borrower): void;
   takeKey(): Uint8Array;
   takeValue(): Uint8Array;
   lendValue(borrower: Borrower): void;

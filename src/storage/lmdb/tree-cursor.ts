@@ -52,6 +52,8 @@ export class TreeCursor implements StoredCursor {
   keyBytes = 0;
   /** In a row from the root, since a key was found near the last one. */
   #descents = 0;
+  /** Whether find() came to its last row from the one before it, as far as it can tell. */
+  #isInOrder = false;
   readonly #largeValues: LargeValues;
 
   constructor(file: PageFile, branches: KnownBranches, root: number | undefined) {
@@ -67,11 +69,8 @@ export class TreeCursor implements StoredCursor {
     if (this.#root === undefined) return this.#leave();
     // Rows that are read in another order than they were written are hardly ever near the last one: then it is looked for now and then only.
     if (this.#descents < DESCENTS_MAX || this.#descents % DESCENTS_MAX === 0) {
-      const isNext = this.#isNext(key);
-      const isNear = isNext || this.#isWithinLeaf(key) || this.#isInNextLeaf(key);
-      if (isNear) this.#descents = 0;
+      if (this.#isWithinLeaf(key) || this.#isInNextLeaf(key)) this.#descents = 0;
       else this.#descend(this.#root, key);
-      if (isNext) return true;
     } else {
       this.#descend(this.#root, key);
     }
@@ -97,12 +96,33 @@ export class TreeCursor implements StoredCursor {
   startsWith(prefix: Uint8Array): boolean {
     if (this.keyBytes < prefix.length) return false;
     const at = keyStart(this.#node);
-    for (let i = 0; i < prefix.length; i++) if (this.#window.bytes[at + i] !== prefix[i]) return false;
+    const { bytes } = this.#window;
+    for (let i = prefix.length - 1; i >= 0; i--) if (bytes[at + i] !== prefix[i]) return false;
     return true;
   }
 
   isOn(key: Uint8Array): boolean {
     return this.keyBytes === key.length && this.startsWith(key);
+  }
+
+  compareKey(key: Uint8Array): number {
+    return compareNode(this.#window.bytes, this.#node, key);
+  }
+
+  lendKey(borrower: Borrower): void {
+    const at = keyStart(this.#node);
+    borrower.take(this.#window.bytes, at, at + this.keyBytes);
+  }
+
+  /** Goes to the row with this very key, and returns whether there is one. If not, it may be on any row or on none. */
+  find(key: Uint8Array): boolean {
+    assert(this.#file.isOpen, 'view used after close');
+    // What was written one after the other is mostly read so.
+    if (this.#isInOrder && this.keyBytes > 0 && this.next() && this.isOn(key)) return true;
+    const indexBefore = this.#index;
+    const isFound = this.seek(key) && this.isOn(key);
+    this.#isInOrder = isFound && this.#descents === 0 && (this.#index === indexBefore + 1 || this.#index === 0);
+    return isFound;
   }
 
   takeKey(): Uint8Array {
@@ -133,16 +153,6 @@ export class TreeCursor implements StoredCursor {
       const at = keyStart(this.#node) + this.keyBytes;
       borrower.take(bytes, at, at + length);
     }
-  }
-
-  /** Goes on by a row if that is the one: what was written one after the other is mostly read so. */
-  #isNext(key: Uint8Array): boolean {
-    const index = this.#index + 1;
-    if (this.keyBytes === 0 || index >= this.#count) return false;
-    const { bytes } = this.#window;
-    if (compareNode(bytes, nodeAt(bytes, this.#leaf, index), key) !== 0) return false;
-    this.#index = index;
-    return this.#arrive();
   }
 
   /** Rows that are asked for one after the other are often in the same leaf. */
@@ -214,6 +224,12 @@ export class TreeCursor implements StoredCursor {
   }
 
   #nextLeaf(): boolean {
+    const parent = this.#path[this.#path.length - 1];
+    if (parent !== undefined && parent.index + 1 < parent.branch.count) {
+      this.#openLeaf(parent.branch.child(++parent.index));
+      this.#index = 0;
+      return this.#arrive();
+    }
     for (let step = this.#path.pop(); step !== undefined; step = this.#path.pop()) {
       if (step.index + 1 === step.branch.count) continue;
       this.#descendAlong(this.#follow(step.branch, step.index + 1), false);

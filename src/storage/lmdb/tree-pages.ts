@@ -4,7 +4,7 @@
  *
  * LMDB maps the file; where that was cut short meanwhile, a look at the map would end the process, while a read fails.
  */
-import { getUint16LE, getUint32LE, getUint64LE } from '../../base/bytes.ts';
+import { compareBytesAt, getUint16LE, getUint32LE, getUint64LE } from '../../base/bytes.ts';
 import {
   FLAGS_AT,
   HEADER_BYTES,
@@ -163,14 +163,7 @@ export function valuePage(bytes: Uint8Array, node: number): number {
 
 /** As compareBytes(key of the node, key). */
 export function compareNode(bytes: Uint8Array, node: number, key: Uint8Array): number {
-  const length = keyLength(bytes, node);
-  const at = keyStart(node);
-  const common = length < key.length ? length : key.length;
-  for (let i = 0; i < common; i++) {
-    const difference = (bytes[at + i] as number) - (key[i] as number);
-    if (difference !== 0) return difference;
-  }
-  return length - key.length;
+  return compareBytesAt(bytes, keyStart(node), keyLength(bytes, node), key);
 }
 
 /** The name of a table in the key of its record: a zero follows. */

@@ -1,5 +1,6 @@
 /** What the cases of the backend suite share. */
 import { must } from '../../../src/base/assert.ts';
+import { compareBytes, successor } from '../../../src/base/bytes.ts';
 import { WriteBatch } from '../../../src/mvcc/backend.ts';
 import type { Backend, BackendView, Batch, Cursor, Table } from '../../../src/mvcc/backend.ts';
 import { toHex } from '../../support/hex.ts';
@@ -50,10 +51,23 @@ export function scan(view: BackendView, table: Table, from: Uint8Array = new Uin
   const cursor = view.cursor(table);
   for (let on = cursor.seek(from); on; on = cursor.next()) {
     const value = toHex(lent(cursor));
+    checkLentKey(cursor, from);
     rows.push([toHex(cursor.key), toHex(cursor.value)]);
     if (toHex(cursor.value) !== value) throw new Error(`of row ${toHex(cursor.key)} the value ${value} was lent`);
   }
   return rows;
+}
+
+/** What is lent and compared without a copy is the key of the row. */
+function checkLentKey(cursor: Cursor, other: Uint8Array): void {
+  let key: Uint8Array = other;
+  cursor.lendKey({ take: (from, start, end) => (key = from.slice(start, end)) });
+  const probes = [other, key, successor(key), key.subarray(0, -1)];
+  const isOrdered = probes.every(
+    (probe) => Math.sign(cursor.compareKey(probe)) === Math.sign(compareBytes(key, probe)),
+  );
+  if (!isOrdered || toHex(key) !== toHex(cursor.key))
+    throw new Error(`row ${toHex(cursor.key)} lent the key ${toHex(key)}`);
 }
 
 /** A copy of the current row's value, as it is lent. */

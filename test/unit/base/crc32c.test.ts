@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { crc32c, crc32cOfView, crc32cRange } from '../../../src/base/crc32c.ts';
+import { FoldedCrc32c } from '../../../src/base/folded-crc32c.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 
 /** Bit by bit, as the polynomial says. */
@@ -30,5 +31,22 @@ test('is the same wherever the bytes lie, and however they are cut', () => {
     expect(crc32cRange(0, view, start, end)).toBe(expected);
     expect(crc32cOfView(0, new DataView(view.buffer, view.byteOffset), start, end)).toBe(expected);
     expect(crc32cRange(crc32cRange(0, view, start, cut), view, cut, end)).toBe(expected);
+  }
+});
+
+test('folded, it is the same at every length, however the bytes are cut', () => {
+  const random = new SeededRandom(12);
+  const memory = Uint8Array.from({ length: 40_000 }, () => random.below(256));
+  for (const bytesMax of [3, 20, 700, 40_000]) {
+    const folded = new FoldedCrc32c();
+    let expected = 0;
+    expect(folded.value).toBe(0);
+    for (let part = 0; part < 150; part++) {
+      const view = memory.subarray(random.below(20), 20 + random.below(bytesMax));
+      const start = Math.max(0, view.length - 1 - random.below(bytesMax));
+      folded.take(view, start, view.length);
+      expected = crc32cRange(expected, view, start, view.length);
+      expect(folded.value, `part ${part} of up to ${bytesMax} bytes`).toBe(expected);
+    }
   }
 });

@@ -49,6 +49,8 @@ class CountingReader implements ScanReader {
       next: () => visit(inner.next()),
       close: () => inner.close(),
       lendValue: (borrower) => inner.lendValue(borrower),
+      lendKey: (borrower) => inner.lendKey(borrower),
+      compareKey: (key) => inner.compareKey(key),
       get key() {
         return inner.key;
       },
