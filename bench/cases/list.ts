@@ -79,9 +79,15 @@ async function run(
     amount: { durationMs: sizes.warmupMs },
   };
   const requests = requestsFor(await h2load(load), load, sizes.loadMs);
-  const beforeSeconds = await server.mainThreadSeconds();
+  const before = await server.mainThreadSeconds();
   const { summary, log } = await h2load({ ...load, amount: { requests } });
-  const mainThreadMs = ((await server.mainThreadSeconds()) - beforeSeconds) * 1000;
+  const after = await server.mainThreadSeconds();
+  const perList = (name: string, seconds: number): Measurement => ({
+    name,
+    unit: 'ms',
+    better: 'less',
+    value: (seconds * 1000) / requests,
+  });
   const expectedBytes = requests * (GRPC_PREFIX_BYTES + sample.length);
   if (summary.dataBytes !== expectedBytes) {
     throw new Error(`${summary.dataBytes} bytes of replies, not ${expectedBytes}`);
@@ -93,7 +99,10 @@ async function run(
     { name: 'p99', unit: 'ms', better: 'less', value: percentile(latenciesMs, 99) },
     // A server that has no such thread may still have one of that number.
     ...(server.kind === 'quorate' && limit === 0
-      ? [{ name: 'main thread per LIST', unit: 'ms', better: 'less', value: mainThreadMs / requests } as const]
+      ? [
+          perList('main thread per LIST', after.all - before.all),
+          perList('of it in the kernel', after.system - before.system),
+        ]
       : []),
   ];
 }

@@ -76,9 +76,9 @@ async function byReaders(): Promise<void> {
     const rates = await withServer(spec, OBJECTS, async (server) => {
       const found: string[] = [];
       for (const load of LOADS) {
-        const beforeSeconds = await server.mainThreadSeconds();
+        const beforeSeconds = (await server.mainThreadSeconds()).all;
         const perSecond = await listsPerSecond(server, load);
-        const eachMs = (((await server.mainThreadSeconds()) - beforeSeconds) / seconds / perSecond) * 1000;
+        const eachMs = (((await server.mainThreadSeconds()).all - beforeSeconds) / seconds / perSecond) * 1000;
         found.push(perSecond.toFixed(1) + (spec.kind === 'quorate' ? ` (${eachMs.toFixed(1)} ms)` : ''));
       }
       return found;

@@ -17,16 +17,27 @@ export async function cpuSeconds(pid: number): Promise<number> {
   return cpuSecondsOf(await readFile(`/proc/${pid}/stat`, 'latin1'));
 }
 
-/** The same of its first thread alone, which in Node runs the event loop. */
-export async function mainThreadSeconds(pid: number): Promise<number> {
-  return cpuSecondsOf(await readFile(`/proc/${pid}/task/${pid}/stat`, 'latin1'));
+export interface CpuSeconds {
+  readonly all: number;
+  /** The part of it that was spent in the kernel. */
+  readonly system: number;
+}
+
+/** Of its first thread alone, which in Node runs the event loop. */
+export async function mainThreadSeconds(pid: number): Promise<CpuSeconds> {
+  return timesOf(await readFile(`/proc/${pid}/task/${pid}/stat`, 'latin1'));
 }
 
 /** From the content of a process's file `stat`. */
 export function cpuSecondsOf(stat: string): number {
+  return timesOf(stat).all;
+}
+
+function timesOf(stat: string): CpuSeconds {
   // The command name, in parentheses, may hold spaces; utime and stime are fields 14 and 15, the state after it is the third.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_SECOND;
+  const [user, system] = [Number(fields[11]), Number(fields[12])];
+  return { all: (user + system) / CLOCK_TICKS_PER_SECOND, system: system / CLOCK_TICKS_PER_SECOND };
 }
 
 const BLOCK_BYTES = 512;

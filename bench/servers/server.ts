@@ -8,7 +8,7 @@ import { CallError, Client } from '../load/client.ts';
 import { clientUrl } from '../load/client-tls.ts';
 import { killAtExit } from './live-children.ts';
 import { type LoopFigures, LoopProbeClient } from './loop-probe-client.ts';
-import { anonymousBytes, cpuSeconds, mainThreadSeconds } from './proc.ts';
+import { anonymousBytes, type CpuSeconds, cpuSeconds, mainThreadSeconds } from './proc.ts';
 
 export type ServerKind = 'quorate' | 'etcd';
 
@@ -126,7 +126,7 @@ export class Server {
     return cpuSeconds(this.#pid);
   }
 
-  mainThreadSeconds(): Promise<number> {
+  mainThreadSeconds(): Promise<CpuSeconds> {
     return mainThreadSeconds(this.#pid);
   }
 

@@ -221,6 +221,8 @@ export class RangeJob implements Job<RangeResult> {
     this.#scan = undefined;
     this.#snapshot?.release();
     this.#snapshot = undefined;
+    // Without a borrower the result is made of those very bytes.
+    if (this.#borrower !== undefined) this.#values?.free();
   }
 
   #start(reader: ScanReader): void {

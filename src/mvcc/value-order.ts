@@ -37,6 +37,7 @@ export class ValueOrder implements Borrower {
   readonly #same: number[] = [];
   readonly #firstByLead = new Map<number, number>();
   readonly #head = new KeyValueHead();
+  readonly #blocks: ArrayBuffer[] = [];
   #blockBytes = BLOCK_BYTES_MIN;
   #block = EMPTY;
   #words = new BigInt64Array(0);
@@ -64,6 +65,11 @@ export class ValueOrder implements Borrower {
   lend(number: number, borrower: Borrower): void {
     const { block, start, end } = this.#places[number] as Place;
     borrower.take(block, start, end);
+  }
+
+  /** Frees the blocks, which would bring on a full garbage collection if they waited for one. What was lent from them is gone, too. */
+  free(): void {
+    for (const block of this.#blocks.splice(0)) block.transfer(0);
   }
 
   /** As compareBytes of the two values. Equal values take longest to compare, so it remembers which are. */
@@ -108,6 +114,7 @@ export class ValueOrder implements Borrower {
     // A large one gets a block of its size, because the rest of a usual block might be too small for the next.
     this.#words = new BigInt64Array(wordsFor(4 * bytes > this.#blockBytes ? bytes : this.#blockBytes));
     this.#block = new Uint8Array(this.#words.buffer);
+    this.#blocks.push(this.#words.buffer);
     this.#bytes += this.#block.length;
     this.#used = 0;
   }

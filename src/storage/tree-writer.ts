@@ -45,7 +45,7 @@ export interface PageBuilder {
   fits(key: Uint8Array, value: Uint8Array, next: Uint8Array): boolean;
   /** `number`: the child page in a branch, the flags in a leaf. */
   add(key: Uint8Array, value: Uint8Array, number: number): void;
-  /** The bytes of the page as page `id`; good until the next. The builder is empty afterwards. */
+  /** The bytes of the page as page `id`; good until the next add(). The builder is empty afterwards. */
   finish(id: number): Uint8Array;
 }
 

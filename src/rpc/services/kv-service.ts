@@ -48,7 +48,7 @@ export function registerKv(
       return kv.txn(ctx, txn).then((written) => messageOf(answerPieces(core.withHeader(written), encodeTxnResponse)));
     }
     const response = kv.readTxn(ctx, txn.request);
-    return response instanceof Promise ? response.then(messageOf) : messageOf(response);
+    return response instanceof Promise ? response.then(ownMessageOf) : ownMessageOf(response);
   });
   registry.unary(Compact.path, async (ctx, bytes) => {
     const response = await kv.compact(ctx, received('compaction', bytes));
@@ -67,7 +67,7 @@ export function registerKv(
 /** Up to this size the pieces of an answer are joined: one write is cheaper than several. */
 const JOINED_BYTES_MAX = 16 * 1024;
 
-/** Of a range, which is nobody else's. */
+/** Of what was read for this answer. */
 function ownMessageOf(pieces: readonly Uint8Array[]): UnaryResponse {
   return messageOf(pieces, true);
 }

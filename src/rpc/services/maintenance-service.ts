@@ -15,7 +15,7 @@ import {
 } from '../../gen/rpc.ts';
 import { MaintenanceService } from '../../gen/services.ts';
 import { etcdError } from '../../base/etcd-error.ts';
-import { putFieldPrefix } from '../../base/wire.ts';
+import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../../base/wire.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Server } from '../../server/core.ts';
 import { downgrade, type DowngradeParts } from '../../server/api/downgrade.ts';
@@ -23,7 +23,7 @@ import { moveLeader, type LeadershipParts } from '../../server/api/leadership.ts
 import type { MaintenanceApi } from '../../server/api/maintenance-api.ts';
 import type { SnapshotSource } from '../../server/state/snapshot-source.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
-import type { StreamCall } from '../transport.ts';
+import { PiecedMessage, type StreamCall } from '../transport.ts';
 import { drainedWithin } from './drained.ts';
 
 /** For clients, at a time: each is a copy of the database on disk, and takes its time. */
@@ -84,14 +84,13 @@ export function registerMaintenance(
   registry.serverStream(Snapshot.path, sendSnapshot, { isServedByLearner: () => true });
 }
 
-/** Tag of SnapshotResponse.blob, and at most 5 bytes of length. */
+/** Tag of SnapshotResponse.blob. */
 const BLOB_TAG = 0x1a;
-const BLOB_PREFIX_BYTES_MAX = 6;
 
 /** A SnapshotResponse up to the bytes of its blob, which is so not copied: fields may come in any order. */
 function beforeBlob(remainingBytes: number, version: string, blobBytes: number): Uint8Array {
   const fields = encodeSnapshotResponse({ remainingBytes, version });
-  const out = new Uint8Array(fields.length + BLOB_PREFIX_BYTES_MAX);
+  const out = new Uint8Array(fields.length + FIELD_PREFIX_BYTES_MAX);
   out.set(fields);
   return out.subarray(0, putFieldPrefix(out, fields.length, BLOB_TAG, blobBytes));
 }
@@ -104,7 +103,8 @@ async function streamSnapshot(call: StreamCall, snapshots: SnapshotSource, clock
     for await (const blob of snapshot.chunks()) {
       if (call.ctx.cancelled) return;
       sentBytes += blob.length;
-      call.send(beforeBlob(snapshot.sizeBytes - sentBytes, snapshot.version, blob.length), blob);
+      const before = beforeBlob(snapshot.sizeBytes - sentBytes, snapshot.version, blob.length);
+      call.sendPieces(new PiecedMessage([before, blob], true));
       if (call.backlogBytes > SNAPSHOT_BACKLOG_BYTES) await drainedWithin(call, clock, SNAPSHOT_STALL_MS);
     }
     call.send(encodeSnapshotResponse({ remainingBytes: 0, blob: snapshot.sha256(), version: snapshot.version }));

@@ -11,7 +11,7 @@ export interface DatabaseSnapshot {
   readonly sizeBytes: number;
   /** The version of the storage schema, `3.6.0`. */
   readonly version: string;
-  /** The file from start to end, in chunks of at most 32 KiB. */
+  /** The file from start to end, in chunks of at most 32 KiB. Each is the caller's, with its whole buffer. */
   chunks(): AsyncIterable<Uint8Array>;
   /** The same for another member, which asks for no hash and takes larger pieces at once. */
   pieces(): AsyncIterable<Uint8Array>;

@@ -14,8 +14,8 @@ import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
 const CHUNK_BYTES = 32 * 1024;
-/** They share a read and a write to the socket. With one more, malloc would map new memory for them each time (ADR 4). */
-const CHUNKS_PER_TURN = 3;
+/** They share a write to the socket. */
+const CHUNKS_PER_TURN = 4;
 const PIECE_BYTES = 256 * 1024;
 const SUFFIX = '.snapshot.tmp';
 
@@ -116,18 +116,14 @@ class OpenSnapshot implements DatabaseSnapshot {
   }
 
   async *chunks(): AsyncGenerator<Uint8Array> {
-    for await (const piece of this.#read(CHUNKS_PER_TURN * CHUNK_BYTES)) {
-      this.#hash.update(piece);
-      for (let at = 0; at < piece.length; at += CHUNK_BYTES) yield piece.subarray(at, at + CHUNK_BYTES);
+    for await (const chunk of piecesOf(this.#file, this.sizeBytes, CHUNK_BYTES, this.#clock, CHUNKS_PER_TURN)) {
+      this.#hash.update(chunk);
+      yield chunk;
     }
   }
 
   pieces(): AsyncGenerator<Uint8Array> {
-    return this.#read(PIECE_BYTES);
-  }
-
-  #read(pieceBytes: number): AsyncGenerator<Uint8Array> {
-    return piecesOf(this.#file, this.sizeBytes, pieceBytes, this.#clock);
+    return piecesOf(this.#file, this.sizeBytes, PIECE_BYTES, this.#clock);
   }
 
   sha256(): Uint8Array {
@@ -135,10 +131,16 @@ class OpenSnapshot implements DatabaseSnapshot {
   }
 }
 
-function piecesOf(file: File, sizeBytes: number, pieceBytes: number, clock: Clock): AsyncGenerator<Uint8Array> {
+function piecesOf(
+  file: File,
+  sizeBytes: number,
+  pieceBytes: number,
+  clock: Clock,
+  piecesPerTurn?: number,
+): AsyncGenerator<Uint8Array> {
   const read = (into: Uint8Array, at: number): void => {
     const count = file.read(into, at);
     assert(count === into.length, 'snapshot file shorter than written', { at, count });
   };
-  return filePieces(read, sizeBytes, pieceBytes, clock);
+  return filePieces(read, sizeBytes, pieceBytes, clock, piecesPerTurn);
 }

@@ -45,7 +45,7 @@ export class DatabaseWriter {
     this.#tree = this.#newTree();
   }
 
-  /** Rows of the bucket must come in the order of their keys. */
+  /** Rows of the bucket must come in the order of their keys. Both are copied. */
   add(key: Uint8Array, value: Uint8Array): void {
     assert(this.#tree !== undefined, 'row outside of a bucket');
     this.#tree.add(key, value, 0);

@@ -1,4 +1,5 @@
 /** The page format of bbolt, the database file of etcd: little endian, pages of 4096 bytes. */
+import { putUint16LE, putUint32LE, putUint64LE } from '../../base/bytes.ts';
 
 export const PAGE_BYTES = 4096;
 export const PAGE_HEADER_BYTES = 16;
@@ -38,11 +39,10 @@ export interface PageHeader {
 
 /** Writes a page header at the start of `page`. */
 export function writePageHeader(page: Uint8Array, header: PageHeader): void {
-  const view = new DataView(page.buffer, page.byteOffset, page.byteLength);
-  view.setBigUint64(0, BigInt(header.id), true);
-  view.setUint16(8, header.flags, true);
-  view.setUint16(10, header.count, true);
-  view.setUint32(12, header.overflow, true);
+  putUint64LE(page, 0, header.id);
+  putUint16LE(page, 8, header.flags);
+  putUint16LE(page, 10, header.count);
+  putUint32LE(page, 12, header.overflow);
 }
 
 /** A whole meta page. */

@@ -1,34 +1,34 @@
 /** Fills one branch or leaf page, element by element, in key order. */
 import { assert } from '../../base/assert.ts';
+import { putUint32LE, putUint64LE } from '../../base/bytes.ts';
 import type { PageKind } from '../tree-writer.ts';
 import { ELEMENT_BYTES, PAGE_BRANCH, PAGE_BYTES, PAGE_HEADER_BYTES, PAGE_LEAF, writePageHeader } from './format.ts';
 
 /** The count of a page is 16 bits; the highest value has a meaning of its own in freelists. */
 const ELEMENTS_MAX = 0xfffe;
 
+/** For each element: the lengths of its key and value, and a leaf element's flags or a branch element's child page. */
+const FACTS = 3;
+
 export class PageBuilder {
   readonly #flags: number;
-  /** For each element the lengths of its key and value, and a leaf element's flags or a branch element's child page. */
-  readonly #keyBytes: number[] = [];
-  readonly #valueBytes: number[] = [];
-  readonly #numbers: number[] = [];
-  /** Keys and values, end to end. */
-  #data = new Uint8Array(PAGE_BYTES);
-  #dataBytes = 0;
-  /** Where the page is put together: used again for the next. */
+  count = 0;
+  /** FACTS for each element. What lies behind those of `count` is left from earlier pages. */
+  readonly #facts: number[] = [];
+  /**
+   * The page is put together here, and it is used again for the next. Keys and values lie end to end from the start, until it is known how much
+   * room the elements take before them.
+   */
   #page = new Uint8Array(PAGE_BYTES);
+  #dataBytes = 0;
 
   constructor(kind: PageKind) {
     this.#flags = kind === 'branch' ? PAGE_BRANCH : PAGE_LEAF;
   }
 
-  get count(): number {
-    return this.#numbers.length;
-  }
-
   /** A copy of it. */
   firstKey(): Uint8Array {
-    return this.#data.slice(0, this.#keyBytes[0] ?? 0);
+    return this.#page.slice(0, this.count === 0 ? 0 : this.#facts[0]);
   }
 
   /** Whether one more element stays within a page. A page always takes its first two, with overflow pages if need be. */
@@ -40,73 +40,63 @@ export class PageBuilder {
   }
 
   add(key: Uint8Array, value: Uint8Array, number: number): void {
-    this.#keyBytes.push(key.length);
-    this.#valueBytes.push(value.length);
-    this.#numbers.push(number);
-    this.#append(key);
-    this.#append(value);
+    const at = this.#dataBytes;
+    const facts = FACTS * this.count++;
+    this.#facts[facts] = key.length;
+    this.#facts[facts + 1] = value.length;
+    this.#facts[facts + 2] = number;
+    this.#dataBytes += key.length + value.length;
+    if (this.#bytes > this.#page.length) {
+      const grown = new Uint8Array(this.#pages * PAGE_BYTES);
+      grown.set(this.#page.subarray(0, at));
+      this.#page = grown;
+    }
+    this.#page.set(key, at);
+    this.#page.set(value, at + key.length);
   }
 
-  /** The bytes of the page, its overflow included, as page `id`; good until the next. The builder is empty afterwards. */
+  /** The bytes of the page, its overflow included, as page `id`; good until the next add(). The builder is empty afterwards. */
   finish(id: number): Uint8Array {
     const { count } = this;
     assert(count > 0, 'an empty tree page', { id });
-    const pages = Math.ceil(this.#bytes / PAGE_BYTES);
-    if (this.#page.length !== pages * PAGE_BYTES) this.#page = new Uint8Array(pages * PAGE_BYTES);
-    const out = this.#page;
-    writePageHeader(out, { id, flags: this.#flags, count, overflow: pages - 1 });
-    const end = this.#writeElements(out);
-    out.set(this.#data.subarray(0, this.#dataBytes), end);
-    out.fill(0, end + this.#dataBytes);
-    this.#clear();
-    return out;
+    const [page, pages, end] = [this.#page, this.#pages, this.#bytes];
+    page.copyWithin(end - this.#dataBytes, 0, this.#dataBytes);
+    page.fill(0, end, pages * PAGE_BYTES);
+    writePageHeader(page, { id, flags: this.#flags, count, overflow: pages - 1 });
+    this.#writeElements(page);
+    this.count = 0;
+    this.#dataBytes = 0;
+    // What one large row took is not kept.
+    if (page.length > 16 * PAGE_BYTES) this.#page = new Uint8Array(PAGE_BYTES);
+    return page.subarray(0, pages * PAGE_BYTES);
   }
 
   get #bytes(): number {
     return PAGE_HEADER_BYTES + ELEMENT_BYTES * this.count + this.#dataBytes;
   }
 
-  /** Returns where they end, and the keys and values begin. */
-  #writeElements(out: Uint8Array): number {
-    const view = new DataView(out.buffer);
+  get #pages(): number {
+    return Math.ceil(this.#bytes / PAGE_BYTES);
+  }
+
+  #writeElements(out: Uint8Array): void {
     const end = PAGE_HEADER_BYTES + ELEMENT_BYTES * this.count;
     let data = end;
-    for (let i = 0, at = PAGE_HEADER_BYTES; at < end; i++, at += ELEMENT_BYTES) {
-      const keyBytes = this.#keyBytes[i] as number;
-      const valueBytes = this.#valueBytes[i] as number;
-      const number = this.#numbers[i] as number;
+    for (let facts = 0, at = PAGE_HEADER_BYTES; at < end; facts += FACTS, at += ELEMENT_BYTES) {
+      const keyBytes = this.#facts[facts] as number;
+      const valueBytes = this.#facts[facts + 1] as number;
+      const number = this.#facts[facts + 2] as number;
       if (this.#flags === PAGE_LEAF) {
-        view.setUint32(at, number, true);
-        view.setUint32(at + 4, data - at, true);
-        view.setUint32(at + 8, keyBytes, true);
-        view.setUint32(at + 12, valueBytes, true);
+        putUint32LE(out, at, number);
+        putUint32LE(out, at + 4, data - at);
+        putUint32LE(out, at + 8, keyBytes);
+        putUint32LE(out, at + 12, valueBytes);
       } else {
-        view.setUint32(at, data - at, true);
-        view.setUint32(at + 4, keyBytes, true);
-        view.setBigUint64(at + 8, BigInt(number), true);
+        putUint32LE(out, at, data - at);
+        putUint32LE(out, at + 4, keyBytes);
+        putUint64LE(out, at + 8, number);
       }
       data += keyBytes + valueBytes;
     }
-    return end;
-  }
-
-  #append(bytes: Uint8Array): void {
-    const end = this.#dataBytes + bytes.length;
-    if (end > this.#data.length) {
-      const grown = new Uint8Array(2 * end);
-      grown.set(this.#data.subarray(0, this.#dataBytes));
-      this.#data = grown;
-    }
-    this.#data.set(bytes, this.#dataBytes);
-    this.#dataBytes = end;
-  }
-
-  #clear(): void {
-    this.#keyBytes.length = 0;
-    this.#valueBytes.length = 0;
-    this.#numbers.length = 0;
-    this.#dataBytes = 0;
-    // What one large row took is not kept.
-    if (this.#data.length > 16 * PAGE_BYTES) this.#data = new Uint8Array(PAGE_BYTES);
   }
 }

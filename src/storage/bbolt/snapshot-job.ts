@@ -36,6 +36,14 @@ export class SnapshotJob implements Job<number> {
   #cursor: Cursor | undefined;
   /** The key of the row that is being copied. */
   #key: Uint8Array = EMPTY;
+  /** Most keys have the length of the one before, whose memory then serves again. */
+  readonly #takeKey: Borrower = {
+    take: (bytes, start, end) => {
+      if (this.#key.length !== end - start) this.#key = new Uint8Array(end - start);
+      const key = this.#key;
+      for (let at = 0; at < key.length; at++) key[at] = bytes[start + at] as number;
+    },
+  };
   readonly #addRow: Borrower = {
     take: (bytes, start, end) => this.#writer.add(this.#key, bytes.subarray(start, end)),
   };
@@ -82,7 +90,7 @@ export class SnapshotJob implements Job<number> {
     } else if (!this.#cursor.next()) {
       return this.#end();
     }
-    this.#key = this.#cursor.key;
+    this.#cursor.lendKey(this.#takeKey);
     this.#cursor.lendValue(this.#addRow);
     return true;
   }
