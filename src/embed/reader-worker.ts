@@ -6,6 +6,7 @@ import { messageOf } from '../base/thrown.ts';
 import { packedState } from '../mvcc/packed-layer.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { Job } from '../ports/job.ts';
+import { PageCache } from '../storage/lmdb/page-cache.ts';
 import { PageView } from '../storage/lmdb/page-view.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
 import { taskJob } from './distant-tasks.ts';
@@ -40,12 +41,11 @@ interface Running {
 
 const running = new Map<number, Running>();
 let isScheduled = false;
-/** See PageFile. */
-const spareBlocks: Uint8Array[] = [];
+const cache = new PageCache();
 const pool = new BlockPool(SPARE_BLOCKS_MAX);
 const tidyLater = tidyTimer(() => {
   pool.dropUnused();
-  if (running.size === 0) spareBlocks.length = 0;
+  if (running.size === 0) cache.clear();
   return running.size > 0 || pool.size > 0;
 });
 
@@ -133,7 +133,7 @@ function runningOf(message: ReadOrder, view: PageView): Running {
 
 function begin(message: ReadOrder): void {
   try {
-    const view = new PageView(message.pages, spareBlocks);
+    const view = new PageView(message.pages, cache);
     running.set(message.id, runningOf(message, view));
   } catch (error) {
     tell({ id: message.id, pieces: [], end: { error: messageOf(error) } });

@@ -51,6 +51,8 @@ export class LmdbBackend implements StoredBackend {
   readonly imageForm = `lmdb${FORMAT_VERSION}-tables${TABLES_VERSION}-${process.arch}`;
   readonly #options: DataFileOptions;
   #environment: Environment;
+  /** How many files came before that of #environment. */
+  #file = 0;
   #committer: Committer;
   readonly #diskUse = new DiskUse(() => performance.now());
   #state: State = 'ready';
@@ -176,7 +178,7 @@ export class LmdbBackend implements StoredBackend {
     this.#assertUsable();
     // The file may have its name before this backend goes over to it.
     if (this.#state === 'defragmenting') return undefined;
-    return sharePages(this.#options.path, () => this.view());
+    return sharePages(this.#options.path, this.#file, () => this.view());
   }
 
   get isWriting(): boolean {
@@ -221,6 +223,7 @@ export class LmdbBackend implements StoredBackend {
   #replaceEnvironment(rewritten: RewrittenFile): void {
     const former = this.#environment;
     this.#environment = rewritten.environment;
+    this.#file++;
     this.#committer = new Committer(rewritten.environment);
     this.#forgetSizes();
     this.#warmUp?.stop();

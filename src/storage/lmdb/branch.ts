@@ -2,25 +2,8 @@
 import { childPage, compareNode, keyLength, keyStart, nodeAt, nodeCount } from './tree-pages.ts';
 
 const WORD_BYTES = 4;
-/** More than there are in a few levels above any range that is read at once. A power of two. */
-const KNOWN_MAX = 1024;
-
-/** Branches that were read, by page. One takes the place of another now and then: looking them up has to cost next to nothing. */
-export class KnownBranches {
-  readonly #pages = new Float64Array(KNOWN_MAX);
-  readonly #branches: (Branch | undefined)[] = Array.from({ length: KNOWN_MAX });
-
-  get(page: number): Branch | undefined {
-    const place = page % KNOWN_MAX;
-    return this.#pages[place] === page ? this.#branches[place] : undefined;
-  }
-
-  add(page: number, branch: Branch): void {
-    const place = page % KNOWN_MAX;
-    this.#pages[place] = page;
-    this.#branches[place] = branch;
-  }
-}
+/** A branch gets its words when it is searched so often. Making them takes as long as many searches without. */
+const SEARCHES_WITHOUT_WORDS = 4;
 
 export class Branch {
   readonly #bytes: Uint8Array;
@@ -28,18 +11,14 @@ export class Branch {
   /** All keys begin alike for so many bytes. The first node has none: it stands for all that are lower. */
   readonly #common: number;
   /** Of each key, what follows the common part: the keys themselves are mostly not looked at. */
-  readonly #words: Uint32Array;
+  #words: Uint32Array | undefined;
+  #searches = 0;
 
   /** `bytes` is the page; it does not change. */
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     this.count = nodeCount(bytes, 0);
     this.#common = this.count < 2 ? 0 : commonBytes(bytes, nodeAt(bytes, 0, 1), nodeAt(bytes, 0, this.count - 1));
-    this.#words = new Uint32Array(this.count);
-    for (let i = 1; i < this.count; i++) {
-      const node = nodeAt(bytes, 0, i);
-      this.#words[i] = wordAt(bytes, keyStart(node) + this.#common, keyStart(node) + keyLength(bytes, node));
-    }
   }
 
   child(index: number): number {
@@ -52,10 +31,12 @@ export class Branch {
     const order = this.#compareCommon(key);
     if (order !== 0) return order < 0 ? 0 : this.count - 1;
     const word = wordAt(key, this.#common, key.length);
-    let [low, high] = [1, this.count];
+    const words = this.#searches++ < SEARCHES_WITHOUT_WORDS ? undefined : (this.#words ??= this.#makeWords());
+    let low = 1;
+    let high = this.count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const found = this.#words[middle] as number;
+      const found = words === undefined ? word : (words[middle] as number);
       if (found < word || (found === word && this.compare(middle, key) <= 0)) low = middle + 1;
       else high = middle;
     }
@@ -65,6 +46,16 @@ export class Branch {
   /** As compareBytes(key of the node, key); not of the first node. */
   compare(index: number, key: Uint8Array): number {
     return compareNode(this.#bytes, nodeAt(this.#bytes, 0, index), key);
+  }
+
+  #makeWords(): Uint32Array {
+    const bytes = this.#bytes;
+    const words = new Uint32Array(this.count);
+    for (let i = 1; i < this.count; i++) {
+      const node = nodeAt(bytes, 0, i);
+      words[i] = wordAt(bytes, keyStart(node) + this.#common, keyStart(node) + keyLength(bytes, node));
+    }
+    return words;
   }
 
   /** Whether `key` sorts before all keys, among them or behind them, as far as their common part tells. */

@@ -5,29 +5,29 @@
 import { assert } from '../../base/assert.ts';
 import { getUint64LE } from '../../base/bytes.ts';
 import type { BackendView, Borrower, Cursor, Table } from '../../mvcc/backend.ts';
-import { KnownBranches } from './branch.ts';
 import { LmdbCursor } from './cursor.ts';
 import type { StoredTable } from './environment.ts';
 import { lastRow } from './last-row.ts';
 import { getLong, isLongKey } from './long-keys.ts';
+import { PageCache } from './page-cache.ts';
+import { PageFile } from './page-file.ts';
 import { DB_ROOT } from './page-format.ts';
 import type { StoredPages } from './shared-pages.ts';
 import type { StoredCursor, StoredRows } from './stored-rows.ts';
 import { TreeCursor } from './tree-cursor.ts';
-import { PageFile, tableNameIn } from './tree-pages.ts';
+import { tableNameIn } from './tree-pages.ts';
 
 /** The root of a table without rows has all bits set. */
 const NO_PAGE_MIN = 2 ** 48;
 
 class TreeRows implements StoredRows {
   readonly #file: PageFile;
-  readonly #branches = new KnownBranches();
   readonly #roots = new Map<string, number>();
   readonly #scratch = new Map<StoredTable, TreeCursor>();
 
-  constructor({ fd, pageBytes, mainRoot }: StoredPages, spareBlocks: Uint8Array[]) {
-    this.#file = new PageFile(fd, pageBytes, spareBlocks);
-    const tables = new TreeCursor(this.#file, this.#branches, rootOf(mainRoot));
+  constructor({ fd, file, txn, pageBytes, mainRoot }: StoredPages, cache: PageCache) {
+    this.#file = new PageFile(fd, pageBytes, cache, `${file}/${txn}`);
+    const tables = new TreeCursor(this.#file, rootOf(mainRoot));
     for (let isRow = tables.seek(new Uint8Array(1)); isRow; isRow = tables.next()) {
       const root = rootOf(getUint64LE(tables.takeValue(), DB_ROOT));
       if (root !== undefined) this.#roots.set(tableNameIn(tables.takeKey()), root);
@@ -41,7 +41,7 @@ class TreeRows implements StoredRows {
 
   create(table: StoredTable): TreeCursor {
     assert(this.#file.isOpen, 'view used after close');
-    return new TreeCursor(this.#file, this.#branches, this.#roots.get(table));
+    return new TreeCursor(this.#file, this.#roots.get(table));
   }
 
   scratch(table: StoredTable): TreeCursor {
@@ -69,9 +69,8 @@ function rootOf(page: number): number | undefined {
 export class PageView implements BackendView {
   readonly #rows: TreeRows;
 
-  /** `spareBlocks`: see PageFile. */
-  constructor(pages: StoredPages, spareBlocks: Uint8Array[] = []) {
-    this.#rows = new TreeRows(pages, spareBlocks);
+  constructor(pages: StoredPages, cache = new PageCache()) {
+    this.#rows = new TreeRows(pages, cache);
   }
 
   get(table: Table, key: Uint8Array): Uint8Array | undefined {

@@ -6,6 +6,8 @@ import { readNewestCommit, type StoredCommit } from './file-header.ts';
 /** A commit, and the open file in which it is. Can be sent to a thread. */
 export interface StoredPages extends StoredCommit {
   readonly fd: number;
+  /** Tells the files of one backend apart: each counts its commits by itself. */
+  readonly file: number;
 }
 
 export interface SharedPages {
@@ -18,7 +20,7 @@ export interface SharedPages {
 const PAGE_TXN_AT = 8;
 
 /** `openView`: of the newest commit in the file at `path`; another one may be under way. */
-export function sharePages(path: string, openView: () => BackendView): SharedPages | undefined {
+export function sharePages(path: string, file: number, openView: () => BackendView): SharedPages | undefined {
   const fd = openSync(path, 'r');
   let view: BackendView | undefined;
   const close = (): void => {
@@ -29,7 +31,7 @@ export function sharePages(path: string, openView: () => BackendView): SharedPag
     // A commit that ends in between may be the newest then: all pages that it can reach are kept for the view, too.
     view = openView();
     const commit = readNewestCommit(fd);
-    if (isWhole(fd, commit)) return { pages: { fd, ...commit }, close };
+    if (isWhole(fd, commit)) return { pages: { fd, file, ...commit }, close };
   } catch (error) {
     close();
     throw error;

@@ -2,11 +2,11 @@
 import { assert } from '../../base/assert.ts';
 import { Slab } from '../../base/slab.ts';
 import type { Borrower } from '../../mvcc/backend.ts';
-import { Branch, type KnownBranches } from './branch.ts';
+import { Branch } from './branch.ts';
 import { LargeValues } from './large-values.ts';
+import { type PageFile, PageWindow } from './page-file.ts';
 import type { StoredCursor } from './stored-rows.ts';
 import {
-  PageWindow,
   compareNode,
   isBranchPage,
   isLargeValue,
@@ -16,7 +16,6 @@ import {
   nodeCount,
   valueLength,
   valuePage,
-  type PageFile,
 } from './tree-pages.ts';
 
 /** Deeper than any tree that fits into a file. */
@@ -37,8 +36,6 @@ interface Step {
 
 export class TreeCursor implements StoredCursor {
   readonly #file: PageFile;
-  /** Of all cursors over the file. */
-  readonly #branches: KnownBranches;
   /** undefined: the tree is empty. */
   readonly #root: number | undefined;
   readonly #window: PageWindow;
@@ -56,9 +53,8 @@ export class TreeCursor implements StoredCursor {
   #isInOrder = false;
   readonly #largeValues: LargeValues;
 
-  constructor(file: PageFile, branches: KnownBranches, root: number | undefined) {
+  constructor(file: PageFile, root: number | undefined) {
     this.#file = file;
-    this.#branches = branches;
     this.#root = root;
     this.#window = new PageWindow(file);
     this.#largeValues = new LargeValues(file);
@@ -203,13 +199,13 @@ export class TreeCursor implements StoredCursor {
 
   /** The page, if it is a branch; otherwise it is the current leaf from now on. */
   #branch(page: number): Branch | undefined {
-    const known = this.#branches.get(page);
+    const known = this.#file.known.branch(page);
     if (known !== undefined) return known;
     const start = this.#window.open(page);
     const { bytes } = this.#window;
     if (isBranchPage(bytes, start)) {
       const branch = new Branch(bytes.slice(start, start + this.#file.pageBytes));
-      this.#branches.add(page, branch);
+      this.#file.known.addBranch(page, branch);
       return branch;
     }
     this.#leaf = start;
@@ -265,7 +261,8 @@ export class TreeCursor implements StoredCursor {
 
 /** The first row of a leaf whose key is not below `key`. */
 function firstFrom(bytes: Uint8Array, start: number, count: number, key: Uint8Array): number {
-  let [low, high] = [0, count];
+  let low = 0;
+  let high = count;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (compareNode(bytes, nodeAt(bytes, start, middle), key) < 0) low = middle + 1;

@@ -21,7 +21,7 @@ class ReadFromPages extends LmdbBackend {
   override view(): BackendView {
     let shared: SharedPages | undefined;
     // A meta page that is just being written is no reason to wait for long.
-    for (let i = 0; shared === undefined && i < 100; i++) shared = sharePages(this.#path, () => super.view());
+    for (let i = 0; shared === undefined && i < 100; i++) shared = sharePages(this.#path, 0, () => super.view());
     return closedBoth(must(shared, 'shared pages'));
   }
 }

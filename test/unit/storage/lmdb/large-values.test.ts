@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { LargeValues } from '../../../../src/storage/lmdb/large-values.ts';
-import { LARGE_VALUE_START, PageFile } from '../../../../src/storage/lmdb/tree-pages.ts';
+import { PageCache } from '../../../../src/storage/lmdb/page-cache.ts';
+import { PageFile } from '../../../../src/storage/lmdb/page-file.ts';
+import { LARGE_VALUE_START } from '../../../../src/storage/lmdb/tree-pages.ts';
 
 const PAGE_BYTES = 4096;
 const PAGES = 400;
@@ -10,7 +12,7 @@ function setUp() {
   const random = new SeededRandom(1);
   const content = Buffer.alloc(PAGES * PAGE_BYTES).map(() => random.below(256));
   const reads: number[] = [];
-  const file = new PageFile(-1, PAGE_BYTES, []);
+  const file = new PageFile(-1, PAGE_BYTES, new PageCache(), '');
   file.readBytes = (into, length, page) => {
     const bytes = content.subarray(page * PAGE_BYTES, page * PAGE_BYTES + length);
     into.set(bytes);
