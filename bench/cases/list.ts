@@ -43,26 +43,51 @@ export const listCases: readonly BenchCase[] = [
     run: (context) => run(context, 0, 1, { valueBytes: LARGE_OBJECT_BYTES }),
   },
   {
+    name: 'list-scattered',
+    title: 'LIST of 10,000 objects of 1 kB that were written in no order',
+    run: (context) => run(context, 0, 1, { isScattered: true }),
+  },
+  {
+    name: 'list-stream',
+    title: 'RangeStream of 10,000 objects of 1 kB that were written in no order',
+    run: async (context) => {
+      if (context.kind === 'quorate' || !/^3\.[0-6]\./.test(context.versionOf('etcd') ?? '')) {
+        return run(context, 0, 1, { isScattered: true, isStream: true });
+      }
+      console.error('list-stream is skipped on etcd: it has RangeStream from 3.7 on');
+      return [];
+    },
+  },
+  {
     name: 'list-sorted',
     title: 'LIST of 10,000 objects of 1 kB, sorted by value',
     run: (context) => run(context, 0, 1, { sortTarget: SortTarget.VALUE, sortOrder: SortOrder.ASCEND }),
   },
 ];
 
+interface Variant extends RangeRequestInit {
+  readonly valueBytes?: number;
+  readonly isScattered?: boolean;
+  readonly isStream?: boolean;
+}
+
 async function run(
   context: CaseContext,
   limit: number,
   connections: number,
-  { valueBytes = OBJECT_BYTES, ...order }: RangeRequestInit & { readonly valueBytes?: number } = {},
+  { valueBytes = OBJECT_BYTES, isScattered = false, isStream = false, ...order }: Variant = {},
 ): Promise<Measurement[]> {
   const { sizes } = context;
   const server = await context.start();
-  await preload(server.port, { keys: PODS, count: sizes.listObjects, valueBytes });
+  await preload(server.port, { keys: PODS, count: sizes.listObjects, valueBytes, isScattered });
   const request: RangeRequestInit = { ...PODS.range, ...order, limit };
   const message = encodeRangeRequest(request);
   const client = await Client.open(server.port);
   const sample = await client.unary(PATH.range, message);
+  const path = isStream ? PATH.rangeStream : PATH.range;
+  const reply = await client.drain(path, message);
   client.close();
+  if (reply.bytes < sample.length) throw new Error(`${path}: ${reply.bytes} bytes, where a LIST has ${sample.length}`);
   const { kvs, count } = decodeRangeResponse(sample);
   const expected = limit === 0 ? sizes.listObjects : Math.min(limit, sizes.listObjects);
   if (kvs.length !== expected || count !== sizes.listObjects) {
@@ -71,7 +96,7 @@ async function run(
 
   const load: H2loadRun = {
     port: server.port,
-    path: PATH.range,
+    path,
     body: grpcFrame(message),
     connections,
     streamsPerConnection: 1,
@@ -88,7 +113,7 @@ async function run(
     better: 'less',
     value: (seconds * 1000) / requests,
   });
-  const expectedBytes = requests * (GRPC_PREFIX_BYTES + sample.length);
+  const expectedBytes = requests * (reply.messages * GRPC_PREFIX_BYTES + reply.bytes);
   if (summary.dataBytes !== expectedBytes) {
     throw new Error(`${summary.dataBytes} bytes of replies, not ${expectedBytes}`);
   }

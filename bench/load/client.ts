@@ -5,6 +5,7 @@ import { grpcFrame } from './grpc-frame.ts';
 
 export const PATH = {
   range: '/etcdserverpb.KV/Range',
+  rangeStream: '/etcdserverpb.KV/RangeStream',
   put: '/etcdserverpb.KV/Put',
   deleteRange: '/etcdserverpb.KV/DeleteRange',
   txn: '/etcdserverpb.KV/Txn',

@@ -16,18 +16,22 @@ export interface Preload {
   readonly seed?: number;
   /** What the keys are attached to. */
   readonly lease?: bigint;
+  /** One at a time and in no order, as Kubernetes writes its objects: neighbours in a LIST are then far apart on the disk. */
+  readonly isScattered?: boolean;
 }
 
 /** Writes keys 0 .. count-1, as fast as the server takes them, and checks that they are there. */
-export async function preload(port: number, { keys, count, valueBytes, seed = 1, lease = 0n }: Preload): Promise<void> {
+export async function preload(port: number, wanted: Preload): Promise<void> {
+  const { keys, count, valueBytes, seed = 1, lease = 0n, isScattered = false } = wanted;
   const random = seededRandom(seed);
   const values = Array.from({ length: VALUES }, () => valueOf(valueBytes, random));
+  const order = isScattered ? shuffled(count, random) : undefined;
   let next = 0;
   const nextTxn = (): Uint8Array | undefined => {
     if (next >= count) return undefined;
     const puts: [Uint8Array, Uint8Array][] = [];
-    for (let i = 0; i < PUTS_PER_TXN && next < count; i++, next++) {
-      puts.push([keys.key(next), values[next % VALUES] as Uint8Array]);
+    for (let i = 0; i < (isScattered ? 1 : PUTS_PER_TXN) && next < count; i++, next++) {
+      puts.push([keys.key(order?.[next] ?? next), values[next % VALUES] as Uint8Array]);
     }
     return encodeTxnRequest(putsOf(puts, lease));
   };
@@ -43,4 +47,9 @@ export async function preload(port: number, { keys, count, valueBytes, seed = 1,
   } finally {
     for (const client of clients) client.close();
   }
+}
+
+function shuffled(count: number, random: () => number): number[] {
+  const places = Array.from({ length: count }, random);
+  return [...places.keys()].sort((a, b) => (places[a] as number) - (places[b] as number));
 }
