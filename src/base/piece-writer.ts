@@ -20,13 +20,9 @@ export class PieceWriter {
 
   /** A field with these bytes, which are copied. `tag` is of one byte. */
   field(tag: number, bytes: Uint8Array, start = 0, end = bytes.length): void {
-    let length = end - start;
-    this.#reserve(FIELD_PREFIX_BYTES_MAX + length);
-    const piece = this.#piece;
-    piece[this.#used++] = tag;
-    for (; length > 0x7f; length >>>= 7) piece[this.#used++] = (length & 0x7f) | 0x80;
-    piece[this.#used++] = length;
-    piece.set(bytes.subarray(start, end), this.#used);
+    this.#reserve(FIELD_PREFIX_BYTES_MAX + end - start);
+    this.#used = putFieldPrefix(this.#piece, this.#used, tag, end - start);
+    this.#piece.set(bytes.subarray(start, end), this.#used);
     this.#used += end - start;
   }
 

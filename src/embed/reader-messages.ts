@@ -10,7 +10,7 @@ import type { HistoryQuery } from '../watch/encoded-history.ts';
 export const PORTION_BYTES = 1024 ** 2;
 /** So many portions may be on their way or wait to be looked at: the next one is made meanwhile. */
 export const PORTIONS_AHEAD = 2;
-/** A thread keeps the memory for so many blocks: enough for the portions that it may be ahead, and the one that it begins. */
+/** A thread keeps the memory for so many blocks of frames: enough for the portions that it may be ahead, and the one that it begins. */
 export const SPARE_BLOCKS_MAX = 6;
 
 export type ReadOrder =

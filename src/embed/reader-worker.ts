@@ -42,6 +42,7 @@ interface Running {
 const running = new Map<number, Running>();
 let isScheduled = false;
 const cache = new PageCache();
+/** For the blocks of answers. */
 const pool = new BlockPool(SPARE_BLOCKS_MAX);
 const tidyLater = tidyTimer(() => {
   pool.dropUnused();

@@ -1,7 +1,7 @@
 /** What is done with values that are only lent. */
 import { EMPTY, copyBytes } from '../base/bytes.ts';
-import { VIEWED_BYTES_MIN, crc32c, crc32cOfView, crc32cRange } from '../base/crc32c.ts';
-import type { Borrower } from './backend.ts';
+import { VIEWED_BYTES_MIN, crc32cOfView, crc32cRange } from '../base/crc32c.ts';
+import type { Borrower, Cursor } from './backend.ts';
 import { keyOf } from './key-value.ts';
 
 /** Goes on with a CRC-32C over all that it gets. */
@@ -19,10 +19,6 @@ export class Checksum implements RunningChecksum {
     return this.#crc;
   }
 
-  add(bytes: Uint8Array): void {
-    this.#crc = crc32c(this.#crc, bytes);
-  }
-
   take(bytes: Uint8Array, start: number, end: number): void {
     if (end - start < VIEWED_BYTES_MIN) {
       this.#crc = crc32cRange(this.#crc, bytes, start, end);
@@ -34,6 +30,12 @@ export class Checksum implements RunningChecksum {
     }
     this.#crc = crc32cOfView(this.#crc, this.#view, start, end);
   }
+}
+
+/** As etcd hashes a row: its key, then its value. */
+export function hashRow(row: Cursor, checksum: RunningChecksum): void {
+  row.lendKey(checksum);
+  row.lendValue(checksum);
 }
 
 /** Keeps the key of the encoded KeyValue that it got last. */

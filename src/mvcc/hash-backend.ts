@@ -1,10 +1,9 @@
 /** Maintenance.Hash: a checksum over all of the database as etcd would hold it. */
 import { assert } from '../base/assert.ts';
-import { equalBytes } from '../base/bytes.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Job } from '../ports/job.ts';
 import type { Table } from './backend.ts';
-import { Checksum } from './borrowers.ts';
+import { Checksum, hashRow } from './borrowers.ts';
 import { APPLIED, CURRENT_REVISION, MEMBER_IDENTITY } from './meta.ts';
 import type { ScanCursor } from './overlay.ts';
 import type { RangeSource } from './range.ts';
@@ -81,7 +80,8 @@ export class BackendHashJob implements Job<BackendHash> {
   #hashRow(snapshot: Snapshot, name: string, table: Table): void {
     let found: boolean;
     if (this.#cursor === undefined) {
-      this.#checksum.add(utf8Encode(name));
+      const bytes = utf8Encode(name);
+      this.#checksum.take(bytes, 0, bytes.length);
       this.#cursor = snapshot.cursor(table);
       found = this.#cursor.seek(FIRST_KEY);
     } else {
@@ -93,9 +93,8 @@ export class BackendHashJob implements Job<BackendHash> {
       this.#bucket++;
       return;
     }
-    const key = this.#cursor.key;
-    if (table === 'meta' && IGNORED_META.some((ignored) => equalBytes(ignored, key))) return;
-    this.#checksum.add(key);
-    this.#cursor.lendValue(this.#checksum);
+    const row = this.#cursor;
+    if (table === 'meta' && IGNORED_META.some((ignored) => row.compareKey(ignored) === 0)) return;
+    hashRow(row, this.#checksum);
   }
 }

@@ -91,6 +91,8 @@ class CurrentScan implements LiveScan {
   }
 
   advance(): Step {
+    // If the cursor throws, close() must not ask it for a key.
+    this.#isOnRow = false;
     this.#isOnRow = this.#start === undefined ? this.#cursor.next() : this.#cursor.seek(this.#start);
     this.#start = undefined;
     return !this.#isOnRow || (this.#end !== undefined && this.#cursor.compareKey(this.#end) >= 0) ? END : LIVE;

@@ -2,7 +2,7 @@
 import { assert } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Cursor } from './backend.ts';
-import { Checksum, KeyTaker, type RunningChecksum } from './borrowers.ts';
+import { Checksum, hashRow, KeyTaker, type RunningChecksum } from './borrowers.ts';
 import { histKey, histMain, histSameKey, histSub } from './key-index.ts';
 import { END, LIVE, type LiveScan, liveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
@@ -142,9 +142,4 @@ export class RevisionHasher {
       histSameKey(kept, sought) && histMain(kept) === revisionMain(revKey) && histSub(kept) === revisionSub(revKey)
     );
   }
-}
-
-function hashRow(row: Cursor, checksum: RunningChecksum): void {
-  row.lendKey(checksum);
-  row.lendValue(checksum);
 }

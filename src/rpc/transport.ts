@@ -59,7 +59,10 @@ export type UnaryResponse = Uint8Array | PiecedMessage;
 export class PiecedMessage {
   readonly pieces: readonly Uint8Array[];
   readonly length: number;
-  /** Nobody else has the large pieces, nor anything in their buffers: a transport may give that memory back when they are sent. */
+  /**
+   * Nobody has the large pieces, nor anything in their buffers, but those who share them by shareAmong(). A transport may let go of that memory
+   * when they are sent, and write into the gaps of a FramedBlock, whose pieces must all be there.
+   */
   readonly isOwn: boolean;
 
   constructor(pieces: readonly Uint8Array[], isOwn = false) {

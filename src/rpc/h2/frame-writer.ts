@@ -24,7 +24,7 @@ const spareChunks = new Map<number, Buffer[]>([
   [PORTION_CHUNK_BYTES, []],
   [LARGE_CHUNK_BYTES, []],
 ]);
-/** More chunks than a socket is given while it does not send: see SocketRoom. */
+/** More chunks and blocks than a socket is given while it does not send: see SocketRoom. */
 const GIVEN_MAX = 16;
 /** Fewer bytes are copied in less time than a socket needs for one more piece. */
 const BORROWED_BYTES_MIN = 4096;

@@ -489,7 +489,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
   #write(portionBytes: number): void {
     const { scheduler, writer } = this;
     if (scheduler.hasReady) {
-      writer.prepareFor(Math.min(scheduler.nextBytes, portionBytes));
+      // After a short write no 'drain' has told that the socket is empty again.
+      this.#lookAtSocket(0);
+      writer.prepareFor(Math.min(scheduler.nextBytes, portionBytes - this.#room.bytes));
       if (scheduler.pump(() => !writer.isComplete && this.#hasRoom(portionBytes)) > 0) this.#pings.onSend();
     }
     const { pendingBytes } = writer;

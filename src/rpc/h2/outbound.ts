@@ -27,7 +27,7 @@ export class Outbound {
     return this.#bytes;
   }
 
-  /** What it keeps in memory, at most. */
+  /** What it keeps in memory, but for the unused end of each message's last block. */
   get heldBytes(): number {
     return this.#bytes === 0 ? 0 : this.#bytes + this.#blockBytes;
   }

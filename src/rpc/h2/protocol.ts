@@ -1,4 +1,5 @@
 /** Numbers of HTTP/2 (RFC 9113). */
+import type { GAP_BYTES, PAYLOAD_BYTES } from '../../base/framed-block.ts';
 
 export const FrameType = {
   Data: 0,
@@ -39,9 +40,9 @@ export const Setting = {
 } as const;
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-export const FRAME_HEADER_BYTES = 9;
-/** The smallest and default SETTINGS_MAX_FRAME_SIZE; ours. */
-export const FRAME_BYTES_MAX = 16384;
+export const FRAME_HEADER_BYTES: typeof GAP_BYTES = 9;
+/** The smallest and default SETTINGS_MAX_FRAME_SIZE; ours. The types of both say that blocks of frames are laid out for them. */
+export const FRAME_BYTES_MAX: typeof PAYLOAD_BYTES = 16384;
 export const WINDOW_DEFAULT = 65535;
 export const WINDOW_MAX = 0x7fff_ffff;
 export const HEADER_TABLE_BYTES = 4096;

@@ -1,6 +1,6 @@
 /**
  * Shares the connection's flow control window and the room in its socket between the streams that have something queued: one
- * frame each, in turn.
+ * frame each, in turn. One that is alone may write many at once.
  */
 
 import { Queue } from '../../base/queue.ts';
@@ -40,19 +40,19 @@ export class SendScheduler {
     this.#ready.push(sender);
   }
 
-  /** Writes until `room` returns false, the window is closed, or nothing is left. Returns how many frames it wrote. */
+  /** Writes until `room` returns false, the window is closed, or nothing is left. Returns how many turns the streams had. */
   pump(room: () => boolean): number {
-    let frames = 0;
+    let turns = 0;
     while (this.window > 0 && room()) {
       const sender = this.#ready.shift();
       if (sender === undefined) break;
       sender.isScheduled = false;
       this.window -= sender.writeSome(this.window);
-      frames++;
+      turns++;
       this.#touched.push(sender);
       this.add(sender);
     }
     for (const sender of this.#touched.splice(0)) sender.afterSending();
-    return frames;
+    return turns;
   }
 }

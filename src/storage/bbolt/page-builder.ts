@@ -13,7 +13,7 @@ const FACTS = 3;
 export class PageBuilder {
   readonly #flags: number;
   count = 0;
-  /** FACTS for each element. What lies behind those of `count` is left from earlier pages. */
+  /** Only the first FACTS * count numbers are of this page; the rest is left from earlier ones. */
   readonly #facts: number[] = [];
   /**
    * The page is put together here, and it is used again for the next. Keys and values lie end to end from the start, until it is known how much

@@ -6,14 +6,18 @@ import type { Branch } from './branch.ts';
 
 /** These are all branches above a gigabyte of rows, and take 10 MB. */
 const BRANCHES_MAX = 2048;
+/** After so many misses the blocks are of other ranges than are read now, and the next view begins anew. */
+const MISSES_MAX = 65_536;
 
 /** The pages of one commit. They are good for every view of it, whenever that is opened. */
 export class KnownPages {
   readonly commit: string;
   /** Runs of pages by their number: see PageFile. undefined: a page of it was read once, alone. */
   readonly blocks = new Map<number, Uint8Array | undefined>();
-  /** How many of those were read. */
+  /** How many blocks were read whole. */
   blocksRead = 0;
+  /** How often a page was in none of them, when there was no room for more. */
+  misses = 0;
   /** How many views use them, and the cache counts as one while they are its newest. */
   users = 0;
   readonly #branches = new Map<number, Branch>();
@@ -40,7 +44,7 @@ export class PageCache {
 
   /** `commit` names it among all commits of all files that this cache is used for. */
   open(commit: string): KnownPages {
-    if (this.#newest?.commit !== commit) {
+    if (this.#newest?.commit !== commit || this.#newest.misses > MISSES_MAX) {
       if (this.#newest !== undefined) this.close(this.#newest);
       this.#newest = new KnownPages(commit);
       this.#newest.users++;

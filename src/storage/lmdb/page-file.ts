@@ -92,7 +92,11 @@ export class PageFile {
     const number = Math.floor(page / BLOCK_PAGES);
     const { blocks, blocksRead } = this.known;
     const known = blocks.get(number);
-    if (known !== undefined || blocksRead === BLOCKS_MAX) return known;
+    if (known !== undefined) return known;
+    if (blocksRead === BLOCKS_MAX) {
+      this.known.misses++;
+      return undefined;
+    }
     const isSecond = blocks.has(number);
     const block = isSecond ? this.#readBlock(number, page) : undefined;
     blocks.set(number, block);

@@ -92,3 +92,10 @@ test('a commit of a new file is not taken for the one with the same number in th
   expect(await new Promise((resolve) => backend.replaceBy(path, resolve))).toBeUndefined();
   expect(readOnce()).toEqual({ txn: before.txn, bytes: [2] });
 });
+
+test('pages that are hardly ever the wanted ones are not kept for the next view', () => {
+  const known = cache.open('commit');
+  expect(cache.open('commit')).toBe(known);
+  known.misses = 100_000;
+  expect(cache.open('commit')).not.toBe(known);
+});
