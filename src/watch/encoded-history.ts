@@ -2,7 +2,7 @@
  * A stretch of history as another thread reads it: each event with the field of a WatchResponse that it becomes, all of them in two
  * buffers, which can be handed over without a copy.
  */
-import { putFieldPrefix } from '../base/wire.ts';
+import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../base/wire.ts';
 import type { Borrower } from '../mvcc/backend.ts';
 import { DELETE, type MvccEvent, PREV_UNKNOWN, PUT } from '../mvcc/event.ts';
 import { type HistoryLimits, type HistorySink, walkHistory } from '../mvcc/history.ts';
@@ -67,7 +67,6 @@ export function decodeHistory({ fields, facts, nextRev }: EncodedHistory): Histo
 const FIRST_BYTES = 256 * 1024;
 /** What stands before the kv: the field's tag and length, the type, the tag and length of the kv. */
 const HEAD_BYTES_MAX = 14;
-const PREFIX_BYTES_MAX = 6;
 
 class HistoryEncoder implements HistorySink, Borrower {
   bytes = new Uint8Array(FIRST_BYTES);
@@ -75,7 +74,7 @@ class HistoryEncoder implements HistorySink, Borrower {
   readonly #reader: ScanReader;
   readonly #query: HistoryQuery;
   readonly #head = new KeyValueHead();
-  readonly #prefix = new Uint8Array(PREFIX_BYTES_MAX);
+  readonly #prefix = new Uint8Array(FIELD_PREFIX_BYTES_MAX);
   #used = 0;
   #main = 0;
   /** How many facts there were before the revision under way. */
@@ -132,7 +131,7 @@ class HistoryEncoder implements HistorySink, Borrower {
     const previous = prevKvOf(this.#reader, this.#query.compactRev, event);
     if (previous === undefined) return true;
     if (this.#used + previous.length > bytesMax) return false;
-    this.#reserve(PREFIX_BYTES_MAX);
+    this.#reserve(FIELD_PREFIX_BYTES_MAX);
     this.#used = putFieldPrefix(this.bytes, this.#used, PREV_KV_TAG, previous.length);
     this.#append(previous);
     return true;

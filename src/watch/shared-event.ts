@@ -1,10 +1,10 @@
+import { FIELD_PREFIX_BYTES_MAX } from '../base/wire.ts';
 import type { PieceWriter } from '../base/piece-writer.ts';
 import { DELETE, type MvccEvent } from '../mvcc/event.ts';
 import type { WatchHistory } from './ports.ts';
 
 /** WatchResponse.events. */
 export const EVENTS_TAG = (11 << 3) | 2;
-const FIELD_PREFIX_BYTES_MAX = 6;
 /** mvccpb.Event. */
 const TYPE_TAG = (1 << 3) | 0;
 export const KV_TAG = (2 << 3) | 2;

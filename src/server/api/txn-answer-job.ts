@@ -5,7 +5,7 @@ import { RangeAnswerJob, type AnswerJob } from '../../apply/range-answer-job.ts'
 import { rangeOf } from '../../apply/range-of.ts';
 import { RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { must } from '../../base/assert.ts';
-import { putFieldPrefix } from '../../base/wire.ts';
+import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../../base/wire.ts';
 import { encodeTxnResponse, type RangeRequest, type ResponseHeaderInit, type TxnRequest } from '../../gen/rpc.ts';
 import { PinnedSource } from '../../mvcc/pinned-source.ts';
 import { RangeJob } from '../../mvcc/range.ts';
@@ -102,7 +102,7 @@ export class TxnAnswerJob implements AnswerJob<TxnAnswer> {
 /** Tags of TxnResponse.responses and ResponseOp.response_range; each is followed by at most 5 bytes of length. */
 const RESPONSES_TAG = 0x1a;
 const RESPONSE_RANGE_TAG = 0x0a;
-const PREFIX_BYTES_MAX = 12;
+const PREFIX_BYTES_MAX = 2 * FIELD_PREFIX_BYTES_MAX;
 
 /** A TxnResponse in pieces, end to end. */
 export function encodeTxnAnswer({ succeeded, ranges }: TxnAnswer, header: ResponseHeaderInit): Uint8Array[] {
