@@ -22,7 +22,7 @@ export class PieceWriter {
   field(tag: number, bytes: Uint8Array, start = 0, end = bytes.length): void {
     this.#reserve(FIELD_PREFIX_BYTES_MAX + end - start);
     this.#used = putFieldPrefix(this.#piece, this.#used, tag, end - start);
-    this.#piece.set(bytes.subarray(start, end), this.#used);
+    this.#piece.set(end - start === bytes.length ? bytes : bytes.subarray(start, end), this.#used);
     this.#used += end - start;
   }
 

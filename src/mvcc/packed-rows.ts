@@ -2,7 +2,7 @@
  * Rows in key order, packed end to end into a few large buffers. A row costs its bytes and eight more, where objects of its own would
  * cost some hundred: a large write has hundreds of thousands of them, and its memory is free again with a few buffers.
  */
-import { compareBytes, compareBytesAt, equalBytes, successor } from '../base/bytes.ts';
+import { compareBytes, compareBytesAt, successor } from '../base/bytes.ts';
 import { DELETED } from './row-bytes.ts';
 import { RowMap } from './row-map.ts';
 import type { RowCursor, SortedRows } from './sorted-rows.ts';
@@ -43,7 +43,7 @@ export class PackedRows implements SortedRows {
   append(key: Uint8Array, value: Uint8Array): boolean {
     const length = key.length + value.length;
     let chunk = this.#chunks.at(-1);
-    if (chunk !== undefined && !isBefore(chunk, chunk.rows - 1, key)) return false;
+    if (chunk !== undefined && compareRow(chunk, chunk.rows - 1, key) >= 0) return false;
     if (chunk === undefined || chunk.rows === CHUNK_ROWS || chunk.used + length > chunk.bytes.length) {
       chunk = newChunk(length);
       this.#chunks.push(chunk);
@@ -68,10 +68,12 @@ export class PackedRows implements SortedRows {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const chunk = this.#chunks[this.#chunkOf(key)];
-    if (chunk === undefined) return undefined;
+    // A large write looks up the earlier version of each of its keys, and all of those sort before its own revisions.
+    const first = this.#chunks[0];
+    if (first === undefined || compareRow(first, 0, key) > 0) return undefined;
+    const chunk = this.#chunks[this.#chunkOf(key)] as Chunk;
     const at = lowerBound(chunk, key);
-    return at < chunk.rows && equalBytes(keyAt(chunk, at), key) ? valueAt(chunk, at) : undefined;
+    return at < chunk.rows && compareRow(chunk, at, key) === 0 ? valueAt(chunk, at) : undefined;
   }
 
   cursor(): RowCursor {
@@ -202,15 +204,15 @@ function lowerBound(chunk: Chunk, key: Uint8Array): number {
   let high = chunk.rows;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (isBefore(chunk, middle, key)) low = middle + 1;
+    if (compareRow(chunk, middle, key) < 0) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
-/** Whether the key of the row sorts before `key`. */
-function isBefore({ bytes, bounds }: Chunk, at: number, key: Uint8Array): boolean {
+/** As compareBytes(the key of the row, key). */
+function compareRow({ bytes, bounds }: Chunk, at: number, key: Uint8Array): number {
   const start = bounds[2 * at] as number;
   const length = ((bounds[2 * at + 1] as number) & ~DELETED_BIT) - start;
-  return compareBytesAt(bytes, start, length, key) < 0;
+  return compareBytesAt(bytes, start, length, key);
 }

@@ -34,8 +34,8 @@ export interface CompactionMetrics {
 }
 
 /**
- * What a compaction may add to the write buffer before it waits until that is in the database. Small commits: while a large one
- * is synced, the log's writes wait for the same disk, and the puts with them.
+ * What a compaction gathers for one commit, while the one before is written. Small commits: while a large one is synced, the log's
+ * writes wait for the same disk, and the puts with them.
  */
 const UNFLUSHED_BYTES_MAX = 1024 * 1024;
 
@@ -120,6 +120,8 @@ export class Compactor {
 /** Has what it adds to the write buffer flushed, so much at a time. */
 class FlushedJob implements Job<undefined> {
   #isFlushing = false;
+  /** Enough for the next flush has gathered while the last one is still under way. */
+  #isFlushDue = false;
   /** Until when it pauses, and how many revisions may be looked at before the next pause. */
   #pausedUntilMs = 0;
   #batchLeft: number;
@@ -138,7 +140,7 @@ class FlushedJob implements Job<undefined> {
 
   /** No step should be made just now. */
   get mustWait(): boolean {
-    return this.#isFlushing || (this.#pausedUntilMs > 0 && this.#parts.monotonicMs() < this.#pausedUntilMs);
+    return this.#isFlushDue || (this.#pausedUntilMs > 0 && this.#parts.monotonicMs() < this.#pausedUntilMs);
   }
 
   step(units: number): boolean {
@@ -151,8 +153,8 @@ class FlushedJob implements Job<undefined> {
     this.#count(batch);
     metrics?.pauseMs.observe(monotonicMs() - startMs);
     this.#addedBytes += pendingBytes() - before;
-    if (this.#addedBytes < UNFLUSHED_BYTES_MAX) flusher.noteApplied();
-    else this.#flush();
+    if (this.#addedBytes >= UNFLUSHED_BYTES_MAX) this.#flush();
+    else if (!this.#isFlushing) flusher.noteApplied();
     return isOver;
   }
 
@@ -165,10 +167,13 @@ class FlushedJob implements Job<undefined> {
   }
 
   #flush(): void {
+    this.#isFlushDue = this.#isFlushing;
+    if (this.#isFlushDue) return;
     this.#addedBytes = 0;
     this.#isFlushing = true;
     this.#parts.flusher.flush(() => {
       this.#isFlushing = false;
+      if (this.#isFlushDue) this.#flush();
     });
   }
 
