@@ -2,6 +2,7 @@
 import { assert } from '../base/assert.ts';
 import { storedStorageVersion } from '../membership/versions.ts';
 import { Compactor } from '../server/state/compactor.ts';
+import { streamSnapshot } from '../server/state/distant-snapshot.ts';
 import { DistantJob } from '../server/state/distant-work.ts';
 import { Flusher } from '../server/state/flusher.ts';
 import { handOver } from '../server/api/leadership.ts';
@@ -53,9 +54,10 @@ export function makeDatabase(
       jobs,
       clock,
       diskUse: state.diskUse,
-      elsewhere: (local, path, rows) => {
-        const job = new DistantJob(services.server, { kind: 'snapshot', path, meta: rows }, local);
-        return jobs.run(job, () => job.isBlocked);
+      threads: {
+        write: (local, path, meta) => new DistantJob(services.server, { kind: 'snapshot', path, meta }, local),
+        stream: (order) => streamSnapshot(services.server, order),
+        databaseBytes: () => state.backend.sizeBytes(),
       },
       meta: () => appliedRows(appliedNow(consensus), cluster.version),
       version: () => storedStorageVersion(cluster.version) ?? '',

@@ -2,7 +2,7 @@
 import type { HandedRange } from '../mvcc/handed-range.ts';
 import type { PackedLayer } from '../mvcc/packed-layer.ts';
 import type { ChunkCut } from '../mvcc/range-chunk.ts';
-import type { DistantTask } from '../server/state/readers.ts';
+import type { DistantTask, SnapshotOrder } from '../server/state/readers.ts';
 import type { StoredPages } from '../storage/lmdb/shared-pages.ts';
 import type { HistoryQuery } from '../watch/encoded-history.ts';
 
@@ -21,11 +21,17 @@ export type ReadOrder =
       readonly pages: StoredPages;
       readonly task: DistantTask;
       readonly layers: readonly PackedLayer[];
+    }
+  | {
+      readonly id: number;
+      readonly pages: StoredPages;
+      readonly snapshot: SnapshotOrder;
+      readonly layers: readonly PackedLayer[];
     };
 
 export type ToReader = (
   | ReadOrder
-  /** Whether one more portion of a range may come, or nothing of it is wanted any more. */
+  /** Whether one more portion of a range or a snapshot may come, or nothing of it is wanted any more. */
   | { readonly id: number; readonly isWanted: boolean }
 ) & {
   /** The memory of blocks that have been sent, for the next ones. */
@@ -35,12 +41,17 @@ export type ToReader = (
 /** What a thread says first: it has read its code. */
 export const READY = 'ready';
 
-export interface FromReader {
+export interface FromReader extends Heard {
   readonly id: number;
-  /** Of a range's answer the blocks (base/framed-block.ts), in the order in which they come; of history the fields, then the facts. */
+}
+
+export interface Heard {
+  /** Of a range's answer the blocks (base/framed-block.ts), in the order in which they come; of history the fields, then the facts; of a snapshot its next bytes. */
   readonly pieces: readonly Uint8Array[];
   /** What the thread holds in order to sort this range. */
   readonly sortBytes?: number;
+  /** The size of the whole snapshot. */
+  readonly snapshotBytes?: number | undefined;
   /** Nothing follows, and the pages are not read any more. */
   readonly end?: ReadEnd | undefined;
 }
@@ -49,7 +60,7 @@ export type ReadEnd =
   | { readonly count: number; readonly more: boolean; readonly cut: ChunkCut | undefined }
   /** Of history. */
   | { readonly nextRev: number }
-  /** Of a task. */
+  /** Of a task or a snapshot. */
   | { readonly answer: unknown }
   /** It was not wanted any more. */
   | { readonly isGivenUp: true }

@@ -30,10 +30,12 @@ import {
   READY,
   SPARE_BLOCKS_MAX,
   type FromReader,
+  type Heard,
   type ReadEnd,
   type ReadOrder,
   type ToReader,
 } from './reader-messages.ts';
+import { SnapshotReading } from './snapshot-reading.ts';
 import { tidyTimer } from './tidy-timer.ts';
 
 /** More are of no use: the main thread sends what they read. */
@@ -62,7 +64,7 @@ export interface PagesSource {
 
 /** Hears what a thread makes of something that it was given. */
 interface Listener {
-  come(pieces: readonly Uint8Array[], end: ReadEnd | undefined, sortBytes?: number): void;
+  come(heard: Heard): void;
 }
 
 interface Thread {
@@ -121,7 +123,7 @@ export class ReaderThreads implements Readers {
     if (ready === undefined) return undefined;
     const { thread, shared } = ready;
     return new Promise((resolve, reject) => {
-      const come = ([fields, facts]: readonly Uint8Array[], end: ReadEnd | undefined): void => {
+      const come = ({ pieces: [fields, facts], end }: Heard): void => {
         shared.close();
         if (fields !== undefined && facts !== undefined && end !== undefined && 'nextRev' in end) {
           resolve({ fields, facts: new Float64Array(facts.buffer), nextRev: end.nextRev });
@@ -180,14 +182,22 @@ export class ReaderThreads implements Readers {
       new Promise((resolve, reject) => {
         const thread = this.#isStopped ? undefined : this.#freest();
         if (thread === undefined) return reject(new Error('there is no thread'));
-        const come = (_: readonly Uint8Array[], end: ReadEnd | undefined): void => {
+        const come = ({ end }: Heard): void => {
           release();
           if (end !== undefined && 'answer' in end) resolve(end.answer);
           else reject(new Error(end !== undefined && 'error' in end ? end.error : 'a task without an answer'));
         };
         this.#give(thread, { id: this.#nextId++, task, layers, pages: shared.pages }, { come });
       });
-    return { run: run as HeldBackend['run'], release };
+    const snapshot: HeldBackend['snapshot'] = (layers, order) => {
+      const thread = this.#isStopped ? undefined : this.#freest();
+      if (thread === undefined) return undefined;
+      const id = this.#nextId++;
+      const reading = new SnapshotReading(release, (isWanted) => this.#tell(thread, { id, isWanted }));
+      this.#give(thread, { id, snapshot: order, layers, pages: shared.pages }, reading);
+      return reading;
+    };
+    return { run: run as HeldBackend['run'], snapshot, release };
   }
 
   async stop(): Promise<void> {
@@ -226,14 +236,14 @@ export class ReaderThreads implements Readers {
       if (message.end !== undefined) thread.given.delete(message.id);
       // A thread that waits for work is no reason for the process to stay.
       if (thread.given.size === 0) worker.unref();
-      listener?.come(message.pieces, message.end, message.sortBytes);
+      listener?.come(message);
     });
     worker.on('error', (reason) => {
       error = asError(reason);
     });
     worker.on('exit', () => {
       this.#threads.delete(thread);
-      for (const listener of thread.given.values()) listener.come([], { error: error.message });
+      for (const listener of thread.given.values()) listener.come({ pieces: [], end: { error: error.message } });
     });
     return thread;
   }
@@ -263,7 +273,7 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
     return this.#pieceBytes + this.#sortBytes;
   }
 
-  come(blocks: readonly Uint8Array[], end: ReadEnd | undefined, sortBytes = 0): void {
+  come({ pieces: blocks, end, sortBytes = 0 }: Heard): void {
     this.#sortBytes = sortBytes;
     if (end !== undefined) {
       this.#end = end;

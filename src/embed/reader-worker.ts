@@ -6,6 +6,7 @@ import { messageOf } from '../base/thrown.ts';
 import { packedState } from '../mvcc/packed-layer.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { Job } from '../ports/job.ts';
+import { SnapshotPiecesJob } from '../storage/bbolt/snapshot-pieces-job.ts';
 import { PageCache } from '../storage/lmdb/page-cache.ts';
 import { PageView } from '../storage/lmdb/page-view.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
@@ -16,6 +17,7 @@ import {
   READY,
   SPARE_BLOCKS_MAX,
   type FromReader,
+  type Heard,
   type ReadEnd,
   type ReadOrder,
   type ToReader,
@@ -27,6 +29,8 @@ const STEP_UNITS = 256;
 /** How long a task may take until others have their turn. */
 const TURN_MS = 5;
 
+type Last = Heard & { readonly end: ReadEnd };
+
 interface Running {
   readonly id: number;
   readonly view: PageView;
@@ -34,7 +38,7 @@ interface Running {
   /** Whether it may go on. */
   readonly isReady: () => boolean;
   /** Does a part of it; how it ended, where it has, and what is left to tell then. */
-  readonly go: () => { readonly pieces: readonly Uint8Array[]; readonly end: ReadEnd } | undefined;
+  readonly go: () => Last | undefined;
   /** One more portion may come. */
   readonly want: () => void;
 }
@@ -62,9 +66,9 @@ function turn(): void {
     if (!one.isReady()) continue;
     try {
       const last = one.go();
-      if (last !== undefined) end(one, last.pieces, last.end);
+      if (last !== undefined) end(one, last);
     } catch (error) {
-      end(one, [], { error: messageOf(error) });
+      end(one, { pieces: [], end: { error: messageOf(error) } });
     }
   }
   schedule();
@@ -76,11 +80,11 @@ function schedule(): void {
   setImmediate(turn);
 }
 
-function end({ id, job, view }: Running, pieces: readonly Uint8Array[], how: ReadEnd): void {
+function end({ id, job, view }: Running, last: Last): void {
   running.delete(id);
   job.close();
   view.close();
-  tell({ id, pieces, end: how });
+  tell({ id, ...last });
 }
 
 /** Sends the answer in portions, no more of them than are wanted. Where little of what it reads is wanted, others have their turn in between. */
@@ -127,8 +131,28 @@ function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view
   return { id, view, job, isReady: () => true, go, want: () => {} };
 }
 
+/** Sends the pieces in portions, no more of them than are wanted. */
+function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: unknown }>, view: PageView): Running {
+  const job = new SnapshotPiecesJob(packedState(view, layers), snapshot.meta, snapshot.pieceBytes);
+  let credit = PORTIONS_AHEAD;
+  const go: Running['go'] = () => {
+    const startMs = performance.now();
+    while (!job.step(STEP_UNITS)) {
+      if (job.hasPortion) {
+        credit--;
+        tell({ id, pieces: job.take(), snapshotBytes: job.sizeBytes });
+        return undefined;
+      }
+      if (performance.now() - startMs > TURN_MS) return undefined;
+    }
+    return { pieces: job.take(), snapshotBytes: job.sizeBytes, end: { answer: job.result() } };
+  };
+  return { id, view, job, isReady: () => credit > 0, go, want: () => credit++ };
+}
+
 function runningOf(message: ReadOrder, view: PageView): Running {
   if ('range' in message) return readRange(message, view);
+  if ('snapshot' in message) return makeSnapshot(message, view);
   return 'history' in message ? readHistory(message, view) : doTask(message, view);
 }
 
@@ -148,7 +172,7 @@ parentPort?.on('message', (message: ToReader) => {
   else {
     const one = running.get(message.id);
     if (message.isWanted) one?.want();
-    else if (one !== undefined) end(one, [], { isGivenUp: true });
+    else if (one !== undefined) end(one, { pieces: [], end: { isGivenUp: true } });
   }
   schedule();
 });

@@ -1,4 +1,5 @@
 /** etcdserverpb.Maintenance. */
+import { createHash } from 'node:crypto';
 import {
   decodeAlarmRequest,
   decodeDowngradeRequest,
@@ -26,8 +27,10 @@ import type { ServiceRegistry } from '../service-registry.ts';
 import { PiecedMessage, type StreamCall } from '../transport.ts';
 import { drainedWithin } from './drained.ts';
 
-/** For clients, at a time: each is a copy of the database on disk, and takes its time. */
+/** For clients, at a time: each may need a copy of the database on disk, and takes its time. */
 const SNAPSHOTS_MAX = 4;
+/** As etcd sends them. */
+const SNAPSHOT_CHUNK_BYTES = 32 * 1024;
 /** Snapshot bytes that the client has not taken; beyond, reading the snapshot pauses. */
 const SNAPSHOT_BACKLOG_BYTES = 1024 * 1024;
 /** For the client to take most of them: only so many snapshots can be open. */
@@ -97,17 +100,19 @@ function beforeBlob(remainingBytes: number, version: string, blobBytes: number):
 
 /** Chunks of the file, then one with its SHA-256; the client checks that the size is a multiple of 512 plus 32. */
 async function streamSnapshot(call: StreamCall, snapshots: SnapshotSource, clock: Clock): Promise<void> {
-  const snapshot = await snapshots.open();
+  const snapshot = await snapshots.open(SNAPSHOT_CHUNK_BYTES);
   try {
+    const hash = createHash('sha256');
     let sentBytes = 0;
-    for await (const blob of snapshot.chunks()) {
+    for await (const blob of snapshot.pieces()) {
       if (call.ctx.cancelled) return;
+      hash.update(blob);
       sentBytes += blob.length;
       const before = beforeBlob(snapshot.sizeBytes - sentBytes, snapshot.version, blob.length);
       call.sendPieces(new PiecedMessage([before, blob], true));
       if (call.backlogBytes > SNAPSHOT_BACKLOG_BYTES) await drainedWithin(call, clock, SNAPSHOT_STALL_MS);
     }
-    call.send(encodeSnapshotResponse({ remainingBytes: 0, blob: snapshot.sha256(), version: snapshot.version }));
+    call.send(encodeSnapshotResponse({ remainingBytes: 0, blob: hash.digest(), version: snapshot.version }));
     call.end();
   } finally {
     snapshot.close();

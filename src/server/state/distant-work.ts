@@ -28,7 +28,7 @@ export class DistantJob<T extends DistantTask> implements Job<Answer<T>> {
     this.#logger = logger;
     this.#task = task;
     this.#local = local;
-    this.#held = readers !== undefined && store.keyCount > readers.keysMin ? readers.hold() : undefined;
+    this.#held = holdIfLarge({ readers, store });
     this.#isLocal = this.#held === undefined;
     this.#packing = new WorkJob(packLayers(store.layers));
   }
@@ -79,7 +79,12 @@ export class DistantJob<T extends DistantTask> implements Job<Answer<T>> {
   }
 }
 
-function* packLayers(layers: readonly Layer[]): Work<readonly PackedLayer[]> {
+/** undefined: there is too little to be worth a thread, or none can. */
+export function holdIfLarge({ readers, store }: Pick<Server, 'readers' | 'store'>): HeldBackend | undefined {
+  return readers !== undefined && store.keyCount > readers.keysMin ? readers.hold() : undefined;
+}
+
+export function* packLayers(layers: readonly Layer[]): Work<readonly PackedLayer[]> {
   const packed: PackedLayer[] = [];
   for (const layer of layers) if (layer.rows > 0) packed.push(yield* packLayer(layer));
   return packed;

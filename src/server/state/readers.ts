@@ -26,10 +26,42 @@ export interface TaskAnswers {
   readonly snapshot: number;
 }
 
-/** The backend as it was when it was held. */
+/** Asks for etcd's database file in pieces of this size, with these rows in bucket `meta`. */
+export interface SnapshotOrder {
+  readonly meta: ReadonlyMap<string, Uint8Array>;
+  readonly pieceBytes: number;
+}
+
+export interface SnapshotPortion {
+  readonly pieces: readonly Uint8Array[];
+  /** The size of the whole file. */
+  readonly sizeBytes: number;
+}
+
+/** A snapshot as a thread hands it over. The thread goes on only as fast as portions are taken. */
+export interface SnapshotPortions {
+  /** undefined after the last one, and after close(). One call at a time. Rejects where the thread fails. */
+  next(): Promise<SnapshotPortion | undefined>;
+  /** May be called again. */
+  close(): void;
+}
+
+/** A snapshot from its start, as far as a thread gets with it. Nothing of it rejects: who reads takes the rest from elsewhere. */
+export interface SnapshotStream {
+  /** undefined: no piece will come. */
+  readonly sizeBytes: Promise<number | undefined>;
+  /** Once the size is known. undefined: no more will come. */
+  next(): Promise<readonly Uint8Array[] | undefined>;
+  /** May be called again. */
+  close(): void;
+}
+
+/** The backend as it was when it was held. It serves one call of run() or snapshot(). */
 export interface HeldBackend {
-  /** `layers`: what the backend lacked then, newest first. Once. */
+  /** `layers`: what the backend lacked then, newest first. */
   run<T extends DistantTask>(layers: readonly PackedLayer[], task: T): Promise<TaskAnswers[T['kind']]>;
+  /** `layers` as for run(). It is released when the portions end or are closed. undefined: nobody can just now. */
+  snapshot(layers: readonly PackedLayer[], order: SnapshotOrder): SnapshotPortions | undefined;
   /** May be called again. */
   release(): void;
 }

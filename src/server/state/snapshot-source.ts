@@ -2,8 +2,8 @@ import type { SnapshotMetadata } from '../../gen/raftpb.ts';
 
 /** Where Maintenance.Snapshot gets a consistent copy of the database from. */
 export interface SnapshotSource {
-  /** A copy of everything applied when it was called. */
-  open(): Promise<DatabaseSnapshot>;
+  /** A copy of everything applied when it was called. `pieceBytes`, a power of two, is for who needs smaller pieces than usual. */
+  open(pieceBytes?: number): Promise<DatabaseSnapshot>;
 }
 
 export interface DatabaseSnapshot {
@@ -11,13 +11,9 @@ export interface DatabaseSnapshot {
   readonly sizeBytes: number;
   /** The version of the storage schema, `3.6.0`. */
   readonly version: string;
-  /** The file from start to end, in chunks of at most 32 KiB. Each is the caller's, with its whole buffer. */
-  chunks(): AsyncIterable<Uint8Array>;
-  /** The same for another member, which asks for no hash and takes larger pieces at once. */
+  /** The file from start to end; once. Each piece is the caller's, with its whole buffer. */
   pieces(): AsyncIterable<Uint8Array>;
-  /** The hash of the whole file. It is known after the last chunk. */
-  sha256(): Uint8Array;
-  /** Removes the copy. */
+  /** Lets go of the state, or removes its copy. */
   close(): void;
 }
 

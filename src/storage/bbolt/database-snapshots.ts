@@ -1,40 +1,56 @@
-/** Snapshots of the database in etcd's own file format, written beside the database first because a stream begins with what is known last. */
+/**
+ * Snapshots of the database in etcd's own file format. Another thread makes them as fast as they are taken, and the disk is left to the log.
+ * Without such a thread, or where holding the state costs too much, they go through a temporary file with the same bytes.
+ */
 import { createHash } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { File, FileSystem } from '../../ports/file-system.ts';
-import type { Job } from '../../ports/job.ts';
+import type { File } from '../../ports/file-system.ts';
 import type { Histogram } from '../../ports/metrics.ts';
-import type { JobRunner } from '../../server/job-runner.ts';
+import type { SnapshotOrder, SnapshotStream } from '../../server/state/readers.ts';
 import type { DatabaseSnapshot, SnapshotSource } from '../../server/state/snapshot-source.ts';
-import type { DiskUse } from '../disk-use.ts';
 import { filePieces } from '../file-pieces.ts';
+import { type FileJob, SnapshotCopy, type SnapshotCopyParts } from './snapshot-copy.ts';
 import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
-const CHUNK_BYTES = 32 * 1024;
-/** They share a write to the socket. */
-const CHUNKS_PER_TURN = 4;
 const PIECE_BYTES = 256 * 1024;
+/** Smaller pieces share a turn of the event loop, and so a write to the socket, up to this size. */
+const TURN_BYTES = 128 * 1024;
 const SUFFIX = '.snapshot.tmp';
 
-export interface DatabaseSnapshotsParts {
-  readonly files: FileSystem;
+/**
+ * While a state is held, the database cannot use the pages again that later writes replace, and what it grows by counts against its
+ * quota. So the rest of a snapshot is taken from a file when the database has grown by so much, or the state was held for so long.
+ */
+const GROWTH_BYTES_MAX = 32 * 1024 ** 2;
+const HELD_MS_MAX = 5 * 60_000;
+/** Most snapshots are over before the first look. */
+const LOOK_MS = 5000;
+
+export interface DatabaseSnapshotsParts extends SnapshotCopyParts {
   /** Where the temporary file goes: on the volume of the database. */
   readonly dir: string;
   readonly buffer: WriteBuffer;
-  readonly jobs: JobRunner;
   readonly clock: Clock;
-  readonly diskUse: DiskUse;
   /** The rows of bucket `meta` that must match the state pinned in the same step. */
   readonly meta: () => MetaRows;
   /** Version of the storage schema; empty where the database does not say. */
   readonly version: () => string;
-  /** Has another thread write the copy, or runs `job`, which does the same here. Default: the latter. */
-  readonly elsewhere?: ((job: Job<number>, path: string, meta: MetaRows) => Promise<number>) | undefined;
+  readonly threads?: SnapshotThreads | undefined;
   /** From the start of a copy until it is passed on. */
   readonly seconds?: Histogram | undefined;
+}
+
+/** What other threads can do for a snapshot of the present state. */
+export interface SnapshotThreads {
+  /** Has one write the file, or runs `local`, which does the same here. */
+  write(local: FileJob, path: string, meta: MetaRows): FileJob;
+  /** undefined: none can just now. */
+  stream(order: SnapshotOrder): SnapshotStream | undefined;
+  /** The size of the database's own file. */
+  databaseBytes(): number;
 }
 
 export class DatabaseSnapshots implements SnapshotSource {
@@ -49,40 +65,38 @@ export class DatabaseSnapshots implements SnapshotSource {
     }
   }
 
-  async open(): Promise<DatabaseSnapshot> {
-    const { files, dir, clock, diskUse, version, seconds } = this.#parts;
+  async open(pieceBytes = PIECE_BYTES): Promise<DatabaseSnapshot> {
+    const { dir, clock, threads, seconds } = this.#parts;
     const startMs = clock.monotonicMs();
     const path = `${dir}/${this.#next++}${SUFFIX}`;
-    let file: File | undefined;
+    const [meta, version] = [this.#parts.meta(), this.#parts.version()];
+    const copy = new SnapshotCopy(this.#parts, path, this.#fileJob(path, meta));
+    const stream = threads?.stream({ meta, pieceBytes });
+    const stopLooking = threads && stream && limitHolding(clock, threads, stream, copy);
     const close = (): void => {
       seconds?.observe((clock.monotonicMs() - startMs) / 1000);
-      file?.close();
-      diskUse.begin();
-      // Where it fails, the next start removes it.
-      files.removeAsync(path, () => diskUse.end());
+      stopLooking?.();
+      stream?.close();
+      copy.close();
     };
-    diskUse.begin();
     try {
-      const schema = version();
-      const sizeBytes = await this.#write(path);
-      file = files.open(path, 'read');
-      return new OpenSnapshot(file, sizeBytes, schema, clock, close);
+      const sizeBytes = (stream && (await stream.sizeBytes)) ?? (await copy.written()).sizeBytes;
+      return { sizeBytes, version, pieces: () => allPieces(stream, copy, { sizeBytes, pieceBytes, clock }), close };
     } catch (error) {
       close();
       throw error;
-    } finally {
-      diskUse.end();
     }
   }
 
   /** Makes one where it is to stay, with its hash behind it: without a second copy for the time of the first. Durable when it resolves. */
   async save(path: string): Promise<void> {
-    const { files, clock } = this.#parts;
-    const sizeBytes = await this.#write(path);
+    const { files, jobs, clock, meta } = this.#parts;
+    const job = this.#fileJob(path, meta());
+    const sizeBytes = await jobs.run(job, () => job.isBlocked === true);
     const file = files.open(path, 'write');
     try {
       const hash = createHash('sha256');
-      for await (const piece of piecesOf(file, sizeBytes, PIECE_BYTES, clock)) hash.update(piece);
+      for await (const piece of piecesOf(file, 0, { sizeBytes, pieceBytes: PIECE_BYTES, clock })) hash.update(piece);
       file.write(hash.digest(), sizeBytes);
       file.sync();
     } finally {
@@ -90,57 +104,57 @@ export class DatabaseSnapshots implements SnapshotSource {
     }
   }
 
-  /** The state of the moment in which it is called; resolves with its size. */
-  #write(path: string): Promise<number> {
-    const { files, buffer, jobs, meta, elsewhere } = this.#parts;
-    const rows = meta();
-    const job = new SnapshotFileJob(files, path, buffer.pin(), rows);
-    return elsewhere === undefined ? jobs.run(job) : elsewhere(job, path, rows);
+  /** It writes the state of the moment in which this is called. */
+  #fileJob(path: string, meta: MetaRows): FileJob {
+    const { files, buffer, threads } = this.#parts;
+    const job = new SnapshotFileJob(files, path, buffer.pin(), meta);
+    return threads?.write(job, path, meta) ?? job;
   }
 }
 
-class OpenSnapshot implements DatabaseSnapshot {
+/** Has the copy written when holding the state costs too much, and ends the stream once it is there. Returns what stops looking. */
+function limitHolding(clock: Clock, threads: SnapshotThreads, stream: SnapshotStream, copy: SnapshotCopy): () => void {
+  const lastMs = clock.monotonicMs() + HELD_MS_MAX;
+  const bytesMax = threads.databaseBytes() + GROWTH_BYTES_MAX;
+  const end = (): void => stream.close();
+  const look = (): void => {
+    if (threads.databaseBytes() <= bytesMax && clock.monotonicMs() < lastMs) cancel = clock.after(LOOK_MS, look);
+    else copy.written().then(end, end);
+  };
+  let cancel = clock.after(LOOK_MS, look);
+  return () => cancel();
+}
+
+interface Pace {
   readonly sizeBytes: number;
-  readonly version: string;
-  readonly close: () => void;
-  readonly #file: File;
-  readonly #clock: Clock;
-  readonly #hash = createHash('sha256');
+  readonly pieceBytes: number;
+  readonly clock: Clock;
+}
 
-  constructor(file: File, sizeBytes: number, version: string, clock: Clock, close: () => void) {
-    this.#file = file;
-    this.#clock = clock;
-    this.sizeBytes = sizeBytes;
-    this.version = version;
-    this.close = close;
-  }
-
-  async *chunks(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of piecesOf(this.#file, this.sizeBytes, CHUNK_BYTES, this.#clock, CHUNKS_PER_TURN)) {
-      this.#hash.update(chunk);
-      yield chunk;
+/** What the stream gives, then the rest from the copy. */
+async function* allPieces(
+  stream: SnapshotStream | undefined,
+  copy: SnapshotCopy,
+  pace: Pace,
+): AsyncGenerator<Uint8Array> {
+  let at = 0;
+  for (let portion = await stream?.next(); portion !== undefined; portion = await stream?.next()) {
+    for (const piece of portion) {
+      at += piece.length;
+      yield piece;
+      if (at % TURN_BYTES === 0) await new Promise<void>((resolve) => pace.clock.soon(resolve));
     }
   }
-
-  pieces(): AsyncGenerator<Uint8Array> {
-    return piecesOf(this.#file, this.sizeBytes, PIECE_BYTES, this.#clock);
-  }
-
-  sha256(): Uint8Array {
-    return this.#hash.digest();
-  }
+  if (at === pace.sizeBytes) return;
+  const { file, sizeBytes } = await copy.written();
+  assert(sizeBytes === pace.sizeBytes, 'a snapshot and its copy differ', { sizeBytes, streamed: pace.sizeBytes });
+  yield* piecesOf(file, at, pace);
 }
 
-function piecesOf(
-  file: File,
-  sizeBytes: number,
-  pieceBytes: number,
-  clock: Clock,
-  piecesPerTurn?: number,
-): AsyncGenerator<Uint8Array> {
+function piecesOf(file: File, from: number, { sizeBytes, pieceBytes, clock }: Pace): AsyncGenerator<Uint8Array> {
   const read = (into: Uint8Array, at: number): void => {
-    const count = file.read(into, at);
-    assert(count === into.length, 'snapshot file shorter than written', { at, count });
+    const count = file.read(into, from + at);
+    assert(count === into.length, 'snapshot file shorter than written', { at: from + at, count });
   };
-  return filePieces(read, sizeBytes, pieceBytes, clock, piecesPerTurn);
+  return filePieces(read, sizeBytes - from, pieceBytes, clock, Math.ceil(TURN_BYTES / pieceBytes));
 }

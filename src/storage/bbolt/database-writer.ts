@@ -24,13 +24,19 @@ const FREELIST_PAGE = 2;
 const FIRST_DATA_PAGE = 3;
 const TXID = 2;
 
+/** The metas and the freelist: all that is written out of order. */
+export const HEAD_BYTES = FIRST_DATA_PAGE * PAGE_BYTES;
+
 export class DatabaseWriter {
   readonly #file: DatabaseFile;
   readonly #buckets: { name: Uint8Array; root: number | undefined }[] = [];
   readonly #pages: PageAppender;
+  readonly #isLayoutOnly: boolean;
   #tree: TreeWriter | undefined;
 
-  constructor(file: DatabaseFile) {
+  /** With `isLayoutOnly` the size and the first HEAD_BYTES are right, and nothing else is. */
+  constructor(file: DatabaseFile, { isLayoutOnly } = { isLayoutOnly: false }) {
+    this.#isLayoutOnly = isLayoutOnly;
     this.#file = file;
     this.#pages = new PageAppender(file, PAGE_BYTES, FIRST_DATA_PAGE);
   }
@@ -78,6 +84,6 @@ export class DatabaseWriter {
   }
 
   #newTree(): TreeWriter {
-    return new TreeWriter(this.#pages, (kind) => new PageBuilder(kind));
+    return new TreeWriter(this.#pages, (kind) => new PageBuilder(kind, this.#isLayoutOnly));
   }
 }

@@ -12,6 +12,7 @@ const FACTS = 3;
 
 export class PageBuilder {
   readonly #flags: number;
+  readonly #isLayoutOnly: boolean;
   count = 0;
   /** Only the first FACTS * count numbers are of this page; the rest is left from earlier ones. */
   readonly #facts: number[] = [];
@@ -22,7 +23,9 @@ export class PageBuilder {
   #page = new Uint8Array(PAGE_BYTES);
   #dataBytes = 0;
 
-  constructor(kind: PageKind) {
+  /** With `isLayoutOnly` the pages and their first keys have the right lengths, but any bytes. */
+  constructor(kind: PageKind, isLayoutOnly = false) {
+    this.#isLayoutOnly = isLayoutOnly;
     this.#flags = kind === 'branch' ? PAGE_BRANCH : PAGE_LEAF;
   }
 
@@ -36,7 +39,7 @@ export class PageBuilder {
     const { count } = this;
     if (count >= ELEMENTS_MAX) return false;
     const minimum = this.#flags === PAGE_BRANCH ? 2 : 1;
-    return count < minimum || this.#bytes + ELEMENT_BYTES + key.length + value.length <= PAGE_BYTES;
+    return count < minimum || this.#bytes() + ELEMENT_BYTES + key.length + value.length <= PAGE_BYTES;
   }
 
   add(key: Uint8Array, value: Uint8Array, number: number): void {
@@ -46,11 +49,12 @@ export class PageBuilder {
     this.#facts[facts + 1] = value.length;
     this.#facts[facts + 2] = number;
     this.#dataBytes += key.length + value.length;
-    if (this.#bytes > this.#page.length) {
-      const grown = new Uint8Array(this.#pages * PAGE_BYTES);
+    if (this.#bytes() > this.#page.length) {
+      const grown = new Uint8Array(this.#pages() * PAGE_BYTES);
       grown.set(this.#page.subarray(0, at));
       this.#page = grown;
     }
+    if (this.#isLayoutOnly) return;
     this.#page.set(key, at);
     this.#page.set(value, at + key.length);
   }
@@ -59,11 +63,13 @@ export class PageBuilder {
   finish(id: number): Uint8Array {
     const { count } = this;
     assert(count > 0, 'an empty tree page', { id });
-    const [page, pages, end] = [this.#page, this.#pages, this.#bytes];
-    page.copyWithin(end - this.#dataBytes, 0, this.#dataBytes);
-    page.fill(0, end, pages * PAGE_BYTES);
-    writePageHeader(page, { id, flags: this.#flags, count, overflow: pages - 1 });
-    this.#writeElements(page);
+    const [page, pages, end] = [this.#page, this.#pages(), this.#bytes()];
+    if (!this.#isLayoutOnly) {
+      page.copyWithin(end - this.#dataBytes, 0, this.#dataBytes);
+      page.fill(0, end, pages * PAGE_BYTES);
+      writePageHeader(page, { id, flags: this.#flags, count, overflow: pages - 1 });
+      this.#writeElements(page);
+    }
     this.count = 0;
     this.#dataBytes = 0;
     // What one large row took is not kept.
@@ -71,12 +77,13 @@ export class PageBuilder {
     return page.subarray(0, pages * PAGE_BYTES);
   }
 
-  get #bytes(): number {
+  /** Not a getter: V8 leaves its compiled code for each call of a private one. */
+  #bytes(): number {
     return PAGE_HEADER_BYTES + ELEMENT_BYTES * this.count + this.#dataBytes;
   }
 
-  get #pages(): number {
-    return Math.ceil(this.#bytes / PAGE_BYTES);
+  #pages(): number {
+    return Math.ceil(this.#bytes() / PAGE_BYTES);
   }
 
   #writeElements(out: Uint8Array): void {

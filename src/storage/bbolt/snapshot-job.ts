@@ -7,8 +7,7 @@ import type { Snapshot } from '../../mvcc/snapshot.ts';
 import type { Job } from '../../ports/job.ts';
 import type { DatabaseWriter } from './database-writer.ts';
 
-/** etcd's buckets in the order of their names, and our tables behind them. */
-/** The buckets of etcd's database, and the tables that hold the same here. */
+/** The buckets of etcd's database in the order of their names, and the tables that hold the same here. */
 export const BUCKETS: readonly { readonly name: string; readonly table: Table }[] = [
   { name: 'alarm', table: 'alarm' },
   { name: 'auth', table: 'auth' },
@@ -28,25 +27,41 @@ export type MetaRows = ReadonlyMap<string, Uint8Array>;
 /** The rows of table `meta` that etcd knows and the caller does not give. */
 const META_KEPT = ['finishedCompactRev', 'scheduledCompactRev'];
 
+/** The key of the row that is being copied. Most keys have the length of the one before, whose memory then serves again. */
+class KeyCopy implements Borrower {
+  bytes: Uint8Array = EMPTY;
+
+  take(bytes: Uint8Array, start: number, end: number): void {
+    const length = end - start;
+    if (this.bytes.length !== length) this.bytes = new Uint8Array(length);
+    const key = this.bytes;
+    for (let at = 0; at < length; at++) key[at] = bytes[start + at] as number;
+  }
+}
+
+/** Takes the value that belongs to the key. */
+class RowAdder implements Borrower {
+  readonly #writer: DatabaseWriter;
+  readonly #key: KeyCopy;
+
+  constructor(writer: DatabaseWriter, key: KeyCopy) {
+    this.#writer = writer;
+    this.#key = key;
+  }
+
+  take(bytes: Uint8Array, start: number, end: number): void {
+    this.#writer.add(this.#key.bytes, bytes.subarray(start, end));
+  }
+}
+
 export class SnapshotJob implements Job<number> {
   readonly #snapshot: Snapshot;
   readonly #writer: DatabaseWriter;
   readonly #meta: MetaRows;
   #bucket = 0;
   #cursor: Cursor | undefined;
-  /** The key of the row that is being copied. */
-  #key: Uint8Array = EMPTY;
-  /** Most keys have the length of the one before, whose memory then serves again. */
-  readonly #takeKey: Borrower = {
-    take: (bytes, start, end) => {
-      if (this.#key.length !== end - start) this.#key = new Uint8Array(end - start);
-      const key = this.#key;
-      for (let at = 0; at < key.length; at++) key[at] = bytes[start + at] as number;
-    },
-  };
-  readonly #addRow: Borrower = {
-    take: (bytes, start, end) => this.#writer.add(this.#key, bytes.subarray(start, end)),
-  };
+  readonly #key = new KeyCopy();
+  readonly #row: RowAdder;
   #sizeBytes: number | undefined;
 
   /** Takes the pin over: close() releases it. */
@@ -54,6 +69,7 @@ export class SnapshotJob implements Job<number> {
     this.#snapshot = snapshot;
     this.#writer = writer;
     this.#meta = meta;
+    this.#row = new RowAdder(writer, this.#key);
   }
 
   step(units: number): boolean {
@@ -90,8 +106,8 @@ export class SnapshotJob implements Job<number> {
     } else if (!this.#cursor.next()) {
       return this.#end();
     }
-    this.#cursor.lendKey(this.#takeKey);
-    this.#cursor.lendValue(this.#addRow);
+    this.#cursor.lendKey(this.#key);
+    this.#cursor.lendValue(this.#row);
     return true;
   }
 

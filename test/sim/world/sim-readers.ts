@@ -9,7 +9,8 @@ import { taskJob } from '../../../src/embed/distant-tasks.ts';
 import { packedState } from '../../../src/mvcc/packed-layer.ts';
 import type { FileSystem } from '../../../src/ports/file-system.ts';
 import type { DistantRead } from '../../../src/server/api/large-reads.ts';
-import type { DistantAnswer, HeldBackend, Readers } from '../../../src/server/state/readers.ts';
+import type { DistantAnswer, HeldBackend, Readers, SnapshotPortion } from '../../../src/server/state/readers.ts';
+import { SnapshotPiecesJob } from '../../../src/storage/bbolt/snapshot-pieces-job.ts';
 import { encodeHistory, type EncodedHistory, type HistoryQuery } from '../../../src/watch/encoded-history.ts';
 import { POOL, piecesOf } from '../../support/blocks.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -96,6 +97,21 @@ export class SimReaders implements Readers {
         } finally {
           job.close();
         }
+      },
+      snapshot: (layers, { meta, pieceBytes }) => {
+        // Small pieces, and a thread that may end after any of them, so that the rest often comes from the file.
+        const job = new SnapshotPiecesJob(packedState(view, layers), meta, Math.min(pieceBytes, 4096));
+        const next = async (): Promise<SnapshotPortion | undefined> => {
+          for (;;) {
+            await pause();
+            if (!isOpen) return undefined;
+            const isOver = job.step(20);
+            const pieces = job.take();
+            if (isOver || this.#random.below(50) === 0) held.release();
+            if (pieces.length > 0) return { pieces, sizeBytes: job.sizeBytes as number };
+          }
+        };
+        return { next, close: held.release };
       },
     };
     this.#open.add(held);

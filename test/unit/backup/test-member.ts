@@ -120,7 +120,7 @@ export class TestMember implements BackedUpMember {
       yield await Promise.resolve(content);
     };
     const { length: sizeBytes } = content;
-    return Promise.resolve({ sizeBytes, version: '', chunks: pieces, pieces, sha256: () => content, close: () => {} });
+    return Promise.resolve({ sizeBytes, version: '', pieces, close: () => {} });
   }
 }
 

@@ -1,0 +1,80 @@
+/** The temporary file of a snapshot. Its state is fixed at once, but it is written only if somebody asks for it. */
+import { must } from '../../base/assert.ts';
+import type { File, FileSystem } from '../../ports/file-system.ts';
+import type { Job } from '../../ports/job.ts';
+import type { JobRunner } from '../../server/job-runner.ts';
+import type { DiskUse } from '../disk-use.ts';
+
+/** Writes a database file; its result is the size. */
+export interface FileJob extends Job<number> {
+  /** It waits for another thread. */
+  readonly isBlocked?: boolean;
+}
+
+export interface SnapshotCopyParts {
+  readonly files: FileSystem;
+  readonly jobs: JobRunner;
+  readonly diskUse: DiskUse;
+}
+
+export interface WrittenCopy {
+  readonly file: File;
+  readonly sizeBytes: number;
+}
+
+export class SnapshotCopy {
+  readonly #parts: SnapshotCopyParts;
+  readonly #path: string;
+  /** The size of the file; undefined where it was closed before anybody asked for it. */
+  readonly #ended: Promise<number | undefined>;
+  #written: Promise<WrittenCopy> | undefined;
+  #file: File | undefined;
+  #isClosed = false;
+
+  /** `job` writes to `path`. It waits among the running jobs, so that it lets go of its state when the member stops. */
+  constructor(parts: SnapshotCopyParts, path: string, job: FileJob) {
+    this.#parts = parts;
+    this.#path = path;
+    const isWanted = (): boolean => this.#written !== undefined;
+    const waiting: Job<number | undefined> = {
+      step: (units) => !isWanted() || job.step(units),
+      result: () => (isWanted() ? job.result() : undefined),
+      close: () => job.close(),
+    };
+    this.#ended = parts.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : !this.#isClosed));
+    // Who asks for the file hears of an error, and nobody else needs to.
+    this.#ended.catch(() => {});
+  }
+
+  /** The first call has it written. */
+  written(): Promise<WrittenCopy> {
+    if (this.#isClosed) return Promise.reject(new Error('the snapshot is closed'));
+    return (this.#written ??= this.#write());
+  }
+
+  /** A thread that writes the file cannot be stopped, so it is removed when that is over. */
+  close(): void {
+    this.#isClosed = true;
+    const { files, diskUse } = this.#parts;
+    const remove = (): void => {
+      this.#file?.close();
+      diskUse.begin();
+      // Where it fails, the next start removes it.
+      files.removeAsync(this.#path, () => diskUse.end());
+    };
+    if (this.#file === undefined) this.#written?.then(remove, remove);
+    else remove();
+  }
+
+  async #write(): Promise<WrittenCopy> {
+    const { files, diskUse } = this.#parts;
+    diskUse.begin();
+    try {
+      const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
+      this.#file = files.open(this.#path, 'read');
+      return { file: this.#file, sizeBytes };
+    } finally {
+      diskUse.end();
+    }
+  }
+}
