@@ -1,8 +1,7 @@
 /** What is done with values that are only lent. */
-import { EMPTY, copyBytes } from '../base/bytes.ts';
+import { EMPTY } from '../base/bytes.ts';
 import { VIEWED_BYTES_MIN, crc32cOfView, crc32cRange } from '../base/crc32c.ts';
 import type { Borrower, Cursor } from './backend.ts';
-import { keyOf } from './key-value.ts';
 
 /** Goes on with a CRC-32C over all that it gets. */
 export interface RunningChecksum extends Borrower {
@@ -36,15 +35,6 @@ export class Checksum implements RunningChecksum {
 export function hashRow(row: Cursor, checksum: RunningChecksum): void {
   row.lendKey(checksum);
   row.lendValue(checksum);
-}
-
-/** Keeps the key of the encoded KeyValue that it got last. */
-export class KeyTaker implements Borrower {
-  key: Uint8Array = EMPTY;
-
-  take(bytes: Uint8Array, start: number, end: number): void {
-    this.key = copyBytes(keyOf(bytes.subarray(start, end)));
-  }
 }
 
 /** Copying so many bytes counts as one unit of a job's work. */

@@ -6,15 +6,14 @@
  * a tombstone before c is dead itself. All of it can be done again: after a crash the job starts over.
  */
 import { assert } from '../base/assert.ts';
-import { successor } from '../base/bytes.ts';
 import type { Job } from '../ports/job.ts';
-import type { Cursor } from './backend.ts';
-import { KeyTaker } from './borrowers.ts';
-import { histIsTombstone, histKey, histMain, histSameKey, histSub } from './key-index.ts';
+import type { Borrower, Cursor } from './backend.ts';
+import { histIsTombstone, histMain, histSameKey, histSub } from './key-index.ts';
 import type { CompactionHash } from './hash-kv.ts';
 import { RevisionHasher } from './revision-hasher.ts';
 import { FINISHED_COMPACT_REV, encodeMetaRevision } from './meta.ts';
-import { encodeRevision, revisionIsTombstone, revisionMain, revisionSub } from './revision.ts';
+import { encodeRevision } from './revision.ts';
+import { RowVersion } from './row-version.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
 export interface CompactionPlan {
@@ -34,6 +33,15 @@ interface DeadVersion {
   readonly histKey: Uint8Array;
 }
 
+/** Looks at a value of table `hist`. */
+class VersionKind implements Borrower {
+  isTombstone = false;
+
+  take(bytes: Uint8Array, start: number): void {
+    this.isTombstone = histIsTombstone(bytes, start);
+  }
+}
+
 /** Its result is the revision compacted at. The deletes go through the write buffer, and count for its `bytes`. */
 export class CompactionJob implements Job<number> {
   readonly #buffer: WriteBuffer;
@@ -42,7 +50,8 @@ export class CompactionJob implements Job<number> {
   /** Every row of `rev` before this is done. */
   #position: Uint8Array;
   #finished = false;
-  readonly #keyTaker = new KeyTaker();
+  readonly #version = new RowVersion();
+  readonly #kind = new VersionKind();
   /** Versions and tombstones. */
   #deletedRows = 0;
 
@@ -85,31 +94,32 @@ export class CompactionJob implements Job<number> {
   #collect(units: number, dead: DeadVersion[]): boolean {
     const rows = this.#buffer.cursor('rev');
     const history = this.#buffer.cursor('hist');
+    const version = this.#version;
     let more = rows.seek(this.#position);
-    let last: Uint8Array | undefined;
     for (let done = 0; more && done < units; done++) {
-      const revKey = rows.key;
-      more = revisionMain(revKey) <= this.#plan.to;
+      rows.lendKey(version);
+      more = version.main <= this.#plan.to;
       if (!more) break;
-      last = revKey;
-      rows.lendValue(this.#keyTaker);
-      this.#collectRow(revKey, this.#keyTaker.key, history, dead);
+      this.#collectRow(rows, history, dead);
       more = rows.next();
     }
-    if (last !== undefined) this.#position = successor(last);
+    if (more) this.#position = rows.key;
     rows.close();
     history.close();
     return !more;
   }
 
-  #collectRow(revKey: Uint8Array, key: Uint8Array, history: Cursor, dead: DeadVersion[]): void {
-    const main = revisionMain(revKey);
-    const own = histKey(key, main, revisionSub(revKey));
-    if (revisionIsTombstone(revKey) && main < this.#plan.to) dead.push({ revKey, histKey: own });
-    if (!history.seek(successor(own))) return;
+  /** #version has read the row. */
+  #collectRow(rows: Cursor, history: Cursor, dead: DeadVersion[]): void {
+    const version = this.#version;
+    if (version.isTombstone && version.main < this.#plan.to)
+      dead.push({ revKey: rows.key, histKey: version.own(rows) });
+    const sought = version.before(rows);
+    if (!history.seek(sought)) return;
     const row = history.key;
-    if (!histSameKey(row, own)) return;
-    const predecessor = encodeRevision(histMain(row), histSub(row), histIsTombstone(history.value));
+    if (!histSameKey(row, sought)) return;
+    history.lendValue(this.#kind);
+    const predecessor = encodeRevision(histMain(row), histSub(row), this.#kind.isTombstone);
     dead.push({ revKey: predecessor, histKey: row });
   }
 

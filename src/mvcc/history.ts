@@ -4,7 +4,7 @@ import { DELETE, type MvccEvent, PREV_UNKNOWN, PUT } from './event.ts';
 import { decodeKeyValue, encodeDeleted, keyOf } from './key-value.ts';
 import type { ScanCursor, ScanReader } from './overlay.ts';
 import type { PreviousVersions } from './previous-versions.ts';
-import { encodeRevision, revisionIsTombstone, revisionMain, revisionSub } from './revision.ts';
+import { Revision, encodeRevision, revisionMain } from './revision.ts';
 
 /** All changes that are left of one main revision, in order. */
 export interface RevisionEvents {
@@ -99,13 +99,16 @@ export function walkHistory(
 export function readHistory(source: HistorySource, fromRevision: number, limits: HistoryLimits): HistorySlice {
   const revisions: RevisionEvents[] = [];
   let events: MvccEvent[] = [];
+  const row = new Revision();
   const nextRevision = walkHistory(source, fromRevision, limits, {
     begin: (revision) => {
       events = [];
       revisions.push({ revision, events });
     },
-    add: ({ key, value }) => {
-      events.push(toEvent(key, value));
+    add: (cursor) => {
+      const { value } = cursor;
+      cursor.lendKey(row);
+      events.push(toEvent(row, value));
       return value.length;
     },
     drop: () => void revisions.pop(),
@@ -124,22 +127,23 @@ export function readRevisionPart(
   const events: MvccEvent[] = [];
   const cursor = reader.cursor('rev');
   let found = cursor.seek(encodeRevision(revision, fromSub));
-  for (; found && events.length < rowsMax && revisionMain(cursor.key) === revision; found = cursor.next()) {
-    events.push(toEvent(cursor.key, cursor.value, previous));
+  const row = new Revision();
+  for (; found; found = cursor.next()) {
+    cursor.lendKey(row);
+    if (row.main !== revision || events.length >= rowsMax) break;
+    events.push(toEvent(row, cursor.value, previous));
   }
-  const nextSub = found && revisionMain(cursor.key) === revision ? revisionSub(cursor.key) : undefined;
+  const nextSub = found && row.main === revision ? row.sub : undefined;
   cursor.close();
   return { events, nextSub };
 }
 
-function toEvent(revKey: Uint8Array, row: Uint8Array, previous?: PreviousVersions): MvccEvent {
-  const sub = revisionSub(revKey);
+function toEvent({ main, sub, isTombstone }: Revision, row: Uint8Array, previous?: PreviousVersions): MvccEvent {
   const { prevMain, prevSub } = previous?.of(sub) ?? { prevMain: PREV_UNKNOWN, prevSub: 0 };
-  const revision = { main: revisionMain(revKey), sub, prevMain, prevSub };
-  if (revisionIsTombstone(revKey)) {
+  if (isTombstone) {
     const key = keyOf(row);
-    return { type: DELETE, key, kv: encodeDeleted(key, revision.main), createRevision: 0, ...revision };
+    return { type: DELETE, key, main, sub, kv: encodeDeleted(key, main), createRevision: 0, prevMain, prevSub };
   }
   const { key, createRevision } = decodeKeyValue(row);
-  return { type: PUT, key, kv: row, createRevision, ...revision };
+  return { type: PUT, key, main, sub, kv: row, createRevision, prevMain, prevSub };
 }

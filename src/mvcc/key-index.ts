@@ -8,6 +8,7 @@
  * inverted revision makes "the newest version at or before r" one forward seek.
  */
 import { assert } from '../base/assert.ts';
+import type { Borrower, Cursor, Reader } from './backend.ts';
 import { REVISION_BYTES, putRevision } from './revision.ts';
 import { ROWS } from './row-bytes.ts';
 import { getUint32BE, getUint64BE, putUint32BE, putUint64BE } from '../base/bytes.ts';
@@ -48,16 +49,38 @@ export function putPointer(out: Uint8Array, at: number, version: KeyVersion): vo
   putLeaseId(out, at + 28, version.lease);
 }
 
-export function decodePointer(row: Uint8Array): KeyVersion {
-  assert(row.length === POINTER_BYTES, 'not a key pointer', { length: row.length });
+export function decodePointer(bytes: Uint8Array, start = 0, end = bytes.length): KeyVersion {
+  assert(end - start === POINTER_BYTES, 'not a key pointer', { length: end - start });
   return {
-    main: getUint64BE(row, 0),
-    sub: getUint32BE(row, 8),
-    createRevision: getUint64BE(row, 12),
-    version: getUint64BE(row, 20),
-    lease: getLeaseId(row, 28),
+    main: getUint64BE(bytes, start),
+    sub: getUint32BE(bytes, start + 8),
+    createRevision: getUint64BE(bytes, start + 12),
+    version: getUint64BE(bytes, start + 20),
+    lease: getLeaseId(bytes, start + 28),
   };
 }
+
+/** Decodes a pointer that is only lent: a copy would take longer than finding it. */
+class PointerReader implements Borrower {
+  #version: KeyVersion | undefined;
+
+  take(bytes: Uint8Array, start: number, end: number): void {
+    this.#version = decodePointer(bytes, start, end);
+  }
+
+  /** The newest version of a key; undefined where it is not live. */
+  find(reader: Reader, key: Uint8Array): KeyVersion | undefined {
+    return reader.lend('cur', key, this) ? this.#version : undefined;
+  }
+
+  /** The version in the row of `cur` that the cursor is on. */
+  read(row: Cursor): KeyVersion {
+    row.lendValue(this);
+    return this.#version as KeyVersion;
+  }
+}
+
+export const POINTERS = new PointerReader();
 
 /** The row of `rev` that the pointer at `bytes[at]` is to, without decoding the rest of it. */
 export function pointerRevisionKey(bytes: Uint8Array, at: number, into = ROWS.take(REVISION_BYTES)): Uint8Array {
@@ -174,8 +197,8 @@ export function encodeHistTombstone(): Uint8Array {
   return HIST_TOMBSTONE;
 }
 
-export function histIsTombstone(value: Uint8Array): boolean {
-  return value[0] === 1;
+export function histIsTombstone(bytes: Uint8Array, start = 0): boolean {
+  return bytes[start] === 1;
 }
 
 /** Reads a row that is not a tombstone. */

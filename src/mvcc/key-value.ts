@@ -68,13 +68,13 @@ export function encodeDeleted(key: Uint8Array, modRevision: number): Uint8Array 
 }
 
 /** The key of an encoded KeyValue, as a view into it. */
-export function keyOf(kv: Uint8Array): Uint8Array {
+export function keyOf(bytes: Uint8Array, start = 0, end = bytes.length): Uint8Array {
   // The key is the first field of all that encodeKeyValue and etcd write.
-  if (kv[0] === KEY_TAG) {
-    const short = kv[1] as number;
-    if (short < 0x80 && 2 + short <= kv.length) return kv.subarray(2, 2 + short);
+  if (bytes[start] === KEY_TAG) {
+    const short = bytes[start + 1] as number;
+    if (short < 0x80 && start + 2 + short <= end) return bytes.subarray(start + 2, start + 2 + short);
   }
-  return decodeKeyValue(kv).key;
+  return decodeKeyValue(bytes.subarray(start, end)).key;
 }
 
 /** `key` and `value` are views into the input. */

@@ -3,7 +3,7 @@ import { EMPTY, compareBytes, successor } from '../base/bytes.ts';
 import {
   type KeyVersion,
   decodeHist,
-  decodePointer,
+  POINTERS,
   pointerRevisionKey,
   histAfterKey,
   histIsTombstone,
@@ -99,7 +99,7 @@ class CurrentScan implements LiveScan {
   }
 
   version(): KeyVersion {
-    return decodePointer(this.#cursor.value);
+    return POINTERS.read(this.#cursor);
   }
 
   revisionKey(into: Uint8Array): void {

@@ -6,7 +6,7 @@ import type { Job } from '../ports/job.ts';
 import type { Borrower, Reader } from './backend.ts';
 import { WorkMeter } from './borrowers.ts';
 import type { Tail } from './count-index.ts';
-import { type KeyVersion, decodePointer } from './key-index.ts';
+import { type KeyVersion, POINTERS } from './key-index.ts';
 import { encodeKeyValue } from './key-value.ts';
 import { DEAD, END, type LiveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
@@ -100,10 +100,9 @@ export function rangeNow(source: RangeSource, query: RangeQuery, borrower?: Borr
 
 function rangeOneKey(source: RangeSource, query: RangeQuery, borrower: Borrower | undefined): RangeResult {
   const { reader, currentRev: revision } = source;
-  const row = reader.get('cur', query.key);
-  if (row === undefined) return { kvs: [], count: 0, more: false, revision };
+  const version = POINTERS.find(reader, query.key);
+  if (version === undefined) return { kvs: [], count: 0, more: false, revision };
   if (query.countOnly) return { kvs: [], count: 1, more: false, revision };
-  const version = decodePointer(row);
   if (borrower !== undefined && !query.keysOnly) {
     lendKeyValue(reader, version, borrower);
     return { kvs: [], count: 1, more: false, revision };

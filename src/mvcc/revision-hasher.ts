@@ -2,15 +2,15 @@
 import { assert } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Cursor } from './backend.ts';
-import { Checksum, hashRow, KeyTaker, type RunningChecksum } from './borrowers.ts';
-import { histKey, histMain, histSameKey, histSub } from './key-index.ts';
+import { Checksum, hashRow, type RunningChecksum } from './borrowers.ts';
+import { histMain, histSameKey, histSub } from './key-index.ts';
 import { END, LIVE, type LiveScan, liveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
-import { encodeRevision, revisionIsTombstone, revisionMain, revisionSub } from './revision.ts';
+import { encodeRevision, revisionIsTombstone, revisionMain } from './revision.ts';
+import { RowVersion } from './row-version.ts';
 
 const BUCKET = utf8Encode('key');
 const FIRST_KEY = new Uint8Array([0]);
-const SUB_MAX = 0xffff_ffff;
 
 /** What is hashed: the rows of revisions up to hashRevision, those at or before compactRevision only if they are kept. */
 export interface HashBounds {
@@ -44,7 +44,7 @@ export class RevisionHasher {
   /** Rows of `rev` before this are done. */
   #position: Uint8Array = FIRST_KEY;
   readonly #checksum: RunningChecksum;
-  readonly #keyTaker = new KeyTaker();
+  readonly #version = new RowVersion();
 
   constructor(bounds: HashBounds, { tombstonesAreKept, checksum = new Checksum() }: HasherOptions) {
     this.#bounds = bounds;
@@ -132,14 +132,12 @@ export class RevisionHasher {
 
   /** Of a row at or before the compact revision. */
   #isKept(history: Cursor, row: Cursor): boolean {
-    const revKey = row.key;
-    if (revisionIsTombstone(revKey)) return false;
-    row.lendValue(this.#keyTaker);
-    const sought = histKey(this.#keyTaker.key, this.#keepRevision, SUB_MAX);
+    const version = this.#version;
+    row.lendKey(version);
+    if (version.isTombstone) return false;
+    const sought = version.at(row, this.#keepRevision);
     if (!history.seek(sought)) return false;
     const kept = history.key;
-    return (
-      histSameKey(kept, sought) && histMain(kept) === revisionMain(revKey) && histSub(kept) === revisionSub(revKey)
-    );
+    return histSameKey(kept, sought) && histMain(kept) === version.main && histSub(kept) === version.sub;
   }
 }

@@ -4,6 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { getUint64BE, putUint64BE } from '../base/bytes.ts';
+import type { Borrower } from './backend.ts';
 import { ROWS } from './row-bytes.ts';
 
 const UNDERSCORE = 0x5f;
@@ -24,6 +25,21 @@ export function putRevision(out: Uint8Array, main: number, sub: number): void {
   putUint64BE(out, 0, main);
   out[8] = UNDERSCORE;
   putUint64BE(out, 9, sub);
+}
+
+/** Reads a key of table `rev` that is only lent. */
+export class Revision implements Borrower {
+  main = 0;
+  sub = 0;
+  isTombstone = false;
+
+  take(bytes: Uint8Array, start: number, end: number): void {
+    const length = end - start;
+    assert(length === REVISION_BYTES || length === TOMBSTONE_BYTES, 'not a revision key', { length });
+    this.main = getUint64BE(bytes, start);
+    this.sub = getUint64BE(bytes, start + 9);
+    this.isTombstone = length === TOMBSTONE_BYTES;
+  }
 }
 
 export function revisionMain(key: Uint8Array): number {

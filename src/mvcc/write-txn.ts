@@ -3,14 +3,7 @@ import { EMPTY, equalBytes, successor } from '../base/bytes.ts';
 import type { Borrower, Table } from './backend.ts';
 import type { CountIndex, Tail } from './count-index.ts';
 import { DELETE, type MvccEvent, PREV_NONE, PUT } from './event.ts';
-import {
-  type KeyVersion,
-  decodePointer,
-  encodeHist,
-  encodeHistTombstone,
-  encodePointer,
-  histKey,
-} from './key-index.ts';
+import { type KeyVersion, POINTERS, encodeHist, encodeHistTombstone, encodePointer, histKey } from './key-index.ts';
 import { encodeDeleted, encodeKeyValue, encodeTombstone, keyOf } from './key-value.ts';
 import { leaseKeyRow } from './lease-keys.ts';
 import { END, liveScan, scanEnd } from './live-scan.ts';
@@ -102,8 +95,7 @@ export class WriteTxn implements RangeSource {
 
   /** Everything but the value of a live key, at less cost than get. */
   getVersion(key: Uint8Array): KeyVersion | undefined {
-    const row = this.#host.buffer.get('cur', key);
-    return row === undefined ? undefined : decodePointer(row);
+    return POINTERS.find(this.#host.buffer, key);
   }
 
   /** As getVersion, for who is to be counted as a range. */
@@ -199,11 +191,11 @@ export class WriteTxn implements RangeSource {
     const cursor = this.#host.buffer.cursor('cur');
     let found = previous !== undefined && cursor.seek(successor(previous));
     for (const key of keys) {
-      if (!found || !equalBytes(cursor.key, key)) {
+      if (!found || cursor.compareKey(key) !== 0) {
         assert(cursor.seek(key) && equalBytes(cursor.key, key), 'a key to delete is not there');
         runStart = key;
       }
-      versions.push(decodePointer(cursor.value));
+      versions.push(POINTERS.read(cursor));
       found = cursor.next();
     }
     cursor.close();

@@ -86,7 +86,7 @@ export class KvApi {
     const isMark = cost > 0 && this.#parts.limits.autoDisarm && isCompactionMark(request);
     if (cost > 0 && !isMark) this.#refuseWithoutRoom(cost);
     validateTxn(request, this.#parts.limits.txnOpsMax);
-    return isMark && this.#isShortOfSpace ? this.#proposeMark(caller, txn) : this.#core.propose(caller, txn);
+    return isMark && this.#isShortOfSpace() ? this.#proposeMark(caller, txn) : this.#core.propose(caller, txn);
   }
 
   /**
@@ -110,7 +110,7 @@ export class KvApi {
     }
   }
 
-  get #isShortOfSpace(): boolean {
+  #isShortOfSpace(): boolean {
     return this.#parts.alarms.isActive(AlarmType.NOSPACE);
   }
 
@@ -224,7 +224,7 @@ export class KvApi {
   }
 
   #refuseWithoutRoom(costBytes: number): void {
-    if (this.#isShortOfSpace) throw etcdError('NoSpace');
+    if (this.#isShortOfSpace()) throw etcdError('NoSpace');
     if (this.#core.hasRoom(costBytes)) return;
     // The refusal does not wait for the alarm, which keeps the next ones out on every member.
     void this.#core.raiseNoSpace();

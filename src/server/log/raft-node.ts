@@ -94,7 +94,7 @@ export class RaftNode {
       clock: parts.clock,
       requestIds: parts.requestIds,
       ask: (context) => void parts.raft.readIndex(context),
-      whenApplied: (index, done) => this.#running.applyLoop.whenApplied(index, done),
+      whenApplied: (index, done) => this.#running().applyLoop.whenApplied(index, done),
       timeoutMs: parts.readTimeoutMs,
     });
   }
@@ -301,7 +301,7 @@ export class RaftNode {
    */
   linearizable(): Promise<void> | undefined {
     const index = this.#parts.raft.readIndexNow();
-    if (index !== undefined && this.#running.applyLoop.appliedIndex >= index) return undefined;
+    if (index !== undefined && this.#running().applyLoop.appliedIndex >= index) return undefined;
     if (this.#stopped) return Promise.reject(etcdError('Stopped'));
     const read = this.#reads.add();
     this.#schedule();
@@ -325,7 +325,7 @@ export class RaftNode {
     this.#commitPace.stop();
   }
 
-  get #running(): RaftNodePartners {
+  #running(): RaftNodePartners {
     assert(this.#partners !== undefined, 'raft node not started');
     return this.#partners;
   }
@@ -338,7 +338,7 @@ export class RaftNode {
       const nowMs = clock.monotonicMs();
       if (this.isLeader && !this.isSoleVoter && nowMs - this.#lastTickMs > 2 * tickMs) this.#lateHeartbeats++;
       this.#lastTickMs = nowMs;
-      proposals.expire(nowMs, this.#running.timeoutError);
+      proposals.expire(nowMs, this.#running().timeoutError);
       this.#queued = this.#queued.filter(({ id }) => proposals.has(id));
       this.#reads.tick(nowMs);
       this.#armTick();
@@ -400,7 +400,7 @@ export class RaftNode {
     this.#write(ready);
     for (const { index, context } of ready.readStates) this.#reads.answered(index, context);
     if (this.isLeader) this.#commitPace.note(ready.entries.length > 0, ready.committedEntries.length > 0);
-    if (ready.committedEntries.length > 0) this.#running.applyLoop.push(ready.committedEntries);
+    if (ready.committedEntries.length > 0) this.#running().applyLoop.push(ready.committedEntries);
   }
 
   #write(ready: Ready): void {
@@ -447,7 +447,7 @@ export class RaftNode {
 
   #send(messages: readonly Message[]): void {
     if (messages.length === 0 || this.#stopped) return;
-    const { send, sendSnapshot } = this.#running;
+    const { send, sendSnapshot } = this.#running();
     const snapshots = messages.filter(({ type }) => type === MessageType.MsgSnap);
     send(snapshots.length === 0 ? messages : messages.filter(({ type }) => type !== MessageType.MsgSnap));
     for (const message of snapshots) sendSnapshot(message);
@@ -461,7 +461,7 @@ export class RaftNode {
     }
     // A leader that was lost and comes back is a new one.
     this.#lastLeader = state.leader;
-    this.#running.onSoftState(state);
+    this.#running().onSoftState(state);
   }
 }
 

@@ -155,7 +155,7 @@ export class ApplyLoop {
     });
     this.#appliedIndex = index;
     this.#appliedTerm = term;
-    this.#running.onApplied(index);
+    this.#running().onApplied(index);
     this.#wakeWaiters();
   }
 
@@ -172,7 +172,7 @@ export class ApplyLoop {
     else this.#waiters.push({ index, done });
   }
 
-  get #running(): EntryHandler {
+  #running(): EntryHandler {
     assert(this.#handler !== undefined, 'apply loop not started');
     return this.#handler;
   }
@@ -202,7 +202,7 @@ export class ApplyLoop {
 
   #scheduleNext(): void {
     const { clock, slices } = this.#parts;
-    const { isBlocked, takeRestMs } = this.#running;
+    const { isBlocked, takeRestMs } = this.#running();
     const restMs = this.#large === undefined ? (takeRestMs?.() ?? 0) : 0;
     const goOn = (): void => {
       this.#cancelRest = undefined;
@@ -261,7 +261,7 @@ export class ApplyLoop {
   }
 
   #applied(entry: Entry): void {
-    const { onEntry, onTermBegun } = this.#running;
+    const { onEntry, onTermBegun } = this.#running();
     onEntry?.(entry);
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
@@ -269,7 +269,7 @@ export class ApplyLoop {
   }
 
   #applyConfChange(entry: Entry): void {
-    const { id, error } = this.#running.applyConfChange(entry);
+    const { id, error } = this.#running().applyConfChange(entry);
     this.#parts.proposals.settle(id, undefined, error);
   }
 
@@ -278,7 +278,7 @@ export class ApplyLoop {
     const { command, header, id } = proposals.entryOf(entry.data) ?? readEntry(entry.data);
     if (command === undefined) return;
     const startMs = clock.monotonicMs();
-    const result = this.#running.apply(command, startMs, entry.index, header);
+    const result = this.#running().apply(command, startMs, entry.index, header);
     if ('step' in result) this.#large = { entry, job: result, command, id, startMs };
     else this.#answer(command, id, startMs, result);
   }
@@ -286,7 +286,7 @@ export class ApplyLoop {
   #answer(command: Command, id: bigint, startMs: number, { response, error, raisesNoSpace }: ApplyResult): void {
     const endMs = this.#parts.clock.monotonicMs();
     this.#nowMs = endMs;
-    this.#running.applySeconds(command, (endMs - startMs) / 1000, isApplied(error));
+    this.#running().applySeconds(command, (endMs - startMs) / 1000, isApplied(error));
     if (raisesNoSpace) this.#settleAfterAlarm(id, response, error);
     else this.#parts.proposals.settle(id, response, error, endMs);
   }
@@ -294,7 +294,9 @@ export class ApplyLoop {
   /** The client learns that the space is used up only when the alarm keeps the next one out. */
   #settleAfterAlarm(id: bigint, response: AnyResponse | undefined, error: EtcdError | undefined): void {
     const { proposals } = this.#parts;
-    void this.#running.raiseNoSpace().finally(() => proposals.settle(id, response, error));
+    void this.#running()
+      .raiseNoSpace()
+      .finally(() => proposals.settle(id, response, error));
   }
 }
 
