@@ -24,5 +24,7 @@ if (major < oldestMajor || (major === oldestMajor && minor < oldestMinor)) {
     // Shorter garbage collections (docs/adr/0004-garbage.md). On the command line it would make V8 refuse the code that Node brings
     // for its own modules: a start would take 55 ms of CPU time more.
     setFlagsFromString('--page-promotion-threshold=50');
+    // Only this line of V8 needs the option, and later ones complain of it.
+    if (process.versions.v8.startsWith('13.')) setFlagsFromString('--no-separate-gc-phases');
   }
 }
