@@ -27,8 +27,9 @@ export const POINTER_BYTES = 36;
 const CREATE_REVISION_AT = 12;
 const LEASE_AT = 28;
 const TERMINATOR_BYTES = 2;
-const INVERTED_BYTES = 12;
-const SUFFIX_BYTES = TERMINATOR_BYTES + INVERTED_BYTES;
+/** The revision at the end of a key of `hist`. */
+export const HIST_INVERTED_BYTES = 12;
+const SUFFIX_BYTES = TERMINATOR_BYTES + HIST_INVERTED_BYTES;
 const UINT32_MAX = 0xffff_ffff;
 
 const HIST_TOMBSTONE = new Uint8Array([1]);
@@ -136,7 +137,7 @@ export function histLowerBound(key: Uint8Array): Uint8Array {
 
 /** From a row of hist: sorts after every row of its user key, and before those of the next. */
 export function histAfterKey(row: Uint8Array): Uint8Array {
-  const out = row.slice(0, row.length - INVERTED_BYTES);
+  const out = row.slice(0, row.length - HIST_INVERTED_BYTES);
   out[out.length - 1] = 2;
   return out;
 }
@@ -144,24 +145,24 @@ export function histAfterKey(row: Uint8Array): Uint8Array {
 /** From a row of hist: where the newest version of its user key at or before main revision `main` would be. */
 export function histSeekKey(row: Uint8Array, main: number): Uint8Array {
   const out = row.slice();
-  putInverted(out, row.length - INVERTED_BYTES, main, UINT32_MAX);
+  putInverted(out, row.length - HIST_INVERTED_BYTES, main, UINT32_MAX);
   return out;
 }
 
 /** Whether two rows of hist are of the same user key. */
 export function histSameKey(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
-  for (let i = a.length - INVERTED_BYTES - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
+  for (let i = a.length - HIST_INVERTED_BYTES - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
   return true;
 }
 
-export function histMain(row: Uint8Array): number {
-  const at = row.length - INVERTED_BYTES;
+export function histMain(row: Uint8Array, end = row.length): number {
+  const at = end - HIST_INVERTED_BYTES;
   return (UINT32_MAX - getUint32BE(row, at)) * 0x1_0000_0000 + (UINT32_MAX - getUint32BE(row, at + 4));
 }
 
-export function histSub(row: Uint8Array): number {
-  return UINT32_MAX - getUint32BE(row, row.length - 4);
+export function histSub(row: Uint8Array, end = row.length): number {
+  return UINT32_MAX - getUint32BE(row, end - 4);
 }
 
 export function histUserKey(row: Uint8Array): Uint8Array {

@@ -6,6 +6,7 @@ import { Checksum, hashRow, type RunningChecksum } from './borrowers.ts';
 import { histMain, histSameKey, histSub } from './key-index.ts';
 import { END, LIVE, type LiveScan, liveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
+import { ReplacedVersions } from './replaced-versions.ts';
 import { encodeRevision, revisionIsTombstone, revisionMain } from './revision.ts';
 import { RowVersion } from './row-version.ts';
 
@@ -37,10 +38,11 @@ export class RevisionHasher {
   readonly #tombstonesAreKept: boolean;
   /** Where that makes a difference: the hash of the rows after the compact revision, as if tombstones were kept. */
   #withTombstones: RunningChecksum | undefined;
-  #phase: 'liveness' | 'rows' | 'done';
+  #phase: 'liveness' | 'replaced' | 'rows' | 'done';
   /** The newest versions at this revision are those that are kept. */
   #keepRevision: number;
   #liveness: LiveScan | undefined;
+  #replaced: ReplacedVersions | undefined;
   /** Rows of `rev` before this are done. */
   #position: Uint8Array = FIRST_KEY;
   readonly #checksum: RunningChecksum;
@@ -78,6 +80,7 @@ export class RevisionHasher {
   work(reader: ScanReader, units: number): void {
     let left = units;
     if (this.#phase === 'liveness') left -= this.#findKept(reader, units);
+    if (this.#phase === 'replaced' && left > 0) left -= this.#findReplaced(reader, left);
     if (this.#phase === 'rows' && left > 0) this.#hashRows(reader, left);
   }
 
@@ -93,11 +96,18 @@ export class RevisionHasher {
       if (step === END) this.#foundNothing(reader);
       this.#liveness.close();
       this.#liveness = undefined;
-      this.#phase = 'rows';
+      this.#phase = 'replaced';
       return done;
     }
     this.#liveness.close();
     return units;
+  }
+
+  #findReplaced(reader: ScanReader, units: number): number {
+    this.#replaced ??= new ReplacedVersions(this.#bounds.compactRevision, this.#keepRevision);
+    const done = this.#replaced.work(reader, units);
+    if (this.#replaced.isComplete) this.#phase = 'rows';
+    return done;
   }
 
   #foundNothing(reader: ScanReader): void {
@@ -135,6 +145,7 @@ export class RevisionHasher {
     const version = this.#version;
     row.lendKey(version);
     if (version.isTombstone) return false;
+    if (this.#replaced?.mayHave(version.main, version.sub) === false) return true;
     const sought = version.at(row, this.#keepRevision);
     if (!history.seek(sought)) return false;
     const kept = history.key;
