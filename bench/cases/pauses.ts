@@ -86,6 +86,7 @@ function operations({ keys, baselineMs }: PauseSizes, compactRevision: number): 
       run: (client) => atLeast(client, PATH.snapshot, encodeSnapshotRequest({}), keys * VALUE_BYTES),
     },
     { name: 'compaction', run: (client) => client.compact({ revision: compactRevision, physical: true }) },
+    { name: 'HashKV after it', run: (client) => atLeast(client, PATH.hashKv, encodeHashKVRequest({}), 1) },
     { name: 'Defragment', run: (client) => atLeast(client, PATH.defragment, encodeDefragmentRequest({}), 0) },
   ];
 }

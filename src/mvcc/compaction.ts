@@ -33,7 +33,7 @@ interface DeadVersion {
   readonly histKey: Uint8Array;
 }
 
-/** Looks at a value of table `hist`. */
+/** Finds out whether a row of table `hist` is a tombstone, without a copy of its value. */
 class VersionKind implements Borrower {
   isTombstone = false;
 
@@ -109,7 +109,7 @@ export class CompactionJob implements Job<number> {
     return !more;
   }
 
-  /** #version has read the row. */
+  /** Collects what the current row of `rows` makes dead. Its revision is in #version. */
   #collectRow(rows: Cursor, history: Cursor, dead: DeadVersion[]): void {
     const version = this.#version;
     if (version.isTombstone && version.main < this.#plan.to)

@@ -1,6 +1,6 @@
 /**
- * Tells most versions from those that a later one has replaced, without a search for each. One walk over table `hist` marks the replaced
- * ones in a bitmap of fixed size. Several versions share a bit, so only a version without a mark is certain.
+ * Saves a search for each version of a key when the question is whether a later one has replaced it. One walk over table `hist` marks the
+ * replaced versions in a bitmap of fixed size. Several versions share a bit, so only a version without a mark is known not to be replaced.
  */
 import type { Borrower } from './backend.ts';
 import { HIST_INVERTED_BYTES, histMain, histSub } from './key-index.ts';
@@ -27,7 +27,7 @@ export class ReplacedVersions implements Borrower {
     this.#replacedBy = replacedBy;
   }
 
-  /** Visits up to `units` rows, and returns how many. Readers may differ in versions that are too new to count. */
+  /** Visits up to `units` rows, and returns how many. Writes may come between two calls, because their versions are too new to count. */
   work(reader: ScanReader, units: number): number {
     const rows = reader.cursor('hist');
     let isRow = rows.seek(this.#position);

@@ -12,6 +12,8 @@ import { RowVersion } from './row-version.ts';
 
 const BUCKET = utf8Encode('key');
 const FIRST_KEY = new Uint8Array([0]);
+/** A search in table `hist` takes as long as a walk over so many of its rows. */
+const ROWS_PER_SEARCH = 8;
 
 /** What is hashed: the rows of revisions up to hashRevision, those at or before compactRevision only if they are kept. */
 export interface HashBounds {
@@ -38,11 +40,13 @@ export class RevisionHasher {
   readonly #tombstonesAreKept: boolean;
   /** Where that makes a difference: the hash of the rows after the compact revision, as if tombstones were kept. */
   #withTombstones: RunningChecksum | undefined;
-  #phase: 'liveness' | 'replaced' | 'rows' | 'done';
+  #phase: 'liveness' | 'rows' | 'done';
   /** The newest versions at this revision are those that are kept. */
   #keepRevision: number;
   #liveness: LiveScan | undefined;
+  /** It is made once searches have taken about as long as making it will. */
   #replaced: ReplacedVersions | undefined;
+  #searches = 0;
   /** Rows of `rev` before this are done. */
   #position: Uint8Array = FIRST_KEY;
   readonly #checksum: RunningChecksum;
@@ -78,10 +82,11 @@ export class RevisionHasher {
 
   /** Visits about `units` rows. */
   work(reader: ScanReader, units: number): void {
-    let left = units;
-    if (this.#phase === 'liveness') left -= this.#findKept(reader, units);
-    if (this.#phase === 'replaced' && left > 0) left -= this.#findReplaced(reader, left);
-    if (this.#phase === 'rows' && left > 0) this.#hashRows(reader, left);
+    for (let left = units; left > 0 && !this.done;) {
+      if (this.#phase === 'liveness') left -= this.#findKept(reader, left);
+      else if (this.#replaced?.isComplete === false) left -= this.#replaced.work(reader, left);
+      else left -= this.#hashRows(reader, left);
+    }
   }
 
   #findKept(reader: ScanReader, units: number): number {
@@ -96,18 +101,11 @@ export class RevisionHasher {
       if (step === END) this.#foundNothing(reader);
       this.#liveness.close();
       this.#liveness = undefined;
-      this.#phase = 'replaced';
+      this.#phase = 'rows';
       return done;
     }
     this.#liveness.close();
     return units;
-  }
-
-  #findReplaced(reader: ScanReader, units: number): number {
-    this.#replaced ??= new ReplacedVersions(this.#bounds.compactRevision, this.#keepRevision);
-    const done = this.#replaced.work(reader, units);
-    if (this.#replaced.isComplete) this.#phase = 'rows';
-    return done;
   }
 
   #foundNothing(reader: ScanReader): void {
@@ -120,7 +118,7 @@ export class RevisionHasher {
     this.#withTombstones.take(BUCKET, 0, BUCKET.length);
   }
 
-  #hashRows(reader: ScanReader, units: number): void {
+  #hashRows(reader: ScanReader, units: number): number {
     const rows = reader.cursor('rev');
     const history = reader.cursor('hist');
     const { hashRevision, compactRevision } = this.#bounds;
@@ -128,7 +126,8 @@ export class RevisionHasher {
     const uncompacted = encodeRevision(Math.max(compactRevision, 0) + 1, 0);
     let isRow = rows.seek(this.#position) && rows.compareKey(end) < 0;
     let isUncompacted = false;
-    for (let left = units; isRow && left > 0; left--) {
+    let done = 0;
+    for (; isRow && done < units && this.#replaced?.isComplete !== false; done++) {
       isUncompacted ||= rows.compareKey(uncompacted) >= 0;
       if (isUncompacted || this.#isKept(history, rows)) hashRow(rows, this.#checksum);
       if (isUncompacted && this.#withTombstones !== undefined) hashRow(rows, this.#withTombstones);
@@ -138,6 +137,7 @@ export class RevisionHasher {
     else this.#phase = 'done';
     rows.close();
     history.close();
+    return done;
   }
 
   /** Of a row at or before the compact revision. */
@@ -146,6 +146,10 @@ export class RevisionHasher {
     row.lendKey(version);
     if (version.isTombstone) return false;
     if (this.#replaced?.mayHave(version.main, version.sub) === false) return true;
+    const { hashRevision, compactRevision } = this.#bounds;
+    if (++this.#searches * ROWS_PER_SEARCH > hashRevision - compactRevision) {
+      this.#replaced ??= new ReplacedVersions(compactRevision, this.#keepRevision);
+    }
     const sought = version.at(row, this.#keepRevision);
     if (!history.seek(sought)) return false;
     const kept = history.key;

@@ -38,7 +38,9 @@ export class JobRunner {
   readonly #clock: Clock;
   readonly #areOthersWaiting: () => boolean;
   readonly #queue: Running[] = [];
-  #scheduled = false;
+  #isTurnSoon = false;
+  /** Cancels the next look at blocked jobs. A job that can go on does not wait for that. */
+  #cancelLook: (() => void) | undefined;
   #isStopped = false;
   /** Since when jobs begin in this turn of the loop. */
   #begunMs: number | undefined;
@@ -125,15 +127,20 @@ export class JobRunner {
   }
 
   #schedule(): void {
-    if (this.#scheduled || this.#queue.length === 0) return;
-    this.#scheduled = true;
+    if (this.#isTurnSoon || this.#queue.length === 0) return;
     const turn = (): void => {
-      this.#scheduled = false;
+      this.#isTurnSoon = false;
+      this.#cancelLook = undefined;
       this.#turn();
       this.#schedule();
     };
-    if (this.#queue.every(({ isBlocked }) => isBlocked())) this.#clock.after(BLOCKED_MS, turn);
-    else this.#clock.soon(turn);
+    if (this.#queue.every(({ isBlocked }) => isBlocked())) {
+      this.#cancelLook ??= this.#clock.after(BLOCKED_MS, turn);
+      return;
+    }
+    this.#cancelLook?.();
+    this.#isTurnSoon = true;
+    this.#clock.soon(turn);
   }
 
   /** One slice of the job that has waited longest, of those that can go on. */

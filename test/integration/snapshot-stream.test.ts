@@ -109,8 +109,12 @@ async function take(meanwhile: () => Promise<unknown>, pieceBytes = 32 * 1024): 
   write(10);
   const snapshot = await opening;
   const pieces: Uint8Array[] = [];
-  for await (const piece of snapshot.pieces()) if (pieces.push(piece) === 3) await meanwhile();
-  const hadFile = copies().length > 0;
+  let hadFile = false;
+  for await (const piece of snapshot.pieces()) {
+    if (pieces.push(piece) === 3) await meanwhile();
+    hadFile ||= copies().length > 0;
+  }
+  await expect.poll(() => rig.backend.openViews()).toBe(1);
   snapshot.close();
   expect(snapshot.sizeBytes).toBe(wanted.length);
   expect(Buffer.concat(pieces).equals(wanted)).toBe(true);

@@ -120,8 +120,6 @@ export class Compactor {
 /** Has what it adds to the write buffer flushed, so much at a time. */
 class FlushedJob implements Job<undefined> {
   #isFlushing = false;
-  /** Enough for the next flush has gathered while the last one is still under way. */
-  #isFlushDue = false;
   /** Until when it pauses, and how many revisions may be looked at before the next pause. */
   #pausedUntilMs = 0;
   #batchLeft: number;
@@ -140,7 +138,8 @@ class FlushedJob implements Job<undefined> {
 
   /** No step should be made just now. */
   get mustWait(): boolean {
-    return this.#isFlushDue || (this.#pausedUntilMs > 0 && this.#parts.monotonicMs() < this.#pausedUntilMs);
+    if (this.#isFlushing && this.#addedBytes >= UNFLUSHED_BYTES_MAX) return true;
+    return this.#pausedUntilMs > 0 && this.#parts.monotonicMs() < this.#pausedUntilMs;
   }
 
   step(units: number): boolean {
@@ -153,8 +152,9 @@ class FlushedJob implements Job<undefined> {
     this.#count(batch);
     metrics?.pauseMs.observe(monotonicMs() - startMs);
     this.#addedBytes += pendingBytes() - before;
-    if (this.#addedBytes >= UNFLUSHED_BYTES_MAX) this.#flush();
-    else if (!this.#isFlushing) flusher.noteApplied();
+    if (this.#isFlushing) return isOver;
+    if (this.#addedBytes < UNFLUSHED_BYTES_MAX) flusher.noteApplied();
+    else this.#flush();
     return isOver;
   }
 
@@ -166,14 +166,12 @@ class FlushedJob implements Job<undefined> {
     this.#pausedUntilMs = monotonicMs() + pauses.sleepMs;
   }
 
+  /** Only a step asks for the next flush. If the end of the last one did, a defragmentation would never find a gap between two. */
   #flush(): void {
-    this.#isFlushDue = this.#isFlushing;
-    if (this.#isFlushDue) return;
     this.#addedBytes = 0;
     this.#isFlushing = true;
     this.#parts.flusher.flush(() => {
       this.#isFlushing = false;
-      if (this.#isFlushDue) this.#flush();
     });
   }
 

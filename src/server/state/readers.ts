@@ -46,11 +46,11 @@ export interface SnapshotPortions {
   close(): void;
 }
 
-/** A snapshot from its start, as far as a thread gets with it. Nothing of it rejects: who reads takes the rest from elsewhere. */
+/** A snapshot from its start, as far as a thread gets with it. If the thread fails, the stream just ends early, and the caller gets the rest from a file. */
 export interface SnapshotStream {
-  /** undefined: no piece will come. */
+  /** It is undefined if no piece will come. */
   readonly sizeBytes: Promise<number | undefined>;
-  /** Once the size is known. undefined: no more will come. */
+  /** May be called once sizeBytes has resolved. Resolves with undefined when no more pieces will come. */
   next(): Promise<readonly Uint8Array[] | undefined>;
   /** May be called again. */
   close(): void;

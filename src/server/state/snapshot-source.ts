@@ -2,7 +2,7 @@ import type { SnapshotMetadata } from '../../gen/raftpb.ts';
 
 /** Where Maintenance.Snapshot gets a consistent copy of the database from. */
 export interface SnapshotSource {
-  /** A copy of everything applied when it was called. `pieceBytes`, a power of two, is for who needs smaller pieces than usual. */
+  /** A copy of everything applied when it was called. Its pieces have `pieceBytes`: a power of two, so that a turn of the event loop takes whole ones. */
   open(pieceBytes?: number): Promise<DatabaseSnapshot>;
 }
 
@@ -11,7 +11,7 @@ export interface DatabaseSnapshot {
   readonly sizeBytes: number;
   /** The version of the storage schema, `3.6.0`. */
   readonly version: string;
-  /** The file from start to end; once. Each piece is the caller's, with its whole buffer. */
+  /** The file from start to end. It can be read only once. Each piece is the caller's, with its whole buffer. */
   pieces(): AsyncIterable<Uint8Array>;
   /** Lets go of the state, or removes its copy. */
   close(): void;

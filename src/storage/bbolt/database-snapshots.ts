@@ -1,5 +1,5 @@
 /**
- * Snapshots of the database in etcd's own file format. Another thread makes them as fast as they are taken, and the disk is left to the log.
+ * Snapshots of the database in etcd's own file format. Another thread makes one piece by piece while it is sent, so that nothing is written to the disk.
  * Without such a thread, or where holding the state costs too much, they go through a temporary file with the same bytes.
  */
 import { createHash } from 'node:crypto';
@@ -21,10 +21,10 @@ const TURN_BYTES = 128 * 1024;
 const SUFFIX = '.snapshot.tmp';
 
 /**
- * While a state is held, the database cannot use the pages again that later writes replace, and what it grows by counts against its
- * quota. So the rest of a snapshot is taken from a file when the database has grown by so much, or the state was held for so long.
+ * While a state is held, the database cannot use the pages again that later writes replace, and a file that a defragmentation
+ * has replaced stays on the disk. So the rest of a snapshot comes from a copy once the database's size has changed by so much, or after so long.
  */
-const GROWTH_BYTES_MAX = 32 * 1024 ** 2;
+const CHANGE_BYTES_MAX = 32 * 1024 ** 2;
 const HELD_MS_MAX = 5 * 60_000;
 /** Most snapshots are over before the first look. */
 const LOOK_MS = 5000;
@@ -45,9 +45,9 @@ export interface DatabaseSnapshotsParts extends SnapshotCopyParts {
 
 /** What other threads can do for a snapshot of the present state. */
 export interface SnapshotThreads {
-  /** Has one write the file, or runs `local`, which does the same here. */
+  /** Returns a job that has a thread write the file. If none can, it runs `local`, which does the same on this thread. */
   write(local: FileJob, path: string, meta: MetaRows): FileJob;
-  /** undefined: none can just now. */
+  /** Returns undefined if no thread can make the pieces just now. */
   stream(order: SnapshotOrder): SnapshotStream | undefined;
   /** The size of the database's own file. */
   databaseBytes(): number;
@@ -73,15 +73,26 @@ export class DatabaseSnapshots implements SnapshotSource {
     const copy = new SnapshotCopy(this.#parts, path, this.#fileJob(path, meta));
     const stream = threads?.stream({ meta, pieceBytes });
     const stopLooking = threads && stream && limitHolding(clock, threads, stream, copy);
-    const close = (): void => {
-      seconds?.observe((clock.monotonicMs() - startMs) / 1000);
+    const letGo = (): void => {
       stopLooking?.();
       stream?.close();
       copy.close();
     };
+    const close = (): void => {
+      seconds?.observe((clock.monotonicMs() - startMs) / 1000);
+      letGo();
+    };
     try {
       const sizeBytes = (stream && (await stream.sizeBytes)) ?? (await copy.written()).sizeBytes;
-      return { sizeBytes, version, pieces: () => allPieces(stream, copy, { sizeBytes, pieceBytes, clock }), close };
+      let isBegun = false;
+      const pieces = async function* (): AsyncGenerator<Uint8Array> {
+        assert(!isBegun, 'a snapshot is read twice');
+        isBegun = true;
+        yield* allPieces(stream, copy, { sizeBytes, pieceBytes, clock });
+        // The receiver may take long to confirm, and nothing has to be held for that.
+        letGo();
+      };
+      return { sizeBytes, version, pieces, close };
     } catch (error) {
       close();
       throw error;
@@ -112,13 +123,14 @@ export class DatabaseSnapshots implements SnapshotSource {
   }
 }
 
-/** Has the copy written when holding the state costs too much, and ends the stream once it is there. Returns what stops looking. */
+/** Has the copy written when holding the state costs too much, and ends the stream once it is there. The function that it returns cancels this. */
 function limitHolding(clock: Clock, threads: SnapshotThreads, stream: SnapshotStream, copy: SnapshotCopy): () => void {
   const lastMs = clock.monotonicMs() + HELD_MS_MAX;
-  const bytesMax = threads.databaseBytes() + GROWTH_BYTES_MAX;
+  const firstBytes = threads.databaseBytes();
   const end = (): void => stream.close();
   const look = (): void => {
-    if (threads.databaseBytes() <= bytesMax && clock.monotonicMs() < lastMs) cancel = clock.after(LOOK_MS, look);
+    const changeBytes = Math.abs(threads.databaseBytes() - firstBytes);
+    if (changeBytes <= CHANGE_BYTES_MAX && clock.monotonicMs() < lastMs) cancel = clock.after(LOOK_MS, look);
     else copy.written().then(end, end);
   };
   let cancel = clock.after(LOOK_MS, look);

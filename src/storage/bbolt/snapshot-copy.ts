@@ -42,18 +42,19 @@ export class SnapshotCopy {
       close: () => job.close(),
     };
     this.#ended = parts.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : !this.#isClosed));
-    // Who asks for the file hears of an error, and nobody else needs to.
+    // An error matters only if the file is asked for, and then written() passes it on.
     this.#ended.catch(() => {});
   }
 
-  /** The first call has it written. */
+  /** Resolves when the file is complete. Writing begins with the first call. */
   written(): Promise<WrittenCopy> {
     if (this.#isClosed) return Promise.reject(new Error('the snapshot is closed'));
     return (this.#written ??= this.#write());
   }
 
-  /** A thread that writes the file cannot be stopped, so it is removed when that is over. */
+  /** A thread that writes the file cannot be stopped, so it is removed when that is over. May be called again. */
   close(): void {
+    if (this.#isClosed) return;
     this.#isClosed = true;
     const { files, diskUse } = this.#parts;
     const remove = (): void => {

@@ -111,7 +111,7 @@ export class SimReaders implements Readers {
             if (pieces.length > 0) return { pieces, sizeBytes: job.sizeBytes as number };
           }
         };
-        return { next, close: held.release };
+        return { next, close: () => held.release() };
       },
     };
     this.#open.add(held);

@@ -47,3 +47,33 @@ test('with pauses, one after each batch', () => {
   expect(shortMs).toBeLessThan(180);
   expect(durationOf(10_000, { batchRevisions: 100, sleepMs: 50 })).toBeGreaterThanOrEqual(99 * 50);
 });
+
+test('a compaction gathers one batch while the last is written, and leaves a gap between their commits', () => {
+  const clock = new ManualClock();
+  let pendingBytes = 0;
+  const commits: (() => void)[] = [];
+  const step = (): boolean => {
+    pendingBytes += 256 * 1024;
+    return false;
+  };
+  const flush = (done: () => void): void => {
+    pendingBytes = 0;
+    commits.push(done);
+  };
+  new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => ({ step, result: () => undefined, close: () => {} }),
+    flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
+    pendingBytes: () => pendingBytes,
+    monotonicMs: () => clock.monotonicMs(),
+  }).kick();
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([1, 1024 ** 2]);
+
+  commits[0]?.();
+  // A defragmentation that waits begins at this moment, unless the next commit has.
+  expect(commits).toHaveLength(1);
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([2, 1024 ** 2]);
+});

@@ -109,4 +109,19 @@ describe('JobRunner', () => {
     clock.advance(5000);
     expect(await waiting).toBe('waiting done');
   });
+
+  it('does not keep a new job waiting for the next look at a blocked one', () => {
+    const clock = new ManualClock();
+    const runner = new JobRunner(clock, () => false);
+    void runner.run(new CountingJob('waiting', 500), () => true);
+    // Each step takes a whole slice.
+    let steps = 0;
+    const step = (): boolean => {
+      clock.nowMs += 1;
+      return ++steps === 3;
+    };
+    void runner.run({ step, result: () => undefined, close: () => {} });
+    clock.advance(2);
+    expect(steps).toBe(3);
+  });
 });
