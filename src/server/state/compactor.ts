@@ -34,7 +34,7 @@ export interface CompactionMetrics {
 }
 
 /**
- * What a compaction gathers for one commit, while the one before is written. Small commits: while a large one is synced, the log's
+ * What a compaction gathers for one commit. Small commits: while a large one is synced, the log's
  * writes wait for the same disk, and the puts with them.
  */
 const UNFLUSHED_BYTES_MAX = 1024 * 1024;
@@ -128,6 +128,14 @@ class FlushedJob implements Job<undefined> {
   readonly #isCutShort: () => boolean;
   /** Added since the last flush that this asked for. */
   #addedBytes = 0;
+  /** What the write buffer held after the last step. If it holds more before the next, somebody else has written. */
+  #leftBytes = 0;
+  #haveOthersWritten = false;
+  /**
+   * Nobody else wrote while the last batch gathered. Only then does the next one gather during its commit: that keeps two processors busy,
+   * and makes writes wait half as long again.
+   */
+  #isAlone = true;
 
   constructor(job: Job<unknown>, parts: CompactorParts, isCutShort: () => boolean) {
     this.#job = job;
@@ -138,7 +146,7 @@ class FlushedJob implements Job<undefined> {
 
   /** No step should be made just now. */
   get mustWait(): boolean {
-    if (this.#isFlushing && this.#addedBytes >= UNFLUSHED_BYTES_MAX) return true;
+    if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= UNFLUSHED_BYTES_MAX)) return true;
     return this.#pausedUntilMs > 0 && this.#parts.monotonicMs() < this.#pausedUntilMs;
   }
 
@@ -146,15 +154,18 @@ class FlushedJob implements Job<undefined> {
     if (this.#isCutShort()) return true;
     const { pendingBytes, monotonicMs, flusher, metrics } = this.#parts;
     const before = pendingBytes();
+    if (before > this.#leftBytes) this.#haveOthersWritten = true;
     const startMs = monotonicMs();
     const batch = Math.min(units, this.#batchLeft);
     const isOver = this.#job.step(batch);
     this.#count(batch);
     metrics?.pauseMs.observe(monotonicMs() - startMs);
     this.#addedBytes += pendingBytes() - before;
-    if (this.#isFlushing) return isOver;
-    if (this.#addedBytes < UNFLUSHED_BYTES_MAX) flusher.noteApplied();
-    else this.#flush();
+    if (!this.#isFlushing) {
+      if (this.#addedBytes < UNFLUSHED_BYTES_MAX) flusher.noteApplied();
+      else this.#flush();
+    }
+    this.#leftBytes = pendingBytes();
     return isOver;
   }
 
@@ -169,6 +180,8 @@ class FlushedJob implements Job<undefined> {
   /** Only a step asks for the next flush. If the end of the last one did, a defragmentation would never find a gap between two. */
   #flush(): void {
     this.#addedBytes = 0;
+    this.#isAlone = !this.#haveOthersWritten;
+    this.#haveOthersWritten = false;
     this.#isFlushing = true;
     this.#parts.flusher.flush(() => {
       this.#isFlushing = false;

@@ -48,7 +48,7 @@ test('with pauses, one after each batch', () => {
   expect(durationOf(10_000, { batchRevisions: 100, sleepMs: 50 })).toBeGreaterThanOrEqual(99 * 50);
 });
 
-test('a compaction gathers one batch while the last is written, and leaves a gap between their commits', () => {
+test('a compaction gathers one batch while the last is written unless others write, and leaves gaps between commits', () => {
   const clock = new ManualClock();
   let pendingBytes = 0;
   const commits: (() => void)[] = [];
@@ -76,4 +76,13 @@ test('a compaction gathers one batch while the last is written, and leaves a gap
   expect(commits).toHaveLength(1);
   clock.advance(1000);
   expect([commits.length, pendingBytes]).toEqual([2, 1024 ** 2]);
+
+  pendingBytes += 100;
+  commits[1]?.();
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([3, 0]);
+
+  commits[2]?.();
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([4, 1024 ** 2]);
 });
