@@ -6,7 +6,7 @@ import type { DistantTask, SnapshotOrder } from '../server/state/readers.ts';
 import type { StoredPages } from '../storage/lmdb/shared-pages.ts';
 import type { HistoryQuery } from '../watch/encoded-history.ts';
 
-/** So much of a range's answer comes at once. */
+/** So much of a range's answer or of a snapshot comes at once. */
 export const PORTION_BYTES = 1024 ** 2;
 /** So many portions may be on their way or wait to be looked at: the next one is made meanwhile. */
 export const PORTIONS_AHEAD = 2;

@@ -133,7 +133,7 @@ function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view
 
 /** Sends the pieces in portions, no more of them than are wanted. */
 function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: unknown }>, view: PageView): Running {
-  const job = new SnapshotPiecesJob(packedState(view, layers), snapshot.meta, snapshot.pieceBytes);
+  const job = new SnapshotPiecesJob(packedState(view, layers), snapshot, PORTION_BYTES);
   let credit = PORTIONS_AHEAD;
   const go: Running['go'] = () => {
     const startMs = performance.now();

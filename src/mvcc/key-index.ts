@@ -31,6 +31,8 @@ const TERMINATOR_BYTES = 2;
 export const HIST_INVERTED_BYTES = 12;
 const SUFFIX_BYTES = TERMINATOR_BYTES + HIST_INVERTED_BYTES;
 const UINT32_MAX = 0xffff_ffff;
+/** No change of a main revision comes after this sub revision, so a seek to it finds the last one. */
+export const SUB_MAX = UINT32_MAX;
 
 const HIST_TOMBSTONE = new Uint8Array([1]);
 const HIST_BYTES = 17;
@@ -145,7 +147,7 @@ export function histAfterKey(row: Uint8Array): Uint8Array {
 /** From a row of hist: where the newest version of its user key at or before main revision `main` would be. */
 export function histSeekKey(row: Uint8Array, main: number): Uint8Array {
   const out = row.slice();
-  putInverted(out, row.length - HIST_INVERTED_BYTES, main, UINT32_MAX);
+  putInverted(out, row.length - HIST_INVERTED_BYTES, main, SUB_MAX);
   return out;
 }
 

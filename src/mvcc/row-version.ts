@@ -1,11 +1,9 @@
 /** Finds a row of table `rev` in table `hist`. Compactions and hashes do so for nearly every row, so nothing of it is copied. */
 import { EMPTY } from '../base/bytes.ts';
 import type { Borrower, Cursor } from './backend.ts';
-import { histKey } from './key-index.ts';
+import { SUB_MAX, histKey } from './key-index.ts';
 import { keyOf } from './key-value.ts';
 import { Revision } from './revision.ts';
-
-const SUB_MAX = 0xffff_ffff;
 
 class HistKeyTaker implements Borrower {
   main = 0;

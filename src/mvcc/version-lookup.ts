@@ -2,11 +2,9 @@
 import { EMPTY } from '../base/bytes.ts';
 import type { Reader } from './backend.ts';
 import { type MvccEvent, PREV_NONE, PREV_UNKNOWN } from './event.ts';
-import { decodeHist, histIsTombstone, histKey, histSameKey, type KeyVersion } from './key-index.ts';
+import { SUB_MAX, decodeHist, histIsTombstone, histKey, histSameKey, type KeyVersion } from './key-index.ts';
 import type { ScanReader } from './overlay.ts';
 import { encodeRevision } from './revision.ts';
-
-const SUB_MAX = 0xffff_ffff;
 
 /** Of an event, what tells where the value before it is. */
 export type ChangedKey = Pick<MvccEvent, 'key' | 'main' | 'createRevision' | 'prevMain' | 'prevSub'>;

@@ -3,31 +3,32 @@
  * the state twice: first it only finds out how many pages the rows take.
  */
 import { assert, must } from '../../base/assert.ts';
+import { EMPTY } from '../../base/bytes.ts';
 import type { Snapshot } from '../../mvcc/snapshot.ts';
 import type { Job } from '../../ports/job.ts';
+import type { SnapshotOrder } from '../../server/state/readers.ts';
 import { DatabaseWriter, HEAD_BYTES } from './database-writer.ts';
 import { type MetaRows, SnapshotJob } from './snapshot-job.ts';
-
-/** A step ends early when so much waits to be taken: a few rows may be large. */
-const PORTION_BYTES = 1024 ** 2;
 
 /** Its result is the size of the database in bytes. */
 export class SnapshotPiecesJob implements Job<number> {
   readonly #snapshot: Snapshot;
   readonly #meta: MetaRows;
   readonly #pieceBytes: number;
+  readonly #portionBytes: number;
   readonly #head = new Uint8Array(HEAD_BYTES);
   #pass: SnapshotJob;
   /** It is known when the first pass is over. */
   sizeBytes: number | undefined;
   #complete: Uint8Array[] = [];
   /** The piece that is being filled ends at #pieceEnd of the database, of which #madeBytes are made. */
-  #piece = new Uint8Array(0);
+  #piece = EMPTY;
   #pieceEnd = 0;
   #madeBytes = 0;
 
-  /** Takes the pin over: close() releases it. All pieces but the last have `pieceBytes`. */
-  constructor(snapshot: Snapshot, meta: MetaRows, pieceBytes: number) {
+  /** Takes the pin over: close() releases it. A step ends early when `portionBytes` wait to be taken, since a few rows may be large. */
+  constructor(snapshot: Snapshot, { meta, pieceBytes }: SnapshotOrder, portionBytes: number) {
+    this.#portionBytes = portionBytes;
     this.#snapshot = snapshot;
     this.#meta = meta;
     this.#pieceBytes = pieceBytes;
@@ -39,7 +40,7 @@ export class SnapshotPiecesJob implements Job<number> {
 
   /** Whether take() should be called before the next step. */
   get hasPortion(): boolean {
-    return this.#complete.length * this.#pieceBytes >= PORTION_BYTES;
+    return this.#complete.length * this.#pieceBytes >= this.#portionBytes;
   }
 
   step(units: number): boolean {

@@ -6,6 +6,7 @@ import type { SeededRandom } from '../../../src/base/random.ts';
 import type { Backend, BackendView } from '../../../src/mvcc/backend.ts';
 import type { HandedRange } from '../../../src/mvcc/handed-range.ts';
 import { taskJob } from '../../../src/embed/distant-tasks.ts';
+import { PORTION_BYTES } from '../../../src/embed/reader-messages.ts';
 import { packedState } from '../../../src/mvcc/packed-layer.ts';
 import type { FileSystem } from '../../../src/ports/file-system.ts';
 import type { DistantRead } from '../../../src/server/api/large-reads.ts';
@@ -100,7 +101,8 @@ export class SimReaders implements Readers {
       },
       snapshot: (layers, { meta, pieceBytes }) => {
         // Small pieces, and a thread that may end after any of them, so that the rest often comes from the file.
-        const job = new SnapshotPiecesJob(packedState(view, layers), meta, Math.min(pieceBytes, 4096));
+        const order = { meta, pieceBytes: Math.min(pieceBytes, 4096) };
+        const job = new SnapshotPiecesJob(packedState(view, layers), order, PORTION_BYTES);
         const next = async (): Promise<SnapshotPortion | undefined> => {
           for (;;) {
             await pause();
