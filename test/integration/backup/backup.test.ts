@@ -67,7 +67,8 @@ describe('a backup that the server writes', () => {
         hashRevision: revision,
       });
     }
-    const { exitCode, error } = await runQuorate('restore', '--from', place.url, '--at-revision=9999');
+    const into = `--data-dir=${join(place.dir, 'beyond')}`;
+    const { exitCode, error } = await runQuorate('restore', '--from', place.url, '--at-revision=9999', into);
     expect([exitCode, error]).toEqual([1, expect.stringContaining('does not hold revision 9999') as string]);
   });
 
