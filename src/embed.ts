@@ -47,6 +47,8 @@ export interface StartParts {
   readonly logger: RootLogger;
   /** Called at most once; the server can only be ended then. */
   readonly onFatal: (what: string, error: Error) => void;
+  /** @deprecated Accepted and never called: a member installs a snapshot from the leader without a restart. */
+  readonly onSnapshotStored?: (() => void) | undefined;
   /** This member was removed from the cluster, and the others know: the server has nothing left to do. */
   readonly onRemoved?: (() => void) | undefined;
   /** Both speak the same gRPC; our own framing (`h2`, the default) takes a fraction of the time per call. */
