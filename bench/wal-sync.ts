@@ -129,18 +129,13 @@ async function raw(): Promise<void> {
 }
 
 const MODES = {
-  'adaptive, filled ahead': { inlineSync: true, fillAhead: true },
-  'adaptive, sparse': { inlineSync: true, fillAhead: false },
-  'pool only, filled ahead': { inlineSync: false, fillAhead: true },
-  'pool only, sparse': { inlineSync: false, fillAhead: false },
+  'filled ahead': { fillAhead: true },
+  sparse: { fillAhead: false },
 };
 
 let count = 0;
 
-async function withWal<T>(
-  mode: { inlineSync: boolean; fillAhead: boolean },
-  run: (wal: Wal) => Promise<T>,
-): Promise<T> {
+async function withWal<T>(mode: { fillAhead: boolean }, run: (wal: Wal) => Promise<T>): Promise<T> {
   const dir = join(ROOT, `wal-${count++}`);
   const options = { fs: new NodeFileSystem(), clock: new NodeClock(), logger: silentLogger, dir, ...mode };
   const wal = createWal(options, { nodeID: 1n, clusterID: 2n });

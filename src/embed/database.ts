@@ -53,7 +53,6 @@ export function makeDatabase(
       buffer,
       jobs,
       clock,
-      diskUse: state.diskUse,
       threads: {
         write: (local, path, meta) => new DistantJob(services.server, { kind: 'snapshot', path, meta }, local),
         stream: (order) => streamSnapshot(services.server, order),

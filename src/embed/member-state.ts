@@ -7,11 +7,11 @@ import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
+import { WriteProgress } from '../server/disk/write-progress.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import type { Readers } from '../server/state/readers.ts';
 import type { LookAtVolume } from '../ports/volume.ts';
 import { DirectoryInUseError, DirectoryLock } from '../storage/directory-lock.ts';
-import { DiskUse } from '../storage/disk-use.ts';
 import type { WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
@@ -52,8 +52,7 @@ export interface MemberState extends OpenedLog, StateMachines {
   readonly rejoining: RejoiningOptions | undefined;
   /** A leader's snapshot that the log begins at, and that has to take the database's place: see take-over.ts. */
   readonly awaited: SnapshotMetadata | undefined;
-  /** For large writes besides those of the log and the database. */
-  readonly diskUse: DiskUse;
+  readonly walProgress: WriteProgress;
   /** Where a temporary copy of the database may be put. */
   readonly databaseDir: string;
 }
@@ -74,7 +73,7 @@ export interface Platform {
   /** About how much of the log is kept in memory. Default: 16 MiB. */
   readonly logMemoryBytes?: number | undefined;
   /** Settings of the log that no flag sets; tests use them. */
-  readonly wal?: Pick<WalOptions, 'segmentBytes' | 'inlineSync' | 'fillAhead'> | undefined;
+  readonly wal?: (Pick<WalOptions, 'segmentBytes' | 'fillAhead'> & { readonly inlineSync?: boolean }) | undefined;
 }
 
 export interface StateParts {
@@ -144,7 +143,7 @@ async function openLocked(parts: StateParts, opening: Opening): Promise<MemberSt
   const { config, platform, clock, logger, walMetrics, network } = parts;
   const backend = await openDatabase(parts, databaseDir);
   opening.close = () => backend.close();
-  const diskUse = new DiskUse(() => clock.monotonicMs());
+  const walProgress = new WriteProgress();
   const buffer = new WriteBuffer(backend);
   opening.close = () => {
     buffer.close();
@@ -164,8 +163,7 @@ async function openLocked(parts: StateParts, opening: Opening): Promise<MemberSt
     logger,
     metrics: walMetrics,
     filesMax: config.walFilesMax,
-    isDiskBusy: () => backend.isWriting || diskUse.isBusy,
-    diskUse,
+    progress: walProgress,
     onDiskFull: parts.onDiskFull,
   };
   const applied = readApplied(buffer);
@@ -194,7 +192,7 @@ async function openLocked(parts: StateParts, opening: Opening): Promise<MemberSt
   await defragAtStart(backend, config.startDefragMegabytes, logger);
   const unlock = (): void => lock.release();
   const rejoining = rejoiningMark(platform.files, config.dataDir);
-  return { ...opened, ...machines, unlock, backend, buffer, applied, awaited, rejoining, diskUse, databaseDir };
+  return { ...opened, ...machines, unlock, backend, buffer, applied, awaited, rejoining, walProgress, databaseDir };
 }
 
 async function openDatabase(parts: StateParts, dir: string): Promise<StoredBackend> {

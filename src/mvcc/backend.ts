@@ -165,7 +165,7 @@ export interface Backend {
    * `done`; it fails with the same error when the first does.
    */
   commit(batch: Batch, done: (error: Error | undefined) => void, onTaken?: () => void): void;
-  /** Whether a commit or a defragmentation is under way, or was a moment ago: the disk is busy. */
+  /** Whether a commit or a defragmentation is under way. */
   readonly isWriting: boolean;
   /** Bytes allocated on disk. */
   sizeBytes(): number;

@@ -1,7 +1,8 @@
 /** The machine's file system. What it creates is readable by the owner only. */
 import fs from 'node:fs';
+import { promisify } from 'node:util';
 import { tryLockFile } from './file-lock.ts';
-import type { File, FileSystem, IoDone, OpenMode } from '../ports/file-system.ts';
+import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '../ports/file-system.ts';
 
 const FILE_MODE = 0o600;
 /**
@@ -35,8 +36,20 @@ export class NodeFileSystem implements FileSystem {
     }
   }
 
+  createAsync(path: string, lengthBytes: number, done: FileCreated): void {
+    // Outside the promise chain, so that an exception from `done` is an uncaught one, as in every other callback.
+    createFile(path, lengthBytes).then(
+      (file) => process.nextTick(done, undefined, file),
+      (error: unknown) => process.nextTick(done, error),
+    );
+  }
+
   rename(from: string, to: string): void {
     fs.renameSync(from, to);
+  }
+
+  renameAsync(from: string, to: string, done: IoDone): void {
+    fs.rename(from, to, (error) => done(error ?? undefined));
   }
 
   link(from: string, to: string): void {
@@ -79,6 +92,19 @@ export class NodeFileSystem implements FileSystem {
 }
 
 const FLAGS: Record<OpenMode, string> = { read: 'r', write: 'r+', create: 'wx+' };
+
+async function createFile(path: string, lengthBytes: number): Promise<File> {
+  const open = promisify(fs.open);
+  await promisify(fs.rm)(path, { force: true });
+  const fd = await open(path, FLAGS.create, FILE_MODE);
+  try {
+    await promisify(fs.ftruncate)(fd, lengthBytes);
+    return new NodeFile(fd, DSYNC === undefined ? undefined : await open(path, fs.constants.O_WRONLY | DSYNC));
+  } catch (error) {
+    await promisify(fs.close)(fd);
+    throw error;
+  }
+}
 
 class NodeFile implements File {
   readonly #fd: number;

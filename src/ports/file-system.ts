@@ -11,7 +11,11 @@ export interface FileSystem {
   /** Creates the directory and its parents; `mode` applies to what it creates. */
   makeDir(path: string, mode: number): void;
   open(path: string, how: OpenMode): File;
+  /** Off the caller's thread: creates a sparse file of that length, in place of any file of that name, and opens it as `create` does. */
+  createAsync?(path: string, lengthBytes: number, done: FileCreated): void;
   rename(from: string, to: string): void;
+  /** As `rename`, off the caller's thread. */
+  renameAsync?(from: string, to: string, done: IoDone): void;
   /** Gives the file a second name, which must be free. Both are the same file from then on. */
   link(from: string, to: string): void;
   remove(path: string): void;
@@ -28,6 +32,9 @@ export interface FileSystem {
 
 /** How an operation off the caller's thread ended. Never called from inside the call that started it. */
 export type IoDone = (error: Error | undefined) => void;
+
+/** As IoDone; `file` is set if there is no error. */
+export type FileCreated = (error: Error | undefined, file?: File) => void;
 
 /** read: must exist. write: must exist, read and write. create: must not exist, read and write. */
 export type OpenMode = 'read' | 'write' | 'create';

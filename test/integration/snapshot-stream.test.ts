@@ -14,7 +14,6 @@ import { streamSnapshot } from '../../src/server/state/distant-snapshot.ts';
 import { DistantJob, type DistantWorkParts } from '../../src/server/state/distant-work.ts';
 import { DatabaseSnapshots } from '../../src/storage/bbolt/database-snapshots.ts';
 import { SnapshotFileJob } from '../../src/storage/bbolt/snapshot-file-job.ts';
-import { DiskUse } from '../../src/storage/disk-use.ts';
 import { type LmdbBackend, openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
 import { defragment } from '../conformance/backend/support.ts';
 import { StoreRig } from '../model/mvcc-rig.ts';
@@ -61,7 +60,6 @@ beforeEach(async () => {
     jobs,
     clock,
     buffer: rig.buffer,
-    diskUse: new DiskUse(() => 0),
     meta: () => META,
     version: () => '3.6.0',
     threads: {

@@ -3,7 +3,7 @@
  * so may names. Everything random comes from a seed.
  */
 import { SeededRandom, type Random } from '../../src/base/random.ts';
-import type { File, FileSystem, IoDone, OpenMode } from '../../src/ports/file-system.ts';
+import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '../../src/ports/file-system.ts';
 
 const SECTOR_BYTES = 512;
 
@@ -107,6 +107,20 @@ export class MemoryFileSystem implements FileSystem {
       if (inode === undefined) throw failure('ENOENT', path);
     }
     return new MemoryFile(inode, how === 'read', this.#disk());
+  }
+
+  createAsync(path: string, lengthBytes: number, done: FileCreated): void {
+    let file: File | undefined;
+    const create = (): void => {
+      if (this.exists(path)) this.remove(path);
+      file = this.open(path, 'create');
+      file.truncate(lengthBytes);
+    };
+    this.#later(create, (error) => done(error, error === undefined ? file : undefined));
+  }
+
+  renameAsync(from: string, to: string, done: IoDone): void {
+    this.#later(() => this.rename(from, to), done);
   }
 
   rename(from: string, to: string): void {

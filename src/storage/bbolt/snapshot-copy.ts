@@ -3,7 +3,6 @@ import { must } from '../../base/assert.ts';
 import type { File, FileSystem } from '../../ports/file-system.ts';
 import type { Job } from '../../ports/job.ts';
 import type { JobRunner } from '../../server/job-runner.ts';
-import type { DiskUse } from '../disk-use.ts';
 
 /** Writes a database file; its result is the size. */
 export interface FileJob extends Job<number> {
@@ -14,7 +13,6 @@ export interface FileJob extends Job<number> {
 export interface SnapshotCopyParts {
   readonly files: FileSystem;
   readonly jobs: JobRunner;
-  readonly diskUse: DiskUse;
 }
 
 export interface WrittenCopy {
@@ -56,26 +54,18 @@ export class SnapshotCopy {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    const { files, diskUse } = this.#parts;
     const remove = (): void => {
       this.#file?.close();
-      diskUse.begin();
       // Where it fails, the next start removes it.
-      files.removeAsync(this.#path, () => diskUse.end());
+      this.#parts.files.removeAsync(this.#path, () => {});
     };
     if (this.#file === undefined) this.#written?.then(remove, remove);
     else remove();
   }
 
   async #write(): Promise<WrittenCopy> {
-    const { files, diskUse } = this.#parts;
-    diskUse.begin();
-    try {
-      const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
-      this.#file = files.open(this.#path, 'read');
-      return { file: this.#file, sizeBytes };
-    } finally {
-      diskUse.end();
-    }
+    const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
+    this.#file = this.#parts.files.open(this.#path, 'read');
+    return { file: this.#file, sizeBytes };
   }
 }

@@ -10,7 +10,6 @@ import {
 import { mapSizeBytes } from './address-space.ts';
 import { Committer } from './commit.ts';
 import type { Environment } from './environment.ts';
-import { DiskUse } from '../disk-use.ts';
 import { FORMAT_VERSION } from './file-header.ts';
 import { LmdbImage } from './image.ts';
 import { sharePages, type SharedPages } from './shared-pages.ts';
@@ -54,7 +53,8 @@ export class LmdbBackend implements StoredBackend {
   /** How many files came before that of #environment. */
   #file = 0;
   #committer: Committer;
-  readonly #diskUse = new DiskUse(() => performance.now());
+  /** Former files that are being truncated. */
+  #retiring = 0;
   #state: State = 'ready';
   #failure: Error | undefined;
   /** Those under way. */
@@ -93,9 +93,7 @@ export class LmdbBackend implements StoredBackend {
     this.#state = 'committing';
     this.#commits++;
     this.#mayFollow = false;
-    this.#diskUse.begin();
     const ended = (error: Error | undefined): void => {
-      this.#diskUse.end();
       this.#forgetSizes();
       const failure = error && commitFailure(this.#options.path, error);
       const goOn = (): void => {
@@ -137,14 +135,12 @@ export class LmdbBackend implements StoredBackend {
   /** An error leaves the backend as it was, and usable. */
   defragment(done: (error: Error | undefined) => void): void {
     this.#start('defragmenting');
-    this.#diskUse.begin();
     const rewriting: Rewriting = { isGivenUp: false, isInstalled: false };
     this.#rewriting = rewriting;
     rewriteDataFile(this.#environment, this.#options, rewriting, (error, rewritten) => {
       this.#rewriting = undefined;
       // Otherwise a commit may be under way.
       if (!rewriting.isGivenUp) this.#state = 'ready';
-      this.#diskUse.end();
       if (rewritten !== undefined) this.#replaceEnvironment(rewritten);
       done(error);
     });
@@ -182,7 +178,7 @@ export class LmdbBackend implements StoredBackend {
   }
 
   get isWriting(): boolean {
-    return this.#diskUse.isBusy;
+    return this.#commits > 0 || this.#rewriting !== undefined || this.#retiring > 0;
   }
 
   sizeBytes(): number {
@@ -241,10 +237,9 @@ export class LmdbBackend implements StoredBackend {
     this.#formers.delete(former);
   }
 
-  /** A truncation of hundreds of megabytes holds up the file system's journal, and with it the log's syncs. */
   #retire(rewritten: RewrittenFile, former: Environment): void {
-    this.#diskUse.begin();
-    rewritten.retire(former, () => this.#diskUse.end());
+    this.#retiring++;
+    rewritten.retire(former, () => this.#retiring--);
   }
 
   #forgetSizes(): void {

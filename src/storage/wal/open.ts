@@ -37,8 +37,7 @@ export function createWal(options: WalOptions, metadata: MetadataInit): Wal {
   const temporary = `${dir}/${segment.seq}${TEMP_SUFFIX}`;
   const file = fs.open(temporary, 'create');
   file.truncate(segmentBytes);
-  const segmentFile = new SegmentFile(file, 0, segmentBytes, options.fillAhead ?? true);
-  segmentFile.writeNow(head);
+  file.writeDurable(head, 0);
   options.lock?.prepare(temporary);
   fs.rename(temporary, `${dir}/${segment.name}`);
   options.lock?.advance();
@@ -46,7 +45,7 @@ export function createWal(options: WalOptions, metadata: MetadataInit): Wal {
   fs.syncDir(parentOf(dir));
   const hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   const end = { metadataBytes, hardState, lastIndex: 0, markIndex: 0, crc: encoder.crc, segments: [segment] };
-  return new Wal(options, end, segmentFile);
+  return new Wal(options, end, new SegmentFile(file, head.length, segmentBytes, options));
 }
 
 /**
@@ -93,7 +92,7 @@ function openLast(options: WalOptions, contents: WalContents): SegmentFile {
     file.close();
     throw error;
   }
-  return new SegmentFile(file, contents.endOffset, segmentBytes, options.fillAhead ?? true);
+  return new SegmentFile(file, contents.endOffset, segmentBytes, options);
 }
 
 function removeTemporary({ fs, dir }: WalOptions): void {

@@ -1,10 +1,14 @@
 import { assert } from '../../base/assert.ts';
 import type { File, IoDone } from '../../ports/file-system.ts';
+import type { WriteProgress } from '../../server/disk/write-progress.ts';
+import type { WalOptions } from './wal-options.ts';
 
 /** How far ahead of the log's end the file is filled with zeros, and in what steps. */
 const ZERO_AHEAD_BYTES = 2 << 20;
 const ZERO_STEP_BYTES = 256 << 10;
 const PAGE_BYTES = 4096;
+/** A larger write is split, so that a slow disk shows progress. A multiple of the sector size: a crash leaves whole sectors of zeros. */
+const WRITE_CHUNK_BYTES = 4 << 20;
 const ZEROS = new Uint8Array(ZERO_STEP_BYTES);
 
 /**
@@ -18,6 +22,7 @@ export class SegmentFile {
   readonly #file: File;
   readonly #limitBytes: number;
   readonly #fillAllowed: boolean;
+  readonly #progress: WriteProgress | undefined;
   /** Where the next write goes; everything before it is on disk. */
   #offset: number;
   /** Up to here blocks are allocated; may be behind #offset. */
@@ -31,30 +36,17 @@ export class SegmentFile {
   #writing = false;
 
   /** `limitBytes`: the file is filled up to this length. */
-  constructor(file: File, offset: number, limitBytes: number, fillAllowed: boolean) {
+  constructor(file: File, offset: number, limitBytes: number, options: Pick<WalOptions, 'fillAhead' | 'progress'>) {
     this.#file = file;
     this.#offset = offset;
     this.#zeroedTo = offset;
     this.#limitBytes = limitBytes;
-    this.#fillAllowed = fillAllowed;
+    this.#fillAllowed = options.fillAhead ?? true;
+    this.#progress = options.progress;
   }
 
   get offset(): number {
     return this.#offset;
-  }
-
-  /** Whether writeNow may be called: nothing under way touches those bytes. */
-  isFree(bytes: number): boolean {
-    return !this.#writing && (this.#fillFrom === undefined || this.#offset + bytes <= this.#fillFrom);
-  }
-
-  /** Appends on the caller's thread; returns once it is on disk. */
-  writeNow(bytes: Uint8Array): void {
-    assert(this.isFree(bytes.length), 'WAL write beside another', { offset: this.#offset });
-    if (this.#fillError !== undefined) throw this.#fillError;
-    this.#file.writeDurable(bytes, this.#offset);
-    this.#offset += bytes.length;
-    this.fillAhead();
   }
 
   /** Appends off the caller's thread. `bytes` must not change until `done`. */
@@ -100,10 +92,21 @@ export class SegmentFile {
       done(error);
     };
     if (this.#fillError !== undefined) ended(this.#fillError);
-    else this.#file.writeDurableAsync(bytes, this.#offset, ended);
+    else this.#writeChunks(bytes, this.#offset, ended);
+  }
+
+  #writeChunks(bytes: Uint8Array, position: number, done: IoDone): void {
+    const isLast = bytes.length <= WRITE_CHUNK_BYTES;
+    const chunk = isLast ? bytes : bytes.subarray(0, WRITE_CHUNK_BYTES - (position % PAGE_BYTES));
+    this.#file.writeDurableAsync(chunk, position, (error) => {
+      this.#progress?.step();
+      if (isLast || error !== undefined) done(error);
+      else this.#writeChunks(bytes.subarray(chunk.length), position + chunk.length, done);
+    });
   }
 
   #filled(to: number, error: Error | undefined): void {
+    this.#progress?.step();
     this.#fillFrom = undefined;
     this.#zeroedTo = to;
     if (error !== undefined) {

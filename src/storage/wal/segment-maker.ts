@@ -1,93 +1,105 @@
 import { asError } from '../../base/thrown.ts';
-import type { FileSystem, IoDone } from '../../ports/file-system.ts';
+import type { IoDone } from '../../ports/file-system.ts';
+import { createAsync, renameAsync } from '../async-files.ts';
 import { TEMP_SUFFIX, type SegmentName } from './format.ts';
 import { SegmentFile } from './segment-file.ts';
-import type { LogLock, WalOptions } from './wal-options.ts';
+import type { WalOptions } from './wal-options.ts';
 
 interface Prepared {
   readonly file: SegmentFile;
   readonly path: string;
 }
 
+type SegmentMade = (error: Error | undefined, file?: SegmentFile) => void;
+
 /**
- * Makes the WAL's files. A file gets its name only when its first records are on disk, so a file with a WAL name is never
- * without its head. The next one can be prepared under a temporary name while the current one still fills up.
+ * Makes the WAL's files, off the main thread. A file gets its name only when its first records are on disk, so a file with a WAL
+ * name is never without its head. The next one can be prepared under a temporary name while the current one still fills up.
  */
 export class SegmentMaker {
-  readonly #fs: FileSystem;
-  readonly #dir: string;
+  readonly #options: WalOptions;
   readonly #segmentBytes: number;
-  readonly #fillAllowed: boolean;
-  readonly #lock: LogLock | undefined;
   #prepared: Prepared | undefined;
+  #isCreating = false;
+  /** The make() or close() that waits for the file being created. The WAL never calls both at once. */
+  #afterCreate: (() => void) | undefined;
 
-  constructor({ fs, dir, lock }: WalOptions, segmentBytes: number, fillAllowed: boolean) {
-    this.#fs = fs;
-    this.#dir = dir;
+  constructor(options: WalOptions, segmentBytes: number) {
+    this.#options = options;
     this.#segmentBytes = segmentBytes;
-    this.#fillAllowed = fillAllowed;
-    this.#lock = lock;
   }
 
-  /** Creates the file with sequence number `seq` ahead of time. Throws what the file system throws. */
-  prepare(seq: number): void {
-    this.#prepared ??= this.#create(seq);
+  /** Creates the file with sequence number `seq` ahead of time. After an error, make() tries again. */
+  prepare(seq: number, done: IoDone): void {
+    if (this.#prepared === undefined && !this.#isCreating) this.#create(seq, done);
   }
 
   /** Makes `segment` with `head` as its first bytes; it is the newest file from then on, durably. */
-  make(segment: SegmentName, head: Uint8Array, done: (error: Error | undefined, file?: SegmentFile) => void): void {
-    let prepared: Prepared;
-    try {
-      prepared = this.#prepared ?? this.#create(segment.seq);
-    } catch (error) {
-      return done(asError(error));
-    }
+  make(segment: SegmentName, head: Uint8Array, done: SegmentMade): void {
+    const again = (): void => this.make(segment, head, done);
+    const prepared = this.#prepared;
     this.#prepared = undefined;
-    const { file, path } = prepared;
-    const ended: IoDone = (error) => {
-      if (error === undefined) done(undefined, file);
-      else file.close(() => done(error));
-    };
-    file.write(head, (error) => {
-      if (error !== undefined) return ended(error);
-      try {
-        this.#fs.rename(path, `${this.#dir}/${segment.name}`);
-      } catch (renameError) {
-        return ended(asError(renameError));
-      }
-      this.#lock?.advance();
-      this.#fs.syncDirAsync(this.#dir, ended);
-    });
+    if (prepared !== undefined) this.#install(prepared, segment, head, done);
+    else if (this.#isCreating) this.#afterCreate = again;
+    else this.#create(segment.seq, (error) => (error === undefined ? again() : done(error)));
   }
 
   /** Removes what was prepared for nothing. */
   close(done: () => void): void {
+    if (this.#isCreating) {
+      this.#afterCreate = () => this.close(done);
+      return;
+    }
     const prepared = this.#prepared;
     if (prepared === undefined) return done();
     this.#prepared = undefined;
-    prepared.file.close(() => {
-      try {
-        this.#fs.remove(prepared.path);
-      } catch {
-        // The next start removes it.
-      }
-      done();
+    // If the removal fails, the next start removes the file.
+    prepared.file.close(() => this.#options.fs.removeAsync(prepared.path, () => done()));
+  }
+
+  #install({ file, path }: Prepared, segment: SegmentName, head: Uint8Array, done: SegmentMade): void {
+    const { fs, dir, lock, progress } = this.#options;
+    const ended: IoDone = (error) => {
+      progress?.step();
+      if (error === undefined) done(undefined, file);
+      else file.close(() => done(error));
+    };
+    file.write(head, (writeError) => {
+      if (writeError !== undefined) return ended(writeError);
+      renameAsync(fs, path, `${dir}/${segment.name}`, (renameError) => {
+        if (renameError !== undefined) return ended(renameError);
+        progress?.step();
+        lock?.advance();
+        fs.syncDirAsync(dir, ended);
+      });
     });
   }
 
-  #create(seq: number): Prepared {
-    const path = `${this.#dir}/${seq}${TEMP_SUFFIX}`;
-    if (this.#fs.exists(path)) this.#fs.remove(path);
-    const file = this.#fs.open(path, 'create');
-    try {
-      file.truncate(this.#segmentBytes);
-      this.#lock?.prepare(path);
-    } catch (error) {
-      file.close();
-      throw error;
-    }
-    const segment = new SegmentFile(file, 0, this.#segmentBytes, this.#fillAllowed);
-    segment.fillAhead();
-    return { file: segment, path };
+  /** Sets #prepared unless it fails. */
+  #create(seq: number, done: IoDone): void {
+    const { fs, dir, lock, progress } = this.#options;
+    const path = `${dir}/${seq}${TEMP_SUFFIX}`;
+    const ended: IoDone = (error) => {
+      progress?.step();
+      this.#isCreating = false;
+      const waiting = this.#afterCreate;
+      this.#afterCreate = undefined;
+      done(error);
+      waiting?.();
+    };
+    this.#isCreating = true;
+    createAsync(fs, path, this.#segmentBytes, (createError, created) => {
+      if (created === undefined) return ended(createError);
+      try {
+        lock?.prepare(path);
+      } catch (lockError) {
+        created.close();
+        return ended(asError(lockError));
+      }
+      const file = new SegmentFile(created, 0, this.#segmentBytes, this.#options);
+      file.fillAhead();
+      this.#prepared = { file, path };
+      ended(undefined);
+    });
   }
 }

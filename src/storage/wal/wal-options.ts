@@ -3,7 +3,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Counter, Histogram } from '../../ports/metrics.ts';
-import type { DiskUse } from '../disk-use.ts';
+import type { WriteProgress } from '../../server/disk/write-progress.ts';
 
 export interface WalOptions {
   readonly fs: FileSystem;
@@ -21,12 +21,8 @@ export interface WalOptions {
   readonly segmentBytes?: number;
   /** Runs what was given once the caller's own work is done: how appends made together form one group. */
   readonly schedule?: (run: () => void) => void;
-  /** Whether small groups may be written on the main thread while the disk is fast. */
-  readonly inlineSync?: boolean;
-  /** Whether others write much to the same disk just now: then the main thread does not wait for it. */
-  readonly isDiskBusy?: () => boolean;
-  /** Learns when the log itself does, by deleting files. */
-  readonly diskUse?: Pick<DiskUse, 'begin' | 'end'>;
+  /** Where the log reports its writes, for the stall detector. */
+  readonly progress?: WriteProgress | undefined;
   /**
    * The disk is full: called at each attempt to write what then waits until there is room. Without, a full disk is an error
    * as any other.

@@ -1,4 +1,3 @@
-import { asError } from '../../base/thrown.ts';
 import { assert } from '../../base/assert.ts';
 import { encodeHardState, type EntryInit, type HardState } from '../../gen/raftpb.ts';
 import { encodeSnapshot } from '../../gen/walpb.ts';
@@ -10,7 +9,6 @@ import { RecordEncoder } from './record-encoder.ts';
 import { segmentOf } from './recovery.ts';
 import { isNoSpace, type SegmentFile } from './segment-file.ts';
 import { SegmentMaker } from './segment-maker.ts';
-import { SyncPolicy } from './sync-policy.ts';
 import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
 
 /** etcd warns of a sync that takes this long. */
@@ -56,7 +54,6 @@ export class Wal implements DurableLog {
   readonly #segmentBytes: number;
   readonly #schedule: (run: () => void) => void;
   readonly #maker: SegmentMaker;
-  readonly #policy: SyncPolicy;
   readonly #encoder: RecordEncoder;
   readonly #metadataBytes: Uint8Array;
   /** Files on disk, oldest first; the last one is #file. */
@@ -97,9 +94,7 @@ export class Wal implements DurableLog {
     this.#options = options;
     this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES;
     this.#schedule = options.schedule ?? queueMicrotask;
-    const fill = options.fillAhead ?? true;
-    this.#maker = new SegmentMaker(options, this.#segmentBytes, fill);
-    this.#policy = new SyncPolicy(options.clock, options.inlineSync ?? true, options.isDiskBusy);
+    this.#maker = new SegmentMaker(options, this.#segmentBytes);
     this.#encoder = new RecordEncoder(end.crc);
     this.#metadataBytes = end.metadataBytes;
     this.#segments = [...end.segments];
@@ -150,12 +145,10 @@ export class Wal implements DurableLog {
 
   /** And then the next one, if that is still unneeded: a crash in between must not leave a gap. */
   #removeOldest(releasedIndex: number): void {
-    const { fs, dir, logger, diskUse } = this.#options;
+    const { fs, dir, logger } = this.#options;
     const path = `${dir}/${(this.#segments[0] as SegmentName).name}`;
     this.#isReleasing = true;
-    diskUse?.begin();
     fs.removeAsync(path, (error) => {
-      diskUse?.end();
       this.#isReleasing = false;
       if (error === undefined) {
         this.#segments.shift();
@@ -283,7 +276,6 @@ export class Wal implements DurableLog {
   #flush(): void {
     const group = this.#takeGroup();
     if (group.parts.length === 0) report(group);
-    else if (this.#mayWriteNow(group)) this.#writeNow(group);
     else this.#write(group);
     this.#closeIfIdle();
   }
@@ -296,37 +288,16 @@ export class Wal implements DurableLog {
     return group;
   }
 
-  #mayWriteNow(group: Group): boolean {
-    const [part] = group.parts;
-    if (part === undefined || group.parts.length > 1 || part.begins !== undefined) return false;
-    return this.#policy.inline(group.dones.length, part.bytes.length) && this.#file.isFree(part.bytes.length);
-  }
-
-  #writeNow(group: Group): void {
-    const { bytes } = group.parts[0] as Part;
-    const startMs = this.#options.clock.monotonicMs();
-    let problem: Error | undefined;
-    try {
-      this.#file.writeNow(bytes);
-    } catch (error) {
-      problem = asError(error);
-    }
-    if (problem === undefined) this.#wrote(bytes, startMs, true);
-    else if (this.#mayWaitForRoom(problem)) {
-      this.#write(group);
-      return;
-    }
-    this.#report(group, problem);
-  }
-
   /** Writes the group off the main thread, file by file: a file is complete and on disk before the next one appears. */
   #write(group: Group): void {
+    const { progress } = this.#options;
     this.#busy = true;
     let starting = true;
     let next = 0;
     const step = (error: Error | undefined): void => {
       if (error !== undefined && this.#mayWaitForRoom(error)) {
         next--;
+        progress?.end();
         this.#waitForRoom(() => step(undefined));
         return;
       }
@@ -353,10 +324,11 @@ export class Wal implements DurableLog {
 
   #writePart(part: Part, done: (error: Error | undefined) => void): void {
     const startMs = this.#options.clock.monotonicMs();
+    this.#options.progress?.begin();
     const { begins, bytes } = part;
     if (begins === undefined) {
       this.#file.write(bytes, (error) => {
-        if (error === undefined) this.#wrote(bytes, startMs, false);
+        if (error === undefined) this.#wrote(bytes, startMs);
         done(error);
       });
       return;
@@ -366,15 +338,14 @@ export class Wal implements DurableLog {
       const full = this.#file;
       this.#file = file;
       this.#segments.push(begins);
-      this.#wrote(bytes, startMs, false);
+      this.#wrote(bytes, startMs);
       this.#options.logger.info('created a new WAL segment', { path: `${this.#options.dir}/${begins.name}` });
       full.close(() => done(undefined));
     });
   }
 
-  #wrote(bytes: Uint8Array, startMs: number, inline: boolean): void {
+  #wrote(bytes: Uint8Array, startMs: number): void {
     const tookMs = this.#options.clock.monotonicMs() - startMs;
-    this.#policy.observe(tookMs, inline);
     this.#options.metrics?.fsyncSeconds.observe(tookMs / 1000);
     this.#options.metrics?.writeSeconds.observe(tookMs / 1000);
     this.#options.metrics?.writtenBytes.inc(bytes.length);
@@ -385,6 +356,7 @@ export class Wal implements DurableLog {
 
   #ended(group: Group, error: Error | undefined): void {
     this.#busy = false;
+    this.#options.progress?.end();
     // The disk works on the next group while the reports of this one are handled.
     if (error === undefined && this.#hasPendingBytes()) this.#write(this.#takeGroup());
     this.#report(group, error);
@@ -414,12 +386,11 @@ export class Wal implements DurableLog {
     const next = (this.#segments.at(-1)?.seq ?? 0) + 1;
     if (this.#file.offset < this.#segmentBytes / 2 || this.#preparedSeq === next) return;
     this.#preparedSeq = next;
-    try {
-      this.#maker.prepare(next);
-    } catch (error) {
+    const { dir, logger } = this.#options;
+    this.#maker.prepare(next, (error) => {
       // Not lost yet: it is tried again when the file is needed.
-      this.#options.logger.warn('failed to prepare a WAL file', { dir: this.#options.dir, error: String(error) });
-    }
+      if (error !== undefined) logger.warn('failed to prepare a WAL file', { dir, error: String(error) });
+    });
   }
 
   #closeIfIdle(): void {

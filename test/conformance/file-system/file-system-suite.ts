@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { FileSystem, IoDone } from '../../../src/ports/file-system.ts';
+import type { File, FileSystem, IoDone } from '../../../src/ports/file-system.ts';
+import { createAsync, renameAsync } from '../../../src/storage/async-files.ts';
 
 export interface FileSystemSubject {
   readonly fs: FileSystem;
@@ -29,6 +30,25 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       expect(fs.list(subject.dir)).toEqual(['file']);
       expect(fs.sizeOf(path)).toBe(0);
       expect(codeOf(() => fs.open(path, 'create'))).toBe('EEXIST');
+    });
+
+    test('creates a sized file in place of another, and renames it, off the thread', async () => {
+      const old = fs.open(path, 'create');
+      old.write(bytes(1, 2, 3), 0);
+      old.close();
+      const create = (at: string): Promise<File | Error | undefined> =>
+        new Promise((resolve) => createAsync(fs, at, 5, (error, made) => resolve(error ?? made)));
+      const rename = (): Promise<Error | undefined> =>
+        new Promise((resolve) => renameAsync(fs, path, `${path}2`, resolve));
+      const file = (await create(path)) as File;
+      expect(await rename()).toBeUndefined();
+      file.writeDurable(bytes(9), 1);
+      const into = new Uint8Array(8);
+      expect([...into.subarray(0, file.read(into, 0))]).toEqual([0, 9, 0, 0, 0]);
+      file.close();
+      expect(fs.list(subject.dir)).toEqual(['file2']);
+      expect(await rename()).toMatchObject({ code: 'ENOENT' });
+      expect(await create(`${subject.dir}/none/file`)).toMatchObject({ code: 'ENOENT' });
     });
 
     test('what is missing is ENOENT', () => {

@@ -24,7 +24,7 @@ export const MARKS = [
   'commitInFlightKept',
   'commitInFlightLost',
   'commitKeptByKernelLost',
-  'inlineSync',
+  'blockingSync',
   'segmentCut',
   'segmentReleased',
   'logMarked',

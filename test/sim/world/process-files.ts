@@ -1,4 +1,5 @@
-import type { File, FileSystem, IoDone, OpenMode } from '../../../src/ports/file-system.ts';
+import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '../../../src/ports/file-system.ts';
+import { createAsync, renameAsync } from '../../../src/storage/async-files.ts';
 
 /** A machine's files as one process sees them: not at all any more once it is dead, whatever it still tries. */
 export class ProcessFiles implements FileSystem {
@@ -24,6 +25,14 @@ export class ProcessFiles implements FileSystem {
 
   open(path: string, how: OpenMode): File {
     return this.#alive.open(path, how);
+  }
+
+  createAsync(path: string, lengthBytes: number, done: FileCreated): void {
+    createAsync(this.#alive, path, lengthBytes, done);
+  }
+
+  renameAsync(from: string, to: string, done: IoDone): void {
+    renameAsync(this.#alive, from, to, done);
   }
 
   rename(from: string, to: string): void {

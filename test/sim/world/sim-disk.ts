@@ -32,7 +32,7 @@ export class SimDisk {
     this.files = new MemoryFileSystem({ seed, defer: (run) => this.#defer(run) });
     this.files.faults.onSync = () => {
       if (this.#inBackground) return;
-      this.#marks.hit('inlineSync');
+      this.#marks.hit('blockingSync');
       this.#machine.spend(this.#durationMs());
     };
   }

@@ -51,7 +51,6 @@ export class CrashScenario {
       schedule: this.loop.defer,
       segmentBytes: 8192,
       filesMax: this.random.below(3) + 1,
-      inlineSync: this.random.below(2) === 0,
       fillAhead: this.random.below(4) !== 0,
     };
     if (!walExists(options)) {

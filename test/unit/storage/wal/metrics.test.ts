@@ -19,7 +19,7 @@ test('a sync of 700 ms is in the bucket that the alert for 0.5 s looks for', () 
     writeSeconds: disk.walWriteDuration,
     writtenBytes: { inc: (by?: number) => disk.walWriteBytes.add(by ?? 1) },
   };
-  const options = { fs, dir: '/wal', clock: loop, logger: silentLogger, metrics, inlineSync: false, fillAhead: false };
+  const options = { fs, dir: '/wal', clock: loop, logger: silentLogger, metrics, fillAhead: false };
   const wal = createWal({ ...options, schedule: loop.defer, segmentBytes: 64_000 }, { nodeID: 1n, clusterID: 2n });
   loop.runAll();
   const bucket = (le: string): number => {

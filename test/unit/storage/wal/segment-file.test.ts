@@ -21,7 +21,7 @@ function open(offset = 0, fill = true): SegmentFile {
   const file = fs.open(PATH, 'create');
   file.truncate(LIMIT);
   file.write(new Uint8Array(offset).fill(1), 0);
-  return new SegmentFile(file, offset, LIMIT, fill);
+  return new SegmentFile(file, offset, LIMIT, { fillAhead: fill });
 }
 
 function ones(length: number): Uint8Array {
@@ -41,35 +41,33 @@ test('fills in steps, only so far ahead, and never beyond the limit', () => {
   loop.runAll();
   const ahead = fs.syncs;
   expect(ahead).toBe(Math.floor(((2 << 20) + 100 - 4096) / STEP));
-  segment.writeNow(ones(STEP));
+  segment.write(ones(STEP), () => {});
   loop.runAll();
   expect(fs.syncs).toBe(ahead + 2);
-  segment.writeNow(ones(LIMIT - 5000 - STEP));
+  segment.write(ones(LIMIT - 5000 - STEP), () => {});
   loop.runAll();
   expect(fs.bytesOf(PATH).length).toBe(LIMIT);
   expectOnes(100 + LIMIT - 5000);
 });
 
-test('a write that reaches into a fill under way waits for it; one in front of it does not', () => {
+test.each([
+  ['in front of a fill under way starts at once', 4096 - 100, 2],
+  ['that reaches into a fill under way waits for it', 4096 - 99, 1],
+])('a write %s', (_, length, operations) => {
   const segment = open(100);
   segment.fillAhead();
-  expect(segment.isFree(4096 - 100)).toBe(true);
-  expect(segment.isFree(4096 - 99)).toBe(false);
-  segment.writeNow(ones(1000));
-  segment.write(ones(10_000), () => calls.push('written'));
-  expect(segment.isFree(1)).toBe(false);
-  loop.run();
-  expect(calls).toEqual([]);
+  segment.write(ones(length), () => calls.push('written'));
+  expect(loop.size).toBe(operations);
   loop.runAll();
   expect(calls).toEqual(['written']);
-  expect(segment.offset).toBe(11_100);
-  expectOnes(11_100);
+  expect(segment.offset).toBe(100 + length);
+  expectOnes(100 + length);
 });
 
-test('a write into a fill under way on the caller’s thread is a bug', () => {
+test('a write beside another is a bug', () => {
   const segment = open(100);
-  segment.fillAhead();
-  expect(() => segment.writeNow(ones(5000))).toThrow('WAL write beside another');
+  segment.write(ones(10), () => {});
+  expect(() => segment.write(ones(10), () => {})).toThrow('WAL write beside another');
 });
 
 test('any mix of writes and fills leaves exactly what was written', () => {
@@ -80,11 +78,6 @@ test('any mix of writes and fills leaves exactly what was written', () => {
     let written = 0;
     for (let i = 0; i < 40; i++) {
       const bytes = ones(((seed * 7919 + i * 104_729) % 60_000) + 1);
-      if (i % 3 === 0 && segment.isFree(bytes.length)) {
-        segment.writeNow(bytes);
-        written += bytes.length;
-        continue;
-      }
       segment.write(bytes, () => calls.push('written'));
       for (let tasks = 0; calls.length === 0; tasks++) expect(loop.run() && tasks < 1000).toBe(true);
       calls = [];
@@ -114,7 +107,6 @@ test('any other error of a fill fails the next write: what the kernel dropped is
   segment.fillAhead();
   loop.runAll();
   fs.faults.sync = undefined;
-  expect(() => segment.writeNow(ones(10))).toThrow('EIO');
   segment.write(ones(10), (error) => calls.push(String(error?.message)));
   loop.runAll();
   expect(calls).toEqual(['EIO: sync']);

@@ -1,6 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { encodeEntry, type EntryInit } from '../../../../src/gen/raftpb.ts';
+import type { File, FileCreated } from '../../../../src/ports/file-system.ts';
 import { silentLogger } from '../../../../src/ports/logger.ts';
+import { WriteProgress } from '../../../../src/server/disk/write-progress.ts';
 import { segmentName } from '../../../../src/storage/wal/format.ts';
 import { createWal, openWal, walExists } from '../../../../src/storage/wal/open.ts';
 import type { Wal } from '../../../../src/storage/wal/wal.ts';
@@ -36,7 +38,6 @@ function options(more: Partial<WalOptions> = {}): WalOptions {
     logger: silentLogger,
     schedule: loop.defer,
     fillAhead: false,
-    inlineSync: false,
     segmentBytes: 64_000,
     ...more,
   };
@@ -77,8 +78,8 @@ describe('group commit', () => {
     expect(fs.syncs).toBe(before + 2);
   });
 
-  test.each([true, false])('nothing is reported from inside a call; inline: %s', (inlineSync) => {
-    const wal = createWal(options({ inlineSync }), IDS);
+  test('nothing is reported from inside a call', () => {
+    const wal = createWal(options(), IDS);
     for (let index = 1; index <= 20; index++) {
       append(wal, index);
       expect(calls.length).toBe(index - 1);
@@ -90,19 +91,16 @@ describe('group commit', () => {
   });
 
   test('what a report appends goes out as well', () => {
-    for (const inlineSync of [true, false]) {
-      const wal = createWal(options({ inlineSync, dir: `${DIR}-${inlineSync}` }), IDS);
-      const next = (index: number): void => {
-        wal.append(undefined, [entry(index)], 'sync', () => {
-          calls.push(`entry ${index}`);
-          if (index < 50) next(index + 1);
-        });
-      };
-      calls = [];
-      next(1);
-      loop.runAll();
-      expect(calls.length).toBe(50);
-    }
+    const wal = createWal(options(), IDS);
+    const next = (index: number): void => {
+      wal.append(undefined, [entry(index)], 'sync', () => {
+        calls.push(`entry ${index}`);
+        if (index < 50) next(index + 1);
+      });
+    };
+    next(1);
+    loop.runAll();
+    expect(calls.length).toBe(50);
   });
 
   test('reports come in the order of the calls, across kinds', () => {
@@ -353,17 +351,6 @@ describe('files', () => {
         expect(() => wal.read(3)).toThrow('not in');
       });
 
-      test('says so, for small writes to go past it', () => {
-        const uses: string[] = [];
-        const diskUse = { begin: () => void uses.push('begin'), end: () => void uses.push('end') };
-        const wal = ten(1, { diskUse });
-        mark(wal, 9);
-        release(wal, 9);
-        expect(uses).toEqual(['begin']);
-        removals.pop()?.();
-        expect(uses).toEqual(['begin', 'end', 'begin']);
-      });
-
       test('is closed when no deletion is under way', () => {
         const wal = ten(1);
         mark(wal, 9);
@@ -397,63 +384,54 @@ describe('files', () => {
 
 describe('a disk that fails', () => {
   test.each(['EIO', 'ENOSPC'])('%s in a write: everything gets the error, and nothing is written again', (code) => {
-    for (const inlineSync of [false, true]) {
-      loop = new ManualLoop();
-      fs = new MemoryFileSystem({ defer: loop.defer });
-      fs.makeDir('/data/member', 0o700);
-      calls = [];
-      const wal = createWal(options({ inlineSync }), IDS);
-      append(wal, 1);
-      loop.runAll();
-      fs.faults.write = { code, afterBytes: 10 };
-      append(wal, 2);
-      turn();
-      append(wal, 3);
-      loop.runAll();
-      fs.faults.write = undefined;
-      const { steps } = fs;
-      append(wal, 4);
-      wal.markSnapshot({ index: 1, term: 1 }, note('mark'));
-      wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit'));
-      wal.close(note('close'));
-      loop.runAll();
-      const why = `failed to write the WAL in ${DIR}: ${code}: write`;
-      expect(calls).toEqual([
-        'entry 1',
-        ...['entry 2', 'entry 3', 'entry 4', 'mark', 'commit', 'close'].map((name) => `${name}: ${why}`),
-      ]);
-      expect(fs.steps).toBe(steps);
-      expect(openWal(options(), 0).log.entries.length).toBe(1);
-    }
+    const wal = createWal(options(), IDS);
+    append(wal, 1);
+    loop.runAll();
+    fs.faults.write = { code, afterBytes: 10 };
+    append(wal, 2);
+    turn();
+    append(wal, 3);
+    loop.runAll();
+    fs.faults.write = undefined;
+    const { steps } = fs;
+    append(wal, 4);
+    wal.markSnapshot({ index: 1, term: 1 }, note('mark'));
+    wal.append({ term: 1, vote: 7n, commit: 1 }, [], 'lazy', note('commit'));
+    wal.close(note('close'));
+    loop.runAll();
+    const why = `failed to write the WAL in ${DIR}: ${code}: write`;
+    expect(calls).toEqual([
+      'entry 1',
+      ...['entry 2', 'entry 3', 'entry 4', 'mark', 'commit', 'close'].map((name) => `${name}: ${why}`),
+    ]);
+    expect(fs.steps).toBe(steps);
+    expect(openWal(options(), 0).log.entries.length).toBe(1);
   });
 
-  test.each([false, true])(
-    'a full disk is waited for, inline %s: written in order once there is room',
-    (inlineSync) => {
-      let times = 0;
-      const wal = createWal(options({ inlineSync, clock, onDiskFull: () => times++ }), IDS);
-      append(wal, 1);
+  test('a full disk is waited for: written in order once there is room', () => {
+    let times = 0;
+    const wal = createWal(options({ clock, onDiskFull: () => times++ }), IDS);
+    append(wal, 1);
+    loop.runAll();
+    fs.faults.write = { code: 'ENOSPC', afterBytes: 10 };
+    append(wal, 2);
+    turn();
+    append(wal, 3);
+    for (let i = 0; i < 3; i++) {
       loop.runAll();
-      fs.faults.write = { code: 'ENOSPC', afterBytes: 10 };
-      append(wal, 2);
-      turn();
-      append(wal, 3);
-      for (let i = 0; i < 3; i++) {
-        loop.runAll();
-        clock.advance(500);
-      }
-      expect([calls, times > 2]).toEqual([['entry 1'], true]);
-      fs.faults.write = undefined;
-      for (let i = 0; i < 3; i++) {
-        loop.runAll();
-        clock.advance(500);
-      }
-      wal.close(note('close'));
+      clock.advance(500);
+    }
+    expect([calls, times > 2]).toEqual([['entry 1'], true]);
+    fs.faults.write = undefined;
+    for (let i = 0; i < 3; i++) {
       loop.runAll();
-      expect(calls).toEqual(['entry 1', 'entry 2', 'entry 3', 'close']);
-      expect(openWal(options(), 0).log.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
-    },
-  );
+      clock.advance(500);
+    }
+    wal.close(note('close'));
+    loop.runAll();
+    expect(calls).toEqual(['entry 1', 'entry 2', 'entry 3', 'close']);
+    expect(openWal(options(), 0).log.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
+  });
 
   test('a next file for which there is no room is waited for', () => {
     const wal = createWal(options({ segmentBytes: 500, clock, onDiskFull: () => {} }), IDS);
@@ -525,6 +503,64 @@ describe('a disk that fails', () => {
     append(wal, 3, 300);
     loop.runAll();
     expect(calls).toEqual(['entry 1', 'entry 2', 'entry 3']);
+  });
+});
+
+describe('a disk that may hang', () => {
+  test('appending, rolling, releasing and closing make no blocking call', () => {
+    const blocking: string[] = [];
+    const watched = <T extends object>(target: T): T =>
+      new Proxy(target, {
+        get:
+          (_, name: string) =>
+          (...args: unknown[]) => {
+            if (!name.endsWith('Async') && name !== 'close') blocking.push(name);
+            if (name === 'createAsync') {
+              const done = args[2] as FileCreated;
+              args[2] = (error: Error | undefined, file?: File) => done(error, file && watched(file));
+            }
+            const result = (Reflect.get(target, name) as (...all: unknown[]) => object).apply(target, args);
+            return name === 'open' ? watched(result) : result;
+          },
+      });
+    const wal = createWal(options({ fs: watched(fs), segmentBytes: 1000, fillAhead: true, filesMax: 1 }), IDS);
+    blocking.length = 0;
+    for (let index = 1; index <= 30; index++) {
+      append(wal, index, 200);
+      loop.runAll();
+    }
+    wal.markSnapshot({ index: 30, term: 1 }, () => wal.release(30));
+    loop.runAll();
+    wal.close(note('close'));
+    loop.runAll();
+    expect(calls).toHaveLength(31);
+    expect(fs.list(DIR)).not.toContain(segmentName(0, 0).name);
+    expect(blocking).toEqual([]);
+  });
+
+  test('a large group shows progress while it is written', () => {
+    const progress = new WriteProgress();
+    const wal = createWal(options({ progress, segmentBytes: 16 << 20 }), IDS);
+    append(wal, 1, 9 << 20);
+    turn();
+    for (const completed of [0, 1, 2]) {
+      expect(progress).toMatchObject({ isPending: true, completed });
+      turn();
+    }
+    expect([calls, progress.isPending]).toEqual([['entry 1'], false]);
+    fs.crash();
+    expect(openWal(options(), 0).log.entries[0]?.data.length).toBe(9 << 20);
+  });
+
+  test('no write is pending while the log waits for free space', () => {
+    const progress = new WriteProgress();
+    const wal = createWal(options({ progress, clock, onDiskFull: () => {} }), IDS);
+    fs.faults.write = { code: 'ENOSPC', afterBytes: 0 };
+    append(wal, 1);
+    loop.runAll();
+    expect([calls, progress.isPending]).toEqual([[], false]);
+    clock.advance(500);
+    expect(progress.isPending).toBe(true);
   });
 });
 
