@@ -24,6 +24,9 @@ Object.assign(process.env, {
   AWS_SHARED_CREDENTIALS_FILE: '/nonexistent/credentials',
 });
 
+// The store under test would send its loopback requests to the machine's proxy.
+for (const name of Object.keys(process.env)) if (/^(https?|no)_proxy$/i.test(name)) delete process.env[name];
+
 export const checksSignatures: boolean = process.env['VERSITYGW'] !== undefined;
 
 export interface S3Server {

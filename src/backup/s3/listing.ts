@@ -1,34 +1,152 @@
-/** The names in a bucket. */
-import { ListObjectsV2Command } from '@aws-sdk/client-s3';
+/**
+ * Lists a bucket completely, or fails.
+ *
+ * ListObjectsV2 alone is not enough. SeaweedFS 4.18 reads one page's worth of entries from each directory, drops the delete markers among
+ * them, and then moves on as if the directory had ended. The response looks complete, but any directory may lack its tail or be missing.
+ * A reverse proxy can hide which server this is, so the listing is verified on every store except Amazon's: ListObjectVersions reads each
+ * first-level directory from its last listed key. That costs one short response per directory on a correct store.
+ */
+import {
+  HeadObjectCommand,
+  ListObjectsV2Command,
+  ListObjectVersionsCommand,
+  type ListObjectVersionsRequest,
+} from '@aws-sdk/client-s3';
 import type { StoredObject } from '../object-store.ts';
-import type { S3Requests } from './requests.ts';
+import { PROBE_NAME } from './conditional-writes.ts';
+import { S3Error, type S3Requests } from './requests.ts';
 
-/** Each has up to a thousand names, and may have none. */
+/** A page has up to 1,000 entries, and may have none. */
 const PAGES_MAX = 5000;
+const CONCURRENT_DIRECTORIES = 8;
+/** Statuses of a store that does not implement ListObjectVersions, or does not permit it. */
+const VERSIONS_UNAVAILABLE: ReadonlySet<number | undefined> = new Set([400, 403, 404, 405, 501]);
 
-/** Nothing comes before all pages are there: not every server has them in order, or each name once. */
+/** Yields nothing until the listing is complete: some stores return keys out of order or more than once. */
 export async function* listObjects(
   requests: S3Requests,
   prefix: string,
   signal: AbortSignal,
 ): AsyncGenerator<StoredObject> {
-  const bytesOf = new Map<string, number>();
-  const { Bucket, Key: Prefix } = requests.target(prefix);
-  let ContinuationToken: string | undefined;
-  for (let page = 1; ; page++) {
-    const command = new ListObjectsV2Command({ Bucket, Prefix, ...(ContinuationToken && { ContinuationToken }) });
-    const answer = await requests.ask(prefix, { signal }, (client, options) => client.send(command, options));
-    for (const { Key: key = '', Size: bytes = 0 } of answer.Contents ?? []) {
-      if (key.startsWith(Prefix)) bytesOf.set(key.slice(requests.settings.prefix.length), bytes);
-    }
-    if (answer.IsTruncated !== true) break;
-    const next = answer.NextContinuationToken;
-    // To end here would be to say that the rest of a backup does not exist.
-    if (!next || next === ContinuationToken || page === PAGES_MAX) {
-      throw new Error(`${requests.urlOf(prefix)}: the list of objects has no end`);
-    }
-    ContinuationToken = next;
+  const sizes = await new Listing(requests, prefix, signal).read();
+  for (const key of [...sizes.keys()].sort()) {
+    const name = key.slice(requests.settings.prefix.length);
+    if (name !== PROBE_NAME) yield { name, bytes: sizes.get(key) ?? 0 };
   }
-  const names = [...bytesOf.keys()].sort((a, b) => (a < b ? -1 : 1));
-  for (const name of names) yield { name, bytes: bytesOf.get(name) ?? 0 };
+}
+
+class Listing {
+  readonly #requests: S3Requests;
+  /** Relative to the backup. */
+  readonly #prefix: string;
+  readonly #scope: { readonly Bucket: string; readonly Prefix: string };
+  readonly #signal: AbortSignal;
+  /** Sizes of the objects found so far, by full key. */
+  readonly #sizes = new Map<string, number>();
+  /** The Server header of the latest ListObjectsV2 response. */
+  #server = '';
+
+  constructor(requests: S3Requests, prefix: string, signal: AbortSignal) {
+    const { Bucket, Key: Prefix } = requests.target(prefix);
+    this.#requests = requests;
+    this.#prefix = prefix;
+    this.#scope = { Bucket, Prefix };
+    this.#signal = signal;
+  }
+
+  async read(): Promise<ReadonlyMap<string, number>> {
+    await this.#readObjects();
+    if (this.#server !== 'AmazonS3') await this.#readTails();
+    return this.#sizes;
+  }
+
+  /** Returns the directories, if there is a delimiter. */
+  async #readObjects(Delimiter?: string): Promise<string[]> {
+    const directories: string[] = [];
+    let ContinuationToken: string | undefined;
+    for (let page = 1; ; page++) {
+      const command = new ListObjectsV2Command({ ...this.#scope, Delimiter, ContinuationToken });
+      command.middlewareStack.add(
+        (next) => async (args) => {
+          const result = await next(args);
+          this.#server = (result.response as { headers: Record<string, string> }).headers['server'] ?? '';
+          return result;
+        },
+        { step: 'deserialize' },
+      );
+      const response = await this.#requests.ask(this.#prefix, { signal: this.#signal }, (client, options) =>
+        client.send(command, options),
+      );
+      for (const { Key, Size } of response.Contents ?? []) this.#add(Key, Size);
+      directories.push(...(response.CommonPrefixes ?? []).flatMap(({ Prefix }) => Prefix ?? []));
+      if (response.IsTruncated !== true) return directories;
+      const next = response.NextContinuationToken;
+      if (!next || next === ContinuationToken || page === PAGES_MAX) throw this.#endless();
+      ContinuationToken = next;
+    }
+  }
+
+  async #readTails(): Promise<void> {
+    const { Prefix } = this.#scope;
+    const lastKeys = new Map<string, string>();
+    for (const key of [...this.#sizes.keys()].sort()) {
+      lastKeys.set(key.slice(0, key.indexOf('/', Prefix.length) + 1) || Prefix, key);
+    }
+    try {
+      await this.#readVersions({ Prefix, Delimiter: '/', KeyMarker: lastKeys.get(Prefix) });
+    } catch (error) {
+      if (!(error instanceof S3Error && VERSIONS_UNAVAILABLE.has(error.status))) throw error;
+      if (!/seaweedfs/i.test(this.#server) || !(await this.#mayHaveDeleteMarkers())) return;
+      throw new Error(
+        `${error.message}: SeaweedFS can omit objects when it lists a versioned bucket; ` +
+          'permit s3:ListBucketVersions so that the listing can be verified',
+        { cause: error },
+      );
+    }
+    const directories = await this.#readObjects('/');
+    while (directories.length > 0) {
+      const batch = directories.splice(0, CONCURRENT_DIRECTORIES);
+      await Promise.all(batch.map((path) => this.#readVersions({ Prefix: path, KeyMarker: lastKeys.get(path) })));
+    }
+  }
+
+  async #readVersions(start: Omit<ListObjectVersionsRequest, 'Bucket'>): Promise<void> {
+    let request: ListObjectVersionsRequest = { ...this.#scope, ...start };
+    for (let page = 1; ; page++) {
+      const command = new ListObjectVersionsCommand(request);
+      const response = await this.#requests.ask(this.#prefix, { signal: this.#signal }, (client, options) =>
+        client.send(command, options),
+      );
+      const { Versions, DeleteMarkers, NextKeyMarker: KeyMarker, NextVersionIdMarker } = response;
+      for (const { Key, Size, IsLatest } of Versions ?? []) if (IsLatest === true) this.#add(Key, Size);
+      // A store that ignores `?versions` responds with an ordinary listing.
+      if (response.IsTruncated !== true || (Versions ?? DeleteMarkers ?? KeyMarker) === undefined) return;
+      const VersionIdMarker = NextVersionIdMarker || undefined;
+      const isStuck = KeyMarker === request.KeyMarker && VersionIdMarker === request.VersionIdMarker;
+      if (!KeyMarker || isStuck || page === PAGES_MAX) throw this.#endless();
+      request = { ...request, KeyMarker, VersionIdMarker };
+    }
+  }
+
+  /** Uses only the permissions that every backup has. */
+  async #mayHaveDeleteMarkers(): Promise<boolean> {
+    const directories = await this.#readObjects('/');
+    const Key = [...this.#sizes.keys()].sort().at(-1);
+    if (directories.length === 0) return false;
+    if (Key === undefined || !Key.includes('/', this.#scope.Prefix.length)) return true;
+    const command = new HeadObjectCommand({ Bucket: this.#scope.Bucket, Key });
+    const { VersionId = 'null' } = await this.#requests.ask(this.#prefix, { signal: this.#signal }, (client, options) =>
+      client.send(command, options),
+    );
+    return VersionId !== 'null';
+  }
+
+  #add(key = '', bytes = 0): void {
+    if (key.startsWith(this.#scope.Prefix)) this.#sizes.set(key, bytes);
+  }
+
+  /** Returning what was found so far would claim that the rest of the backup does not exist. */
+  #endless(): Error {
+    return new Error(`${this.#requests.urlOf(this.#prefix)}: the list of objects has no end`);
+  }
 }

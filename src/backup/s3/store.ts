@@ -3,6 +3,7 @@ import { DeleteObjectCommand } from '@aws-sdk/client-s3';
 import type { ObjectStore, StoreCall, StoredObject } from '../object-store.ts';
 import type { OpenStore } from '../object-store.ts';
 import { openClient } from './client.ts';
+import { requireConditionalWrites } from './conditional-writes.ts';
 import { download } from './download.ts';
 import { removeLeftUploads } from './left-uploads.ts';
 import { listObjects } from './listing.ts';
@@ -36,7 +37,7 @@ class S3Store implements ObjectStore {
       this.#requests.clear((clearing) => removeLeftUploads(this.#requests, clearing));
     }
     const upload = new S3Upload(this.#requests, name, signal);
-    return upload.write(chunks, (whole) => this.#requireConditions(upload, whole));
+    return upload.write(chunks, () => this.#requireConditionalWrites(name, signal));
   }
 
   read(name: string, { signal }: StoreCall): AsyncIterable<Uint8Array> {
@@ -62,20 +63,9 @@ class S3Store implements ObjectStore {
     return this.#requests.close();
   }
 
-  /** Writes the first object a second time: a server that takes it would let one member replace what another wrote. */
-  async #requireConditions(upload: S3Upload, whole: Uint8Array): Promise<void> {
+  async #requireConditionalWrites(name: string, signal: AbortSignal): Promise<void> {
     if (this.#isConditional) return;
-    try {
-      await upload.putWhole(whole);
-    } catch (error) {
-      if (!(error instanceof S3Error)) throw error;
-      // Any other answer says nothing about it; the next object will tell.
-      this.#isConditional = error.status === 412;
-      return;
-    }
-    throw new Error(
-      `${this.#requests.urlOf('')}: the server replaces objects that must not be replaced; ` +
-        `it has to know conditional writes (If-None-Match), as newer versions of most do`,
-    );
+    await requireConditionalWrites(this.#requests, name, signal);
+    this.#isConditional = true;
   }
 }

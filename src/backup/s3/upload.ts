@@ -8,6 +8,7 @@ import {
   UploadPartCommand,
   type CompletedPart,
 } from '@aws-sdk/client-s3';
+import { contentMd5 } from './hash.ts';
 import { inParts, PART_BYTES } from './parts.ts';
 import { S3Error, type S3Requests, type Run } from './requests.ts';
 
@@ -36,23 +37,27 @@ export class S3Upload {
     this.#signal = signal;
   }
 
-  /** Resolves to false where the name is taken. `made`: called with the content of an object that was made in one request. */
-  async write(chunks: AsyncIterable<Uint8Array>, made: (whole: Uint8Array) => Promise<void>): Promise<boolean> {
+  /** Resolves to false where the name is taken. `beforeUpload` runs before the first request, and may reject. */
+  async write(chunks: AsyncIterable<Uint8Array>, beforeUpload: () => Promise<void>): Promise<boolean> {
     const parts = inParts(chunks, this.#signal);
     try {
       const { value: first } = (await parts.next()) as IteratorYieldResult<Uint8Array>;
+      await beforeUpload();
       if (first.length === PART_BYTES) return await this.#writeParts(first, parts);
-      const isMade = await this.#isMadeBy(this.putWhole(first));
-      if (isMade) await made(first);
-      return isMade;
+      return await this.#isMadeBy(this.#putWhole(first));
     } finally {
       await parts.return(undefined);
     }
   }
 
   /** Rejects with status 412 where the name is taken. */
-  async putWhole(bytes: Uint8Array): Promise<void> {
-    const command = new PutObjectCommand({ ...this.#target, Body: bytes, IfNoneMatch: '*' });
+  async #putWhole(bytes: Uint8Array): Promise<void> {
+    const command = new PutObjectCommand({
+      ...this.#target,
+      Body: bytes,
+      IfNoneMatch: '*',
+      ...(await contentMd5(bytes)),
+    });
     await this.#ask({ bytes: bytes.length }, (client, options) => client.send(command, options));
   }
 
@@ -90,7 +95,7 @@ export class S3Upload {
     const sendPart = async (part: Uint8Array): Promise<void> => {
       const PartNumber = parts.length + 1;
       if (PartNumber > PARTS_MAX) throw new Error(TOO_LARGE);
-      const command = new UploadPartCommand({ ...upload, PartNumber, Body: part });
+      const command = new UploadPartCommand({ ...upload, PartNumber, Body: part, ...(await contentMd5(part)) });
       const { ETag } = await this.#ask({ bytes: part.length }, (client, options) => client.send(command, options));
       parts.push({ PartNumber, ...(ETag !== undefined && { ETag }) });
       bytes += part.length;

@@ -16,3 +16,9 @@ export async function bytesOf(store: ObjectStore, name: string): Promise<Buffer>
 export async function textOf(store: ObjectStore, name: string): Promise<string> {
   return (await bytesOf(store, name)).toString();
 }
+
+export async function namesOf(store: ObjectStore): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of store.list('', call)) names.push(name);
+  return names;
+}

@@ -1,6 +1,6 @@
 /** What networks, servers and the death of a process do to backups in a bucket. */
 import { spawn } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
@@ -15,7 +15,7 @@ import { readS3Settings } from '../../../src/backup/s3/settings.ts';
 import { s3StoreOpener } from '../../../src/backup/s3/store.ts';
 import { CUT, S3Proxy, SILENCE, type Answer, type Handler, type PassingRequest } from '../../support/s3-proxy.ts';
 import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
-import { bytesOf, call, chunksOf, textOf } from './objects.ts';
+import { bytesOf, call, chunksOf, namesOf, textOf } from './objects.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 /** For tests in which a server is silent; the others must not depend on how busy the machine is. */
@@ -206,6 +206,7 @@ test.skipIf(checksSignatures)('pages that are empty, or come again, or without a
     rest: (passing) => page(passing, 'name-1'),
   };
   proxy.handler = (passing) => {
+    if (passing.url.includes('delimiter=')) return passing.forward();
     const token = new URL(passing.url, 'http://s3').searchParams.get('continuation-token') ?? '';
     return pages[token]?.(passing) ?? refusal(400, 'InvalidArgument');
   };
@@ -217,8 +218,47 @@ test.skipIf(checksSignatures)('pages that are empty, or come again, or without a
 test.skipIf(checksSignatures)('a server that would replace objects is refused', async () => {
   proxy.handler = (passing) => passing.forward({ without: 'if-none-match' });
   const own = await openObjectStore(url);
-  await expect(own.create('x', chunksOf('text'), call)).rejects.toThrow('the server replaces objects');
+  for (const content of ['text', randomBytes(PART_BYTES + 1)]) {
+    await expect(own.create('x', chunksOf(content), call)).rejects.toThrow('the server replaces objects');
+  }
+  expect(proxy.seen.filter((seen) => seen.includes('/x?'))).toEqual([]);
+  expect(await namesOf(own)).toEqual(['first']);
   await own.close();
+});
+
+test('a server that rejects conditional writes is refused, and probed again later', async () => {
+  proxy.handler = (passing) => (isPut(passing) ? refusal(501, 'NotImplemented') : passing.forward());
+  const own = await openObjectStore(url);
+  await expect(own.create('x', chunksOf('text'), call)).rejects.toThrow('supports conditional writes');
+  proxy.handler = undefined;
+  expect(await own.create('x', chunksOf('text'), call)).toBe(true);
+  await own.close();
+});
+
+test('every upload has the checksum that Object Lock requires', async () => {
+  proxy.handler = (passing) => {
+    const isValid = passing.headers['content-md5'] === createHash('md5').update(passing.body).digest('base64');
+    return isPut(passing) && !isValid ? refusal(400, 'InvalidRequest') : passing.forward();
+  };
+  const own = await openObjectStore(url);
+  expect(await own.create('small', chunksOf('text'), call)).toBe(true);
+  expect(await own.create('large', chunksOf(randomBytes(PART_BYTES + 1)), call)).toBe(true);
+  await own.close();
+});
+
+test('a uid without a home directory can write', async () => {
+  // What Node does for a uid without a passwd entry. Changing the uid for real would need root.
+  const noHome = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
+    os.homedir = () => { throw new Error('uv_os_homedir returned ENOENT'); }; syncBuiltinESMExports();`;
+  const args = [
+    '--import',
+    `data:text/javascript,${encodeURIComponent(noHome)}`,
+    join(REPO, 'test/support/upload-to-s3.ts'),
+    url,
+  ];
+  const child = spawn(process.execPath, args, { stdio: 'inherit', env: { ...process.env, HOME: undefined } });
+  expect(await once(child, 'exit')).toEqual([0, null]);
+  expect(await namesOf(store)).toEqual(['first', 'large']);
 });
 
 test('a bucket that is not there', async () => {
@@ -295,10 +335,4 @@ const isCompletion = ({ method, url }: PassingRequest): boolean => method === 'P
 function refusal(status: number, code: string): Promise<Answer> {
   const body = `<?xml version="1.0" encoding="UTF-8"?><Error><Code>${code}</Code><Message>Not now.</Message></Error>`;
   return Promise.resolve({ status, headers: { 'content-type': 'application/xml' }, body });
-}
-
-async function namesOf(store: ObjectStore): Promise<string[]> {
-  const names: string[] = [];
-  for await (const { name } of store.list('', call)) names.push(name);
-  return names;
 }
