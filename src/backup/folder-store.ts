@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { codeOf } from '../base/thrown.ts';
 import { ObjectMissing, type ObjectStore, type StoreCall, type StoredObject } from './object-store.ts';
+import { redactUrl } from './redact-url.ts';
 import { untilAborted } from './until-aborted.ts';
 
 const DIR_MODE = 0o700;
@@ -21,13 +22,13 @@ const NO_LINKS: ReadonlySet<unknown> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP'
 /** Rejects where the folder could not be made later either. The folder itself is made with the first object: nothing is written to look at it. */
 export async function openFolderStore(url: URL): Promise<ObjectStore> {
   if (url.host !== '' && url.host !== 'localhost') {
-    throw new Error(`${url.href}: a folder of this machine has three slashes, as file:///mnt/backup`);
+    throw new Error(`${redactUrl(url.href)}: a folder of this machine has three slashes, as file:///mnt/backup`);
   }
   const root = fileURLToPath(url).replace(/(?<=.)\/+$/, '');
   // A mount point that is not mounted is mostly not there, and must not be made: the backup would fill the wrong disk.
   const parent = dirname(root);
   const found = await stat(parent).catch(() => undefined);
-  if (found?.isDirectory() !== true) throw new Error(`${url.href}: there is no folder ${parent}`);
+  if (found?.isDirectory() !== true) throw new Error(`${redactUrl(url.href)}: there is no folder ${parent}`);
   return new FolderStore(root);
 }
 
@@ -95,6 +96,10 @@ class FolderStore implements ObjectStore {
     await this.#turn.take(signal, async () => {
       await rm(join(this.#root, name), { force: true });
     });
+  }
+
+  async exists({ signal }: StoreCall): Promise<boolean> {
+    return this.#turn.take(signal, () => exists(this.#root));
   }
 
   async device({ signal }: StoreCall): Promise<number> {

@@ -29,6 +29,8 @@ export interface ObjectStore {
   list(prefix: string, options: StoreCall): AsyncIterable<StoredObject>;
   /** Removes the object; nothing happens when there is none. */
   remove(name: string, options: StoreCall): Promise<void>;
+  /** Whether the location exists: a folder even if it is empty, a prefix in a bucket only through its objects. */
+  exists?(options: StoreCall): Promise<boolean>;
   /** Of a store on a file system: its number, as Node's Stats have it in `dev`. */
   device?(options: StoreCall): Promise<number>;
   /** Lets go of connections. Nothing may be under way, and nothing is asked afterwards. */

@@ -1,5 +1,6 @@
 /** Finds the store that a URL names. */
 import type { ObjectStore, OpenStore } from './object-store.ts';
+import { redactUrl } from './redact-url.ts';
 
 /** What is needed for a kind of store is read when somebody asks for the first of it. */
 const KINDS: Readonly<Record<string, (url: URL) => Promise<OpenStore>>> = {
@@ -15,11 +16,19 @@ const KINDS: Readonly<Record<string, (url: URL) => Promise<OpenStore>>> = {
  * nothing else. Rejects for a URL that no store can have.
  */
 export async function storeOpener(text: string): Promise<OpenStore> {
+  // Checked on the text: with a `/` in the secret, a parser takes the key ID for the bucket and the secret for the prefix.
+  if (/^s3:\/\/[^/?#]*(?::.*)?@/is.test(text)) {
+    throw new Error(
+      `${redactUrl(text)}: the URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead`,
+    );
+  }
   const url = URL.parse(text);
   const kind = url === null ? undefined : KINDS[url.protocol];
   if (url === null || kind === undefined) {
     const known = Object.keys(KINDS).map((name) => `${name}//`);
-    throw new Error(`${JSON.stringify(text)} names no place for backups: it has to begin with ${known.join(' or ')}`);
+    throw new Error(
+      `${JSON.stringify(redactUrl(text))} names no place for backups: it has to begin with ${known.join(' or ')}`,
+    );
   }
   return kind(url);
 }

@@ -30,6 +30,11 @@ export function redactUrl(text: string): string {
   ].join('');
 }
 
+/** Redacts each word of a message that contains a URL. */
+export function redactUrlsIn(message: string): string {
+  return message.replaceAll(/\S+/g, (word) => (word.includes(':/') ? redactUrl(word) : word));
+}
+
 function redactParameter(parameter: string): string {
   const [name, value] = splitAt(parameter, '=');
   if (value === undefined || !/^[\w.-]+$/.test(name)) return parameter === '' ? '' : HIDDEN;

@@ -2,6 +2,7 @@
  * Runs a subcommand. The server's own flags follow Go's rules (src/config/flags.ts); only subcommands go through yargs, which is
  * therefore loaded only for them.
  */
+import { redactUrlsIn } from '../base/redact-url.ts';
 import { messageOf } from '../base/thrown.ts';
 import type { CommandModule } from 'yargs';
 import type { DirectoryAccess } from '../ports/directory-access.ts';
@@ -38,7 +39,8 @@ export async function runSubcommand(
       if (text !== '') output.out(text);
     });
   } catch (error) {
-    output.error(`Error: ${messageOf(error)}`);
+    // yargs quotes the arguments that it rejects.
+    output.error(`Error: ${redactUrlsIn(messageOf(error))}`);
     return 1;
   }
   return exitCode;

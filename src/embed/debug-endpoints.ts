@@ -4,9 +4,10 @@ import { varsHandler } from '../http/debug/vars.ts';
 import type { Routes } from '../http/routes.ts';
 import { descriptorLimit } from '../observability/process-metrics.ts';
 import type { LocalMember } from './local-member.ts';
+import { redactArguments } from './redact-arguments.ts';
 
 export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfiles: boolean): void {
-  const commandLine = (): readonly string[] => process.argv;
+  const commandLine = (): readonly string[] => redactArguments(process.argv);
   const vars = {
     commandLine,
     fileDescriptorLimit: descriptorLimit,

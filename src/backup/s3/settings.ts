@@ -1,4 +1,6 @@
 /** Where a bucket is: from its URL, and from the variables that other tools for S3 read, too. */
+import { redactUrl } from '../redact-url.ts';
+
 export interface S3Settings {
   readonly bucket: string;
   /** What each object's name begins with in the bucket: empty, or with `/` at its end. */
@@ -21,19 +23,22 @@ const REGION_ELSEWHERE = 'us-east-1';
 /** Throws for a URL that names no bucket. */
 export function readS3Settings(url: URL, environment: NodeJS.ProcessEnv): S3Settings {
   const { hostname: bucket, username, password, port, hash, searchParams } = url;
-  // Somebody may take the URL for a place to write secrets.
-  const place = username === '' && password === '' ? url.href : 's3://…';
+  const place = redactUrl(url.href);
   if (bucket === '' || `${username}${password}${port}${hash}` !== '') {
     throw new Error(`${place}: a place in a bucket is written as s3://bucket/prefix`);
   }
   const unknown = [...searchParams.keys()].find((name) => !PARAMETERS.has(name));
   if (unknown !== undefined) {
-    throw new Error(`${place}: ${unknown} is none of the parameters ${[...PARAMETERS].join(', ')}`);
+    // A name that redaction removed may be part of a secret.
+    const name = place.includes(`${unknown}=`) ? unknown : '***';
+    throw new Error(`${place}: ${name} is none of the parameters ${[...PARAMETERS].join(', ')}`);
   }
   const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION, AWS_DEFAULT_REGION, AWS_CA_BUNDLE } = environment;
   const endpoint = searchParams.get('endpoint') || AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || undefined;
   if (endpoint !== undefined && !/^https?:$/.test(URL.parse(endpoint)?.protocol ?? '')) {
-    throw new Error(`${place}: its endpoint ${JSON.stringify(endpoint)} does not begin with http:// or https://`);
+    throw new Error(
+      `${place}: its endpoint ${JSON.stringify(redactUrl(endpoint))} is not a URL, or does not begin with http:// or https://`,
+    );
   }
   const region = searchParams.get('region') || AWS_REGION || AWS_DEFAULT_REGION || undefined;
   // Few servers but Amazon's have a name in DNS for each bucket, and few insist on it.
@@ -45,7 +50,8 @@ export function readS3Settings(url: URL, environment: NodeJS.ProcessEnv): S3Sett
     bucket,
     prefix: prefixOf(url),
     region: region ?? (endpoint === undefined ? undefined : REGION_ELSEWHERE),
-    endpoint,
+    // Requests are signed, so user info has no effect. The SDK's errors could quote it.
+    endpoint: endpoint?.replace(/^([^/]*\/\/)[^/?#]*@/, '$1'),
     isPathStyle: addressing === 'path',
     caFile: AWS_CA_BUNDLE || undefined,
   };
@@ -56,6 +62,6 @@ function prefixOf({ href, pathname }: URL): string {
   try {
     return path === '' ? '' : `${decodeURIComponent(path)}/`;
   } catch (error) {
-    throw new Error(`${href}: a percent sign is written as %25`, { cause: error });
+    throw new Error(`${redactUrl(href)}: a percent sign is written as %25`, { cause: error });
   }
 }
