@@ -22,6 +22,13 @@ export function readBackupKey(path: string): BackupKey {
   return { bytes, id: createHash('sha256').update(new Uint8Array(id)).digest('hex').slice(0, 16) };
 }
 
+/** Reads a key for new backups. An empty key protects nothing; readBackupKey accepts one only so that existing backups stay readable. */
+export function readEncryptionKey(path: string): BackupKey {
+  const key = readBackupKey(path);
+  if (key.bytes.length > 0) return key;
+  throw new Error(`the key in ${path} is empty apart from line ends: create one with \`head -c 32 /dev/urandom\``);
+}
+
 export function keyId(key: BackupKey | undefined): string {
   return key?.id ?? 'plain';
 }

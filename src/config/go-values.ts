@@ -41,12 +41,14 @@ const NANOSECONDS_PER_UNIT: Readonly<Record<string, bigint>> = {
   s: 1_000_000_000n,
   m: 60_000_000_000n,
   h: 3_600_000_000_000n,
+  // Go has no such unit. Retention periods are naturally written in days.
+  d: 86_400_000_000_000n,
 };
-const DURATION = /^([+-]?)((?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+)$/;
-const DURATION_PART = /(\d*)\.?(\d*)(ns|us|\u00b5s|\u03bcs|ms|s|m|h)/g;
+const DURATION = /^([+-]?)((?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h|d))+)$/;
+const DURATION_PART = /(\d*)\.?(\d*)(ns|us|\u00b5s|\u03bcs|ms|s|m|h|d)/g;
 const INT64_MAX = 2n ** 63n - 1n;
 
-/** Milliseconds of a duration such as 1h2m3.5s, -20ms or 0; undefined also beyond 292 years. */
+/** Milliseconds of a duration such as 1h2m3.5s, 7d, -20ms or 0; undefined also beyond 292 years. */
 export function parseGoDurationMs(text: string): number | undefined {
   if (/^[+-]?0$/.test(text)) return 0;
   const match = DURATION.exec(text);

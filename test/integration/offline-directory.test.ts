@@ -65,6 +65,14 @@ test.each([['quorate', startQuorate], ...(available ? [['etcd', startEtcd] as co
       directories: [{ directory: dataDir, revision: Number(before.revision) }],
       newest: [dataDir],
     });
+    const partial = await runQuorate('inspect', dataDir, join(dir, 'none'));
+    expect([partial.exitCode, partial.out]).toEqual([
+      1,
+      expect.stringContaining('cannot tell which is newest: 1 of 2'),
+    ]);
+    expect(JSON.parse((await runQuorate('inspect', dataDir, join(dir, 'none'), '-w', 'json')).out)).toMatchObject({
+      newest: [],
+    });
     expect(contentsOf(dataDir)).toEqual(bytes);
     expect(readdirSync(dir).sort()).toEqual(
       readdirSync(dir)

@@ -59,6 +59,11 @@ class S3Store implements ObjectStore {
     }
   }
 
+  async exists({ signal }: StoreCall): Promise<boolean> {
+    const first = await listObjects(this.#requests, '', signal).next();
+    return first.done !== true;
+  }
+
   close(): Promise<void> {
     return this.#requests.close();
   }

@@ -3,10 +3,12 @@ import type { CommandModule, Options } from 'yargs';
 import { readBackupKey, type BackupKey } from '../../backup/key.ts';
 import type { ObjectStore } from '../../backup/object-store.ts';
 import { openObjectStore } from '../../backup/open-store.ts';
+import { redactUrl } from '../../backup/redact-url.ts';
 import type { Target } from '../../backup/target.ts';
 import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
+import { parseTimeMs } from './parse-time.ts';
 import type { BackedUpState, Restored } from './restore-backup.ts';
 
 const KEY_OPTION: Options = {
@@ -43,6 +45,7 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
           const { backupsText, listBackups } = await import('./list-backups.ts');
           const check = args['check'] === true;
           const lines = await listBackups({ store, key: backupKeyOf(args), check });
+          if (lines.length === 0) await checkEmpty(store, text(args, 'url'), check);
           isWhole = !check || lines.every(({ state }) => state === 'ok');
           return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
         }),
@@ -50,6 +53,13 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
       ended(isWhole ? exitCode : 1);
     },
   };
+}
+
+/** An empty result is a success only for a location that exists, and only if the caller did not ask to verify a backup. */
+async function checkEmpty(store: ObjectStore, url: string, check: boolean): Promise<void> {
+  if (check || (await store.exists?.({ signal: new AbortController().signal })) === false) {
+    throw new Error(`no backup found at ${redactUrl(url)}: check the URL, and that its volume is mounted`);
+  }
 }
 
 const RESTORE_OPTIONS: Record<string, Options> = {
@@ -89,6 +99,10 @@ function restoring(
             const exact = args['exact'] === true;
             const key = backupKeyOf(args);
             const restored = await restoreBackup({ ...member, store, key, target, exact, access: await access() });
+            if (target.timeMs !== undefined && target.timeMs > Date.now()) {
+              const time = new Date(target.timeMs).toISOString();
+              output.error(`Warning: --at-time ${time} is in the future: check the date and the time zone`);
+            }
             return restoredText(restored, member.dataDir);
           });
         }),
@@ -120,23 +134,23 @@ function backupKeyOf(args: Args): BackupKey | undefined {
   return file === '' ? undefined : readBackupKey(file);
 }
 
+/** An option without a value is an error. It usually comes from an unset shell variable, and must not select the newest state. */
 function targetOf(args: Args): Target {
-  const revision = args['at-revision'];
-  const time = text(args, 'at-time');
   const generation = text(args, 'generation');
-  if (revision === undefined && time === '') return { generation };
-  if (revision !== undefined && time !== '')
-    throw new BadArguments('only one of --at-revision and --at-time can be set');
-  if (revision === undefined) return { generation, timeMs: momentOf(time) };
+  const [hasRevision, hasTime] = ['at-revision' in args, 'at-time' in args];
+  if (hasRevision && hasTime) throw new BadArguments('only one of --at-revision and --at-time can be set');
+  if (hasTime) return { generation, timeMs: timeMsOf(text(args, 'at-time')) };
+  if (!hasRevision) return { generation };
+  const revision = args['at-revision'];
   if (typeof revision === 'number' && Number.isSafeInteger(revision) && revision > 0) return { generation, revision };
   throw new BadArguments('invalid argument for --at-revision: a whole number above 0');
 }
 
-/** Without a time zone it would be another moment on another machine. */
-function momentOf(time: string): number {
-  const timeMs = /T.*(Z|[+-]\d\d:\d\d)$/.test(time) ? Date.parse(time) : NaN;
-  if (!Number.isNaN(timeMs)) return timeMs;
+function timeMsOf(time: string): number {
+  const timeMs = parseTimeMs(time);
+  if (timeMs !== undefined) return timeMs;
   throw new BadArguments(
-    `invalid argument ${JSON.stringify(time)} for --at-time: a time with its zone, as 2026-12-17T17:45:00Z`,
+    `invalid argument ${JSON.stringify(time)} for --at-time: expected a valid date and time with its zone, ` +
+      'such as 2026-12-17T17:45:00Z or "2026-12-17 23:15:00 +0530"',
   );
 }

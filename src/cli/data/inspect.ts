@@ -14,7 +14,7 @@ export interface InspectedDirectory {
 
 export interface Inspection {
   readonly directories: readonly InspectedDirectory[];
-  /** More than one where they are equally new; none where they cannot be compared. */
+  /** More than one where they are equally new; none if any is unreadable, or if they belong to different clusters. */
   readonly newest: readonly string[];
 }
 
@@ -39,6 +39,8 @@ export async function inspect(dirs: readonly string[], access: DirectoryAccess):
 /** As members judge each other's logs when they elect a leader: the later term, then the longer log. */
 function newestOf(directories: readonly InspectedDirectory[]): readonly string[] {
   const read = directories.flatMap(({ dir, found }) => (typeof found === 'string' ? [] : [{ dir, ...found }]));
+  // The unreadable directory may be the newest one.
+  if (read.length < directories.length) return [];
   if (new Set(read.map(({ clusterId }) => clusterId)).size !== 1) return [];
   const sorted = read.sort((a, b) => b.term - a.term || b.index - a.index);
   return sorted
@@ -51,9 +53,11 @@ export async function inspectionText({ directories, newest }: Inspection, format
   const head = ['DIRECTORY', 'MEMBER', 'CLUSTER', 'TERM', 'INDEX', 'COMMITTED', 'REVISION', 'MEMBERS'];
   const rows = directories.flatMap(({ dir, found }) => (typeof found === 'string' ? [] : [[dir, ...cells(found)]]));
   const problems = directories.flatMap(({ found }) => (typeof found === 'string' ? [found] : []));
-  return [...(rows.length > 0 ? [await textTable(head, rows)] : []), ...problems, verdict(newest, rows.length)].join(
-    '\n',
-  );
+  return [
+    ...(rows.length > 0 ? [await textTable(head, rows)] : []),
+    ...problems,
+    verdict(newest, rows.length, problems.length),
+  ].join('\n');
 }
 
 function cells(found: DirectorySummary): string[] {
@@ -62,8 +66,11 @@ function cells(found: DirectorySummary): string[] {
   return [who, clusterId, ...[term, index, commitIndex, revision].map(String), members.join(', ')];
 }
 
-function verdict(newest: readonly string[], readable: number): string {
+function verdict(newest: readonly string[], readable: number, unreadable: number): string {
   if (readable === 0) return 'no directory could be read';
+  if (unreadable > 0) {
+    return `cannot tell which is newest: ${unreadable} of ${readable + unreadable} directories could not be read; fix that, or leave them out`;
+  }
   const [first, ...others] = newest;
   if (first === undefined) return 'these are directories of different clusters: none is newer than another';
   return others.length === 0 ? `newest: ${first}` : `equally new: ${newest.join(', ')}`;

@@ -48,6 +48,8 @@ describe('durations', () => {
     ['5s', 5_000],
     ['10m', 600_000],
     ['2h', 7_200_000],
+    ['7d', 604_800_000],
+    ['1.5d1h', 133_200_000],
     ['1h2m3.5s', 3_723_500],
     ['1.5h30m.5s', 7_200_500],
     ['100us', 0.1],
@@ -60,7 +62,7 @@ describe('durations', () => {
     ['2562047h', 9_223_369_200_000],
   ])('%s', (text, ms) => expect(parseGoDurationMs(text)).toBeCloseTo(ms, 9));
 
-  test.each(['', '5', '5 s', 's', '.s', '1d', '1h-2m', 'abc', '1e3s', '2562048h', '--1s', '5S'])('%j is none', (text) =>
+  test.each(['', '5', '5 s', 's', '.s', '1w', '1h-2m', 'abc', '1e3s', '2562048h', '--1s', '5S'])('%j is none', (text) =>
     expect(parseGoDurationMs(text)).toBeUndefined(),
   );
 

@@ -211,7 +211,8 @@ describe.skipIf(!HAS_ETCD)('the flag parser', () => {
     '1µs',
     '1μs',
     '1ns',
-    '1d',
+    // Not 1d, which only quorate accepts.
+    '1w',
     '1S',
     '',
     's',
