@@ -232,6 +232,10 @@ function warningsOf(values: OptionValues, config: ServerConfig): ConfigWarning[]
     if (use !== undefined || support === 'removed') {
       warnings.push({ message: 'deprecated flag', fields: { flag: `--${alias}`, ...(use !== undefined && { use }) } });
     }
+    if (values.isSetUnderBothNames(name)) {
+      const message = `--${alias} and --${name} are both set; using the value of --${alias}. Set only --${name}`;
+      warnings.push({ message, fields: secret === true ? {} : { value: text } });
+    }
     if (support === 'noEffect' && type !== 'ignored' && differsFromDefault(values, name)) {
       const value = secret === true ? {} : { value: text };
       warnings.push({ message: 'flag has no effect', fields: { flag: `--${alias}`, ...value } });

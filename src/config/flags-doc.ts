@@ -20,6 +20,7 @@ quorate takes etcd's flags under etcd's names, with etcd's defaults and rules. T
 
 - \`--name=value\`, \`--name value\` or \`-name value\`; a boolean also bare. Given twice, the last one wins. Anything that is no
   flag is an error.
+- An option that is set under both its present and its former \`experimental-\` name takes the value of the former name, with a warning.
 - Each flag has a variable, \`${variableOf('data-dir')}\` for \`--data-dir\`. A flag and its variable both set is an error, even
   if they say the same. Unknown \`ETCD_\` variables are warned about.
 - \`--config-file\` (or \`${variableOf('config-file')}\`) names a YAML or JSON file; all other flags and variables are then ignored.

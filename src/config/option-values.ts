@@ -1,6 +1,6 @@
 /** The options that one source sets; the table's defaults for all others. */
 import { must } from '../base/assert.ts';
-import { ConfigError, invalidValue } from './config-error.ts';
+import { invalidValue } from './config-error.ts';
 import { valueFromText, ValueProblem } from './option-value.ts';
 import { type AnyOptionValue, findOption, type OptionName, type OptionValue, specOf } from './options.ts';
 
@@ -15,16 +15,22 @@ export interface Setting {
 
 export class OptionValues {
   readonly #settings = new Map<OptionName, Setting>();
+  /** Options that are set under both their present and a former name. */
+  readonly #setTwice = new Set<OptionName>();
 
-  /** Throws ConfigError where the option is set under its present and a former name: nobody could tell which of them counts. */
+  /** If both names of an option are set, the former name wins in either order, as in quorate 0.1.0. */
   set(setting: Setting): void {
     const { name, current } = must(findOption(setting.alias), `option ${setting.alias}`);
     const previous = this.#settings.get(name);
     if (previous !== undefined && current !== (previous.alias === name)) {
-      const former = current ? previous.alias : setting.alias;
-      throw new ConfigError(`cannot set --${former} and --${name} at the same time, please use --${name} only`);
+      this.#setTwice.add(name);
+      if (current) return;
     }
     this.#settings.set(name, setting);
+  }
+
+  isSetUnderBothNames(name: OptionName): boolean {
+    return this.#setTwice.has(name);
   }
 
   isSet(name: OptionName): boolean {

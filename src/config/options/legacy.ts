@@ -59,7 +59,7 @@ export const REMOVED_OPTIONS = [
     name: 'v2-deprecation',
     type: 'string',
     default: 'write-only',
-    choices: ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'],
+    choices: ['not-yet', 'write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'],
     support: 'noEffect',
     help: 'How the store of the v2 API was to be retired.',
   },

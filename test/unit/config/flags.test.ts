@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { config, failure, fileFailure, parse, warnings } from './run.ts';
+import { config, failure, FILE, parse, warnings } from './run.ts';
 
 describe('the forms of a flag', () => {
   test.each(['--name=n1', '--name n1', '-name n1', '-name=n1'])('%s', (flags) => expect(config(flags).name).toBe('n1'));
@@ -115,17 +115,23 @@ describe('former names', () => {
     });
   });
 
-  test('cannot stand beside the current one, wherever either is set', () => {
-    const line =
-      'cannot set --experimental-warning-apply-duration and --warning-apply-duration at the same time, ' +
-      'please use --warning-apply-duration only';
+  test('win over the current one with a warning, wherever either is set', () => {
     const former = '--experimental-warning-apply-duration=1s';
     const current = '--warning-apply-duration=2s';
-    expect(failure(`${former} ${current}`)).toEqual({ kind: 'error', line, exitCode: 1 });
-    expect(failure(`${current} ${former}`).line).toBe(line);
-    expect(failure(current, { ETCD_EXPERIMENTAL_WARNING_APPLY_DURATION: '1s' }).line).toBe(line);
-    expect(fileFailure('warning-apply-duration: 1\nexperimental-warning-apply-duration: 1')).toBe(line);
-    expect(config(`${former} ${former}`).warningApplyMs).toBe(1000);
+    const file = 'experimental-warning-apply-duration: 1000000000\nwarning-apply-duration: 2000000000';
+    for (const result of [
+      parse(`${former} ${current}`),
+      parse(`${current} ${former}`),
+      parse(current, { ETCD_EXPERIMENTAL_WARNING_APPLY_DURATION: '1s' }),
+      parse(former, { ETCD_WARNING_APPLY_DURATION: '2s' }),
+      parse(`--config-file=${FILE}`, {}, file),
+    ]) {
+      expect(result).toMatchObject({
+        config: { warningApplyMs: 1000 },
+        warnings: [{ message: 'deprecated flag' }, { message: expect.stringContaining('are both set') as string }],
+      });
+    }
+    expect(warnings(`${former} ${former}`)).toHaveLength(1);
   });
 
   test('of what etcd 3.7 has dropped keep working, with one warning', () => {
@@ -145,12 +151,15 @@ describe('former names', () => {
     ]);
   });
 
-  test('--v2-deprecation takes what etcd 3.7 takes', () => {
-    expect(failure('--v2-deprecation=not-yet')).toMatchObject({
+  test('--v2-deprecation takes what etcd 3.5 and 3.7 take, with a warning', () => {
+    expect(failure('--v2-deprecation=never')).toMatchObject({
       exitCode: 2,
-      line: expect.stringContaining('invalid value "not-yet" for flag --v2-deprecation') as string,
+      line: expect.stringContaining('invalid value "never" for flag --v2-deprecation') as string,
     });
-    for (const stage of ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone']) {
+    for (const stage of ['not-yet', 'write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone']) {
+      expect(warnings(`--v2-deprecation=${stage}`)).toMatchObject([
+        { message: expect.stringContaining('is deprecated') as string },
+      ]);
       expect(config(`--v2-deprecation=${stage}`).name).toBe('default');
     }
   });
