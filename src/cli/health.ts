@@ -5,6 +5,9 @@ import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { isIPv6 } from 'node:net';
 import { join, resolve as resolvePath } from 'node:path';
+import { DEFAULT_CIPHERS } from 'node:tls';
+import { splitZone } from '../base/ip-address.ts';
+import { allowingWeakKeys } from '../base/tls-ciphers.ts';
 import { parseCommandLine } from '../config/command-line.ts';
 import type { NamedFile } from '../ports/tls-settings.ts';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -22,6 +25,8 @@ export interface HealthAnswer {
 interface Question {
   /** `http://host:port/path`, or https. */
   readonly url: string;
+  /** To connect to instead of the URL's host: an IPv6 address with its zone. */
+  readonly host?: string;
   readonly socketPath?: string;
   /** To show, should the server ask for a certificate. */
   readonly certFile?: NamedFile;
@@ -30,8 +35,9 @@ interface Question {
 
 /** The server at a URL; one without a path is asked for /readyz. */
 export function healthAt(url: string): Promise<HealthAnswer> {
-  const { origin, pathname } = new URL(url);
-  return ask({ url: `${origin}${pathname === '/' ? PATH : pathname}` });
+  const target = splitZone(url);
+  const { origin, pathname } = new URL(target.url);
+  return ask({ ...target, url: `${origin}${pathname === '/' ? PATH : pathname}` });
 }
 
 /**
@@ -81,14 +87,14 @@ function questionFor(config: ServerConfig): Question {
   };
 }
 
-function placeToAsk(address: UrlAddress): Pick<Question, 'url' | 'socketPath'> {
+function placeToAsk(address: UrlAddress): Pick<Question, 'url' | 'host' | 'socketPath'> {
   const scheme = address.secure ? 'https' : 'http';
   if (address.kind === 'unix') return { url: `${scheme}://localhost${PATH}`, socketPath: address.path };
   const host = ['', '0.0.0.0', '::'].includes(address.host) ? '127.0.0.1' : address.host;
-  return { url: `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${address.port}${PATH}` };
+  return splitZone(`${scheme}://${isIPv6(host) ? `[${host.replace('%', '%25')}]` : host}:${address.port}${PATH}`);
 }
 
-function ask({ url, socketPath, certFile, keyFile }: Question): Promise<HealthAnswer> {
+function ask({ url, host, socketPath, certFile, keyFile }: Question): Promise<HealthAnswer> {
   return new Promise((resolve) => {
     const failed = (error: Error): void => resolve({ isHealthy: false, text: `${url}: ${error.message}` });
     const options = {
@@ -96,6 +102,8 @@ function ask({ url, socketPath, certFile, keyFile }: Question): Promise<HealthAn
       agent: false,
       // What is asked is whether it serves, not who it is.
       rejectUnauthorized: false,
+      ciphers: allowingWeakKeys(DEFAULT_CIPHERS),
+      ...(host !== undefined && { hostname: host }),
       ...(socketPath !== undefined && { socketPath }),
       ...(certFile !== undefined && { cert: readFileSync(certFile.path) }),
       ...(keyFile !== undefined && { key: readFileSync(keyFile.path) }),

@@ -12,7 +12,7 @@ interface AddressBase {
 
 export interface TcpAddress extends AddressBase {
   readonly kind: 'tcp';
-  /** Without the brackets of an IPv6 address; may be empty. */
+  /** Without the brackets of an IPv6 address, and with its zone as sockets take it (`fe80::1%eth0`); may be empty. */
   readonly host: string;
   /** 0: any free one. */
   readonly port: number;
@@ -62,16 +62,30 @@ function parseTcp(scheme: string, rest: string): TcpAddress {
   const [, authority = '', path = ''] = /^([^/?#]*)(.*)$/s.exec(rest) ?? [];
   if (path !== '') throw new UrlProblem('nothing may follow the port, not even a slash');
   const match = HOST_PORT.exec(authority);
-  if (match === null || /[\s@%]/.test(authority)) throw new UrlProblem('it must have the form scheme://host:port');
+  if (match === null || /[\s@]/.test(authority) || match[2]?.includes('%') === true) {
+    throw new UrlProblem('it must have the form scheme://host:port');
+  }
   const port = Number(match[3] === '' ? NaN : match[3]);
   if (!(port <= PORT_MAX)) throw new UrlProblem(`the port must be a number from 0 to ${PORT_MAX}`);
   return {
     kind: 'tcp',
     text: `${scheme}://${authority}`,
     secure: scheme === 'https',
-    host: match[1] ?? match[2] ?? '',
+    host: match[1] === undefined ? (match[2] ?? '') : decodeZone(match[1]),
     port,
   };
+}
+
+/** A URL writes the % before a zone as %25. Node finds the interface by its name only, not by its index. */
+function decodeZone(address: string): string {
+  if (!address.includes('%')) return address;
+  const host = address.replace('%25', '%');
+  if (host === address || isIP(host) !== 6 || /%\d+$/.test(host)) {
+    throw new UrlProblem(
+      'a zone must be %25 and an interface name of letters, digits, dots and hyphens, as in http://[fe80::1%25eth0]:2380',
+    );
+  }
+  return host;
 }
 
 /** Comma-separated URLs, sorted, each once; none for an empty text. Throws UrlProblem. */

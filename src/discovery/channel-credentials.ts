@@ -1,6 +1,7 @@
 /** What gRPC clients of ours show and trust. */
-import { createSecureContext } from 'node:tls';
+import { createSecureContext, DEFAULT_CIPHERS } from 'node:tls';
 import { credentials, type ChannelCredentials } from '@grpc/grpc-js';
+import { allowingWeakKeys } from '../base/tls-ciphers.ts';
 
 export interface ClientFiles {
   /** null: those that the system trusts. */
@@ -13,10 +14,10 @@ export interface ClientFiles {
 /** As in Go, each certificate of `roots` vouches for what it has signed, also where another authority has signed it itself. */
 export function channelCredentials({ roots, key, cert, skipVerify }: ClientFiles): ChannelCredentials {
   const verify = { rejectUnauthorized: !skipVerify };
-  if (roots === null) return credentials.createSsl(null, key, cert, verify);
+  const trusted = roots === null ? {} : { ca: roots, allowPartialTrustChain: true };
   const own = { ...(key !== null && { key }), ...(cert !== null && { cert }) };
   return credentials.createFromSecureContext(
-    createSecureContext({ ca: roots, ...own, allowPartialTrustChain: true }),
+    createSecureContext({ ...trusted, ...own, ciphers: allowingWeakKeys(DEFAULT_CIPHERS) }),
     verify,
   );
 }

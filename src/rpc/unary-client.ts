@@ -4,6 +4,7 @@ import http2, { type ClientHttp2Session, type ClientHttp2Stream } from 'node:htt
 import type { LookupFunction } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { receivedError, type Code } from '../base/etcd-error.ts';
+import { splitZone } from '../base/ip-address.ts';
 import type { Clock } from '../ports/clock.ts';
 
 export interface UnaryClientOptions {
@@ -42,7 +43,7 @@ export class UnaryClient {
 
   /** `url`: http or https. Rejects with the EtcdError that was answered, or with an Error if nothing was. */
   async call(url: string, call: UnaryRequest): Promise<Uint8Array> {
-    const kept = this.#session(new URL(url).origin);
+    const kept = this.#session(url);
     kept.calls++;
     kept.cancelIdle();
     try {
@@ -61,21 +62,24 @@ export class UnaryClient {
     this.#sessions.clear();
   }
 
-  #session(origin: string): Kept {
-    const known = this.#sessions.get(origin);
+  #session(url: string): Kept {
+    const { url: plainUrl, ...zoned } = splitZone(url);
+    const { origin } = new URL(plainUrl);
+    const key = `${origin} ${zoned.host ?? ''}`;
+    const known = this.#sessions.get(key);
     if (known !== undefined && !known.session.closed && !known.session.destroyed) return known;
     const { tls, lookup } = this.#options;
     const secure = origin.startsWith('https:') ? { ...tls?.(), ALPNProtocols: ['h2'] } : {};
-    const session = http2.connect(origin, { ...secure, ...(lookup && { lookup }) });
+    const session = http2.connect(origin, { ...secure, ...zoned, ...(lookup && { lookup }) });
     session.unref();
     const kept: Kept = { session, calls: 0, cancelIdle: () => {} };
     // The calls on it learn of it by themselves.
     session.on('error', () => {});
     session.on('close', () => {
       kept.cancelIdle();
-      if (this.#sessions.get(origin) === kept) this.#sessions.delete(origin);
+      if (this.#sessions.get(key) === kept) this.#sessions.delete(key);
     });
-    this.#sessions.set(origin, kept);
+    this.#sessions.set(key, kept);
     return kept;
   }
 

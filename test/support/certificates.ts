@@ -31,6 +31,8 @@ export interface CertificateOptions {
   readonly extensions?: readonly x509.Extension[];
   /** Of its signature. */
   readonly hash?: 'SHA-1' | 'SHA-256';
+  /** Of an RSA key; without, the key is ECDSA. */
+  readonly rsaBits?: number;
   /** Named like its authority, and without a word on which key signed it. */
   readonly isSelfIssued?: boolean;
 }
@@ -154,7 +156,7 @@ export class Authority {
   async issue(name: string, options: CertificateOptions = {}): Promise<Issued> {
     const { hosts = ['127.0.0.1'], usages = ['server', 'client'], days = 2, serial = newSerial() } = options;
     const commonName = options.commonName ?? name;
-    const keys = await newKeys();
+    const keys = await newKeys(options.rsaBits);
     const { keyEncipherment, dataEncipherment } = x509.KeyUsageFlags;
     const names = hosts.map((value) => ({ type: isIP(value) === 0 ? ('dns' as const) : ('ip' as const), value }));
     const certificate = await x509.X509CertificateGenerator.create({
@@ -207,8 +209,10 @@ function extendedUsages(usages: readonly Usage[]): x509.ExtendedKeyUsageExtensio
   return new x509.ExtendedKeyUsageExtension(usages.map((usage) => USAGES[usage]));
 }
 
-function newKeys(): Promise<webcrypto.CryptoKeyPair> {
-  return webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
+function newKeys(rsaBits?: number): Promise<webcrypto.CryptoKeyPair> {
+  const rsa = { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256', publicExponent: Uint8Array.of(1, 0, 1) };
+  const algorithm = rsaBits === undefined ? ALGORITHM : { ...rsa, modulusLength: rsaBits };
+  return webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
 }
 
 /** Positive, and without a zero in front. */

@@ -1,5 +1,5 @@
 /** Whether a certificate is for the address that its owner connects from, as etcd asks of its peers (etcd-behaviour §5.1). */
-import { plainAddress } from '../../base/ip-address.ts';
+import { plainAddress, withoutZone } from '../../base/ip-address.ts';
 import { messageOf } from '../../base/thrown.ts';
 import type { X509Certificate } from 'node:crypto';
 import { Resolver } from 'node:dns/promises';
@@ -40,7 +40,7 @@ export async function whyNotFrom(
 ): Promise<string | undefined> {
   const subjects = namesOf(certificate);
   if (subjects.addresses.length === 0 && subjects.names.length === 0) return undefined;
-  const plain = plainAddress(address);
+  const plain = withoutZone(plainAddress(address));
   if (certificate.checkIP(plain) !== undefined) return undefined;
   if (subjects.names.length === 0) return hostMismatch(certificate, plain);
   const failures: string[] = [];

@@ -1,6 +1,7 @@
 /** What is asked of the other side's certificate beyond what TLS itself verifies. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
+import { withoutZone } from '../../base/ip-address.ts';
 import type { TlsSettings } from '../../ports/tls-settings.ts';
 import { serialKey } from './revocation-list.ts';
 
@@ -8,7 +9,7 @@ import { serialKey } from './revocation-list.ts';
 const HOST_OPTIONS = { subject: 'never', wildcards: true, partialWildcards: false } as const;
 
 export function isFor(certificate: X509Certificate, host: string): boolean {
-  if (isIP(host) !== 0) return certificate.checkIP(host) !== undefined;
+  if (isIP(host) !== 0) return certificate.checkIP(withoutZone(host)) !== undefined;
   return certificate.checkHost(host, HOST_OPTIONS) !== undefined;
 }
 

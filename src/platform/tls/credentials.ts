@@ -1,6 +1,7 @@
 /** Certificates, keys and authorities as Node's TLS takes them, checked one by one so that an error names the file. */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import tls, { type SecureContextOptions } from 'node:tls';
+import { allowingWeakKeys } from '../../base/tls-ciphers.ts';
 import type { KeyPairFiles, NamedFile, TlsSettings } from '../../ports/tls-settings.ts';
 import { FileBacked, FileProblem } from './file-backed.ts';
 
@@ -13,6 +14,8 @@ export type TlsCredentials = Omit<SecureContextOptions, 'ca'> & {
 };
 
 export interface CredentialEvents {
+  /** For each certificate in the files, whenever they are read. */
+  readonly onCertificate: (certificate: X509Certificate, file: NamedFile) => void;
   readonly onReload: () => void;
   readonly onProblem: (problem: FileProblem) => void;
 }
@@ -24,16 +27,26 @@ const PEM_CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]*-----END (
 export function fileBackedCredentials(
   settings: TlsSettings,
   pair: KeyPairFiles | undefined,
-  events: CredentialEvents,
+  { onCertificate, ...events }: CredentialEvents,
 ): FileBacked<TlsCredentials> {
   const { authorities } = settings;
   const pairFiles = pair === undefined ? [] : [pair.certificate, pair.key];
+  const files = authorities === undefined ? pairFiles : [...pairFiles, authorities];
   return new FileBacked({
-    files: authorities === undefined ? pairFiles : [...pairFiles, authorities],
+    files,
     make: (contents) => {
       const [cert, key] = pair === undefined ? [] : contents;
       if (pair !== undefined && cert !== undefined && key !== undefined) checkPair(pair, cert, key);
       const ca = authorities === undefined ? systemAuthorities() : certificatesIn(authorities, contents.at(-1));
+      for (const [at, file] of files.entries()) {
+        if (file === pair?.key) continue;
+        for (const block of pemCertificates(contents[at])) {
+          onCertificate(
+            attempt(file, () => new X509Certificate(block)),
+            file,
+          );
+        }
+      }
       return { ...protocolOptions(settings), cert, key, ca };
     },
     ...events,
@@ -44,7 +57,7 @@ function protocolOptions({ versionMin, versionMax, ciphers }: TlsSettings): Secu
   return {
     minVersion: versionMin,
     ...(versionMax !== undefined && { maxVersion: versionMax }),
-    ciphers: ciphers ?? preferred(tls.DEFAULT_CIPHERS),
+    ciphers: allowingWeakKeys(ciphers ?? preferred(tls.DEFAULT_CIPHERS)),
     // An authority need not be one that signed itself.
     allowPartialTrustChain: true,
   };
@@ -63,14 +76,20 @@ function checkPair(pair: KeyPairFiles, cert: Buffer, key: Buffer): void {
     const { flag, path } = pair.certificate;
     throw new FileProblem(pair.key, `it is not the key of the certificate in ${flag}=${path}`);
   }
-  attempt(pair.certificate, () => tls.createSecureContext({ cert, key }));
+  attempt(pair.certificate, () =>
+    tls.createSecureContext({ cert, key, ciphers: allowingWeakKeys(tls.DEFAULT_CIPHERS) }),
+  );
 }
 
 function certificatesIn(file: NamedFile, content: Buffer | undefined): string[] {
-  const blocks = content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
+  const blocks = pemCertificates(content);
   if (blocks.length === 0) throw new FileProblem(file, 'it holds no certificate in PEM');
   for (const block of blocks) attempt(file, () => new X509Certificate(block));
   return blocks;
+}
+
+function pemCertificates(content: Buffer | undefined): string[] {
+  return content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
 }
 
 /** undefined: those that come with Node. */

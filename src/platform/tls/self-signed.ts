@@ -1,8 +1,9 @@
 /** A certificate that nobody vouches for, for --auto-tls and --peer-auto-tls: it encrypts, and proves nothing. */
-import { X509Certificate, webcrypto } from 'node:crypto';
+import { X509Certificate, createPrivateKey, webcrypto } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isIP } from 'node:net';
+import { withoutZone } from '../../base/ip-address.ts';
 import type { KeyPairFiles, SelfSigned } from '../../ports/tls-settings.ts';
 
 const YEAR_MS = 365 * 24 * 3600 * 1000;
@@ -16,20 +17,32 @@ export interface SelfSignedResult {
   readonly validTo: Date;
 }
 
-/** Puts the certificate and its key where `files` says. */
+/**
+ * Puts the certificate and its key where `files` says. A pair that has expired, or that a crash left empty, truncated or mismatched, is
+ * replaced: peers and clients do not verify it.
+ */
 export async function ensureSelfSigned(files: KeyPairFiles, wanted: SelfSigned, now: Date): Promise<SelfSignedResult> {
   const { certificate, key } = files;
   if (existsSync(certificate.path) && existsSync(key.path)) {
-    const { validToDate: validTo } = new X509Certificate(readFileSync(certificate.path));
-    if (validTo > now) return { isNew: false, validTo };
+    const validTo = expiryOf(readFileSync(certificate.path), readFileSync(key.path));
+    if (validTo !== undefined && validTo > now) return { isNew: false, validTo };
   }
   const validTo = new Date(now.getTime() + wanted.validityYears * YEAR_MS);
   const made = await makeSelfSigned(wanted, now, validTo);
   mkdirSync(dirname(certificate.path), { recursive: true, mode: DIR_MODE });
-  // The key first: a certificate without its key would be taken for a complete pair.
   writeFileSync(key.path, made.key, { mode: KEY_MODE });
   writeFileSync(certificate.path, made.certificate);
   return { isNew: true, validTo };
+}
+
+/** undefined: the two are not a usable pair. */
+function expiryOf(certificatePem: Buffer, keyPem: Buffer): Date | undefined {
+  try {
+    const certificate = new X509Certificate(certificatePem);
+    return certificate.checkPrivateKey(createPrivateKey(keyPem)) ? certificate.validToDate : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 async function makeSelfSigned(
@@ -52,7 +65,10 @@ async function makeSelfSigned(
       new x509.KeyUsagesExtension(usages.digitalSignature | usages.keyEncipherment | usages.keyCertSign, true),
       new x509.ExtendedKeyUsageExtension(isForDialing ? [serverAuth, clientAuth] : [serverAuth]),
       new x509.SubjectAlternativeNameExtension(
-        [...new Set(hosts)].map((value) => ({ type: isIP(value) === 0 ? ('dns' as const) : ('ip' as const), value })),
+        [...new Set(hosts.map(withoutZone))].map((value) => ({
+          type: isIP(value) === 0 ? ('dns' as const) : ('ip' as const),
+          value,
+        })),
       ),
     ],
   });

@@ -5,6 +5,7 @@ import tls from 'node:tls';
 import type { LookupFunction, Server } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
+import { remoteOf } from '../../base/ip-address.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { KeyPairFiles, TlsSettings } from '../../ports/tls-settings.ts';
 import { LimitedLogger } from '../../server/limited-logger.ts';
@@ -18,6 +19,7 @@ import { CertificateRefusal, isRefusal } from './handshake-errors.ts';
 import { sendBadCertificate } from './refusal-alert.ts';
 import { isVouchedFor, SEEMS_SELF_SIGNED } from './second-look.ts';
 import { createTlsServer } from './tls-server.ts';
+import { WeakKeyLog } from './weak-key-log.ts';
 
 /** As in etcd. */
 const HANDSHAKE_TIMEOUT_MS = { client: 10_000, peer: 5_000 } as const;
@@ -48,6 +50,7 @@ export interface TlsListenerOptions {
 export class TlsEndpoint {
   readonly #options: TlsEndpointOptions;
   readonly #names: Names;
+  readonly #weakKeys: WeakKeyLog;
   /** Those of the listeners; undefined: nothing can listen. */
   readonly #listening: FileBacked<TlsCredentials> | undefined;
   readonly #dialing: FileBacked<TlsCredentials>;
@@ -62,6 +65,7 @@ export class TlsEndpoint {
   constructor(options: TlsEndpointOptions) {
     this.#options = options;
     this.#names = systemNames(options.lookup);
+    this.#weakKeys = new WeakKeyLog(options.logger);
     const { own, dialing } = options.settings;
     if (own !== undefined) this.#listening = this.#credentials(own);
     this.#dialing =
@@ -107,6 +111,7 @@ export class TlsEndpoint {
       rejectUnauthorized: settings.selfSigned === undefined,
       checkServerIdentity: (host, { raw }) => {
         const certificate = new X509Certificate(raw);
+        this.#weakKeys.check(certificate, host);
         const reason = isFor(certificate, host)
           ? whyNotAllowed(settings, certificate)
           : hostMismatch(certificate, host);
@@ -160,6 +165,7 @@ export class TlsEndpoint {
     }
     const reason = whyNotAllowed(settings, certificate) ?? this.#whyRevoked(certificate);
     if (reason !== undefined) return reason;
+    this.#weakKeys.check(certificate, remoteOf(socket));
     const address = socket.remoteAddress;
     // Who comes through a unix socket has no address.
     if (!settings.checksAddress || address === undefined) return undefined;
@@ -180,6 +186,7 @@ export class TlsEndpoint {
   #credentials(pair: KeyPairFiles | undefined): FileBacked<TlsCredentials> {
     const { settings, side, logger } = this.#options;
     return fileBackedCredentials(settings, pair, {
+      onCertificate: (certificate, { path }) => this.#weakKeys.check(certificate, path),
       onReload: () => logger.info(`${side} certificates changed: new connections use them`),
       onProblem: ({ message: error }) => {
         logger.warn(`${side} certificates changed and cannot be used: the earlier ones stay`, { error });

@@ -64,3 +64,15 @@ test.each([
   ['http://LOCALHOST:1', false],
   ['http://1.2.3:1', false],
 ])('one can listen on %s: %s', (text, bindable) => expect(isBindable(parseUrlAddress(text))).toBe(bindable));
+
+test('an IPv6 address may have a zone, which stays encoded in the advertised text', () => {
+  const text = 'http://[fe80::1%25eth0.7]:2380';
+  const address = parseUrlAddress(text);
+  expect(address).toEqual({ kind: 'tcp', text, secure: false, host: 'fe80::1%eth0.7', port: 2380 });
+  expect(isBindable(address)).toBe(true);
+});
+
+test.each(['fe80::1%eth0', 'fe80::1%25', 'fe80::1%252', 'fe80::1%25a%25b', '10.0.0.1%25eth0'])(
+  '[%s] has no valid zone',
+  (host) => expect(() => parseUrlAddress(`http://[${host}]:2380`)).toThrow('a zone must be %25 and an interface name'),
+);

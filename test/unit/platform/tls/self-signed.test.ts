@@ -1,5 +1,5 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -48,4 +48,23 @@ test('of an earlier start stays, unless it has expired', async () => {
   const later = new Date(NOW.getTime() + 366 * DAY_MS);
   expect(await ensureSelfSigned(filesIn('c'), wanted, later)).toMatchObject({ isNew: true });
   expect(read('c').serialNumber).not.toBe(first.serialNumber);
+});
+
+test.each<[string, (files: ReturnType<typeof filesIn>) => void]>([
+  ['an empty key', ({ key }) => truncateSync(key.path)],
+  ['an empty certificate', ({ certificate }) => truncateSync(certificate.path)],
+  ['a truncated key', ({ key }) => truncateSync(key.path, 100)],
+  ['a certificate of zeros', ({ certificate }) => writeFileSync(certificate.path, Buffer.alloc(600))],
+  ['the key of another pair', ({ key }) => writeFileSync(key.path, readFileSync(filesIn('other').key.path))],
+])('is replaced when a crash has left %s', async (name, damage) => {
+  const wanted = { hosts: ['127.0.0.1'], validityYears: 1, isForDialing: true };
+  for (const folder of [name, 'other']) await ensureSelfSigned(filesIn(folder), wanted, NOW);
+  damage(filesIn(name));
+  expect(await ensureSelfSigned(filesIn(name), wanted, NOW)).toMatchObject({ isNew: true });
+  expect(read(name).checkPrivateKey(createPrivateKey(readFileSync(filesIn(name).key.path)))).toBe(true);
+});
+
+test('names a link-local address without its zone', async () => {
+  await ensureSelfSigned(filesIn('zone'), { hosts: ['fe80::1%eth0'], validityYears: 1, isForDialing: true }, NOW);
+  expect(read('zone').subjectAltName).toBe('IP Address:FE80:0:0:0:0:0:0:1');
 });

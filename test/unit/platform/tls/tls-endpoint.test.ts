@@ -499,3 +499,47 @@ describe('files that cannot be used', () => {
     );
   });
 });
+
+describe('RSA keys of 1,024 bits', () => {
+  const ciphers = `${tls.DEFAULT_CIPHERS}:@SECLEVEL=0`;
+  const weakKeys = ({ logged }: Running): unknown[] =>
+    logged.filter(({ message }) => message.includes('weak RSA key')).map(({ fields }) => fields);
+
+  test.each(['TLSv1.2', 'TLSv1.3'] as const)('are accepted over %s, with one warning each', async (maxVersion) => {
+    const own = await authority.issue('weak-server', { rsaBits: 1024 });
+    const shown = await authority.issue('weak-client', { rsaBits: 1024 });
+    const running = await listen({}, {}, own);
+    for (const certificate of [shown, shown, client]) {
+      expect((await visit(running.port, certificate, { ciphers, maxVersion })).isWelcome).toBe(true);
+    }
+    expect(weakKeys(running)).toEqual([
+      { subject: 'CN=weak-server', bits: 1024, source: own.certFile },
+      { subject: 'CN=weak-client', bits: 1024, source: expect.stringContaining('127.0.0.1:') as string },
+    ]);
+  });
+
+  test('are accepted from a member that is dialled', async () => {
+    const dialled = await listen({}, {}, await authority.issue('weak-peer', { rsaBits: 1024 }));
+    const dialing = await listen();
+    const socket = tls.connect({ host: '127.0.0.1', port: dialled.port, ...dialing.endpoint.dialOptions() });
+    expect(String(await once(socket, 'data'))).toBe('welcome');
+    socket.destroy();
+    expect(weakKeys(dialing)).toEqual([{ subject: 'CN=weak-peer', bits: 1024, source: '127.0.0.1' }]);
+  });
+
+  test('are accepted when --cipher-suites leaves TLS 1.2 without a suite', async () => {
+    const own = await authority.issue('weak-server', { rsaBits: 1024 });
+    const { port } = await listen({ ciphers: 'TLS_AES_128_GCM_SHA256' }, {}, own);
+    expect((await visit(port, client, { ciphers })).isWelcome).toBe(true);
+    expect((await visit(port, client, { ciphers, maxVersion: 'TLSv1.2' })).isWelcome).toBe(false);
+  });
+
+  test('are the shortest: 768 bits are rejected, and so is a signature with SHA-1', async () => {
+    const short = await authority.issue('short', { rsaBits: 768 });
+    await expect(listen({}, {}, short)).rejects.toThrow('key too small');
+    const { port } = await listen();
+    for (const shown of [short, await authority.issue('sha1', { hash: 'SHA-1' })]) {
+      expect((await visit(port, shown, { ciphers, maxVersion: 'TLSv1.2' })).isWelcome).toBe(false);
+    }
+  });
+});
