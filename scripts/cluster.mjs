@@ -5,18 +5,20 @@ import {
   ensureBundle,
   ensureDependencies,
   ensureGenerated,
+  ignoreDebugSignal,
   node,
   root,
   serverCommand,
   serverEnvironment,
 } from './setup.mjs';
 
+ignoreDebugSignal();
 ensureDependencies();
 ensureGenerated();
 ensureBundle();
 
 const main = join(root, 'scripts', 'cluster', 'main.ts');
-const cluster = spawn(node, [main, ...process.argv.slice(2)], {
+const cluster = spawn(node, ['--disable-sigusr1', main, ...process.argv.slice(2)], {
   stdio: 'inherit',
   env: { QUORATE_COMMAND: JSON.stringify(serverCommand), ...serverEnvironment },
 });

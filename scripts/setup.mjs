@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import inspector from 'node:inspector';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import nodeEnvironment from './node-environment.json' with { type: 'json' };
@@ -16,6 +17,16 @@ export const bundle = join(root, 'dist', 'quorate.mjs');
 /** What runs the server, and with what in its environment: docs/adr/0004-garbage.md. */
 export const serverCommand = [node, ...nodeOptions, bundle];
 export const serverEnvironment = { ...nodeEnvironment, ...process.env };
+
+/**
+ * For the scripts that stay the parent of a server, and so get the signals that are meant for it. By default SIGUSR1 opens Node's
+ * debugger. The machine's Node may be too old for --disable-sigusr1.
+ */
+export function ignoreDebugSignal() {
+  process.on('SIGUSR1', () => {});
+  // The signal may have come while Node was starting.
+  if (inspector.url() !== undefined) inspector.close();
+}
 
 /** One line of progress on stderr: stdout belongs to the program. */
 export function say(text) {

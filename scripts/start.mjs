@@ -1,7 +1,15 @@
 /** `npm start [-- flags]`: sets up what is missing, then runs the server with the flags. */
 import { spawn } from 'node:child_process';
-import { ensureBundle, ensureDependencies, ensureGenerated, serverCommand, serverEnvironment } from './setup.mjs';
+import {
+  ensureBundle,
+  ensureDependencies,
+  ensureGenerated,
+  ignoreDebugSignal,
+  serverCommand,
+  serverEnvironment,
+} from './setup.mjs';
 
+ignoreDebugSignal();
 ensureDependencies();
 ensureGenerated();
 ensureBundle();

@@ -1,4 +1,5 @@
 /** The first file of the command: everything that takes time to load comes after it. */
+import './platform/debug-signal.ts';
 import './platform/end-signals.ts';
 import { setFlagsFromString } from 'node:v8';
 import { versionText } from './config/version.ts';

@@ -5,10 +5,16 @@
 import nodeEnvironment from '../node-environment.json' with { type: 'json' };
 import nodeOptions from '../node-options.json' with { type: 'json' };
 
+/** The `node` on the PATH, whose version is unknown. */
+const ANY_NODE = 'node';
+
 /** `node` and `bundle`: as the script says it, where $dir is its own folder. */
 export function launcherScript(node: string, bundle: string): string {
+  // A Node that is too old rejects the options. Without them it gets far enough for the bundle to name the version it needs.
+  const versionCheck = `node --disable-sigusr1 --version >/dev/null 2>&1 || exec node "${bundle}" "$@"\n`;
   const defaults = Object.entries(nodeEnvironment).map(([name, value]) => `${name}="\${${name}-${value}}"`);
   return `#!/bin/sh
+trap '' USR1
 self=$0
 while [ -L "$self" ]; do
   link=$(readlink "$self")
@@ -16,6 +22,6 @@ while [ -L "$self" ]; do
 done
 dir=\${self%/*}
 export ${defaults.join(' ')}
-exec ${node} ${nodeOptions.join(' ')} "${bundle}" "$@"
+${node === ANY_NODE ? versionCheck : ''}exec ${node} ${nodeOptions.join(' ')} "${bundle}" "$@"
 `;
 }

@@ -22,7 +22,11 @@ export function endProcess(exitCode: number): never {
   const { NODE_OPTIONS: _ours, ...environment } = process.env;
   // By this name Linux finds it even where its file was removed since.
   const program = process.platform === 'linux' ? '/proc/self/exe' : process.execPath;
-  return process.execve(program, [process.execPath, '--eval', `process.exit(${exitCode})`], environment);
+  return process.execve(
+    program,
+    [process.execPath, '--disable-sigusr1', '--eval', `process.exit(${exitCode})`],
+    environment,
+  );
 }
 
 /** When nothing is under way any more. Whoever calls it ends the process some other way if that takes too long. */
