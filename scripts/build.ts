@@ -7,7 +7,7 @@
  * - quorate.library.cjs: what `import 'quorate'` reads, with its types; it reads the next, too
  * - quorate.program-<hash>.js: all of src, and a cache with the code that V8 makes of it
  * - quorate.<group>-<hash>.cjs: packages that are seldom needed, read when they are
- * - quorate.<worker>.mjs: what threads begin with
+ * - quorate.<worker>-<hash>.js: the entry points of worker threads; src/platform/bundle-parts.ts loads these and the packages
  * - quorate.file-lock.<machine>.node: what takes file locks (src/platform/file-lock.ts)
  */
 import { spawnSync } from 'node:child_process';
@@ -58,32 +58,32 @@ const inputs = new Set(['node_modules/uplot/package.json']);
 
 mkdirSync(outdir, { recursive: true });
 removeOld();
-const groupFiles = new Map<string, string>();
+/** The file of each part that is loaded on demand, by the part's name. */
+const partFiles: Record<string, string> = {};
 for (const group of packageGroups(root)) {
-  groupFiles.set(
-    group.name,
-    writeNamed(group.name, 'cjs', await bundled({ ...group.options, minifyIdentifiers: true })),
-  );
+  partFiles[group.name] = writeNamed(group.name, 'cjs', await bundled({ ...group.options, minifyIdentifiers: true }));
+}
+for (const worker of WORKERS) {
+  const part = basename(worker, '.ts');
+  const text = await bundled({
+    entryPoints: [source(worker)],
+    plugins: [builtInModules, latePackages(root)],
+    define: { 'import.meta.url': 'quorateUrl' },
+  });
+  // As src/platform/bundle-parts.ts calls it.
+  partFiles[part] = writeNamed(part, 'js', `(async function(require,quorateUrl,quorateParts){'use strict';${text}})`);
 }
 const script = await bundled({
   entryPoints: [source('program.ts')],
-  plugins: [embeddedUiAssets, builtInModules, latePackages(groupFiles)],
-  define: { 'import.meta.url': 'quorateUrl' },
+  plugins: [embeddedUiAssets, builtInModules, latePackages(root)],
+  define: { 'import.meta.url': 'quorateUrl', PART_FILES: JSON.stringify(partFiles) },
 });
 // As src/load-program.ts calls it.
 const program = writeNamed(
   'program',
   'js',
-  `(async function(quorateRequire,quorateUrl,quorateProgram){const require=quorateRequire;${script}})`,
+  `(async function(require,quorateUrl,quorateProgram){const quorateParts={};${script}})`,
 );
-for (const worker of WORKERS) {
-  const text = await bundled({
-    entryPoints: [source(worker)],
-    plugins: [latePackages(groupFiles)],
-    banner: { js: "const quorateRequire=process.getBuiltinModule('node:module').createRequire(import.meta.url);" },
-  });
-  writeFileSync(join(outdir, `${name}.${basename(worker, '.ts')}.mjs`), text);
-}
 const assignments = Object.entries(nodeEnvironment).map(([variable, value]) => `${variable}=${value}`);
 const launcher = await bundled({
   entryPoints: [source('launch.ts')],

@@ -1,4 +1,5 @@
 /** The command: reads its configuration, runs a server until it is told to stop. */
+import './platform/debug-signal.ts';
 import { asError, messageOf } from './base/thrown.ts';
 import { endProcess, endWhenIdle } from './platform/end-process.ts';
 import { leaveEndSignals, onEndSignal } from './platform/end-signals.ts';
@@ -12,7 +13,7 @@ import type { ServerConfig } from './config/server-config.ts';
 import { type RunningServer, startServer, type TransportName } from './embed.ts';
 import { finishBackupMs } from './embed/backup.ts';
 import { createLogger, type RootLogger } from './observability/logger.ts';
-import { tellReady } from './platform/service-manager.ts';
+import { readyNotifier } from './platform/service-manager.ts';
 
 const EXIT_FATAL = 2;
 /** After a signal the process is gone within 1.5 s, whatever still hangs; later only where a backup has to be finished. */
@@ -74,6 +75,8 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
     logger.warn('the member has been permanently removed from the cluster; its data directory is of no use any more');
     endInOrder(config, onFatal);
   };
+  const { NOTIFY_SOCKET: address = '' } = process.env;
+  const notifyReady = address === '' ? undefined : readyNotifier(address);
   try {
     server = await startServer(config, { logger, onFatal, onRemoved, transport: transportName() });
   } catch (error) {
@@ -81,9 +84,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
     logger.fatal('failed to start', { error: text });
     fail(text, 1);
   }
-  const { NOTIFY_SOCKET: address = '' } = process.env;
-  if (address === '') return;
-  await tellReady(address).catch((error: unknown) => {
+  await notifyReady?.().catch((error: unknown) => {
     logger.warn('cannot tell the service manager that the server is ready', { address, error: String(error) });
   });
 }

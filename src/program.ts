@@ -3,14 +3,26 @@
  * because only scripts can be read with a code cache; load-program.ts runs it and hands it `quorateProgram`.
  */
 import type { Program } from './load-program.ts';
+import { openParts } from './platform/bundle-parts.ts';
+import { loadFileLockAddon } from './platform/file-lock.ts';
 
 declare const quorateProgram: Program;
+/** Set by scripts/build.ts. */
+declare const PART_FILES: Readonly<Record<string, string>>;
 
 quorateProgram.command = async () => {
+  openInstalledFiles();
   const { isServing } = await import('./main.ts');
   return isServing();
 };
 quorateProgram.startServer = async (options) => {
+  openInstalledFiles();
   const { startServer } = await import('./embedded-server.ts');
   return startServer(options);
 };
+
+/** After this, an upgrade may remove the installed files. LMDB's add-on is loaded with the server's modules. */
+function openInstalledFiles(): void {
+  openParts(PART_FILES);
+  loadFileLockAddon();
+}

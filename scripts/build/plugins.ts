@@ -39,6 +39,8 @@ export function packageGroups(root: string): readonly { readonly name: string; r
       options: {
         stdin: { contents, resolveDir: root, sourcefile: `${name}.mjs` },
         format: 'cjs',
+        // The group is not run by Node's module loader, so it has `require` but no `import()`.
+        supported: { 'dynamic-import': false },
         // ECMAScript modules where a package has both: of those, what nobody uses is left out.
         mainFields: ['module', 'main'],
         // yargs looks for its translations beside itself.
@@ -53,26 +55,30 @@ export function packageGroups(root: string): readonly { readonly name: string; r
   });
 }
 
-/** Puts a small module in the place of each late package. `files`: of each group, relative to the bundle. */
-export function latePackages(files: ReadonlyMap<string, string>): Plugin {
-  const fileOf = new Map<string, string>();
+/** Puts a small module in the place of each late package. */
+export function latePackages(root: string): Plugin {
+  const groupOf = new Map<string, string>();
   for (const [group, packages] of Object.entries(LATE_PACKAGES)) {
-    for (const name of packages) fileOf.set(name, files.get(group) ?? '');
+    for (const name of packages) groupOf.set(name, group);
   }
   return {
     name: 'late-packages',
     setup(bundler) {
       bundler.onResolve({ filter: /^[^.]/ }, ({ path }) =>
-        fileOf.has(path) ? { path, namespace: 'late-package' } : undefined,
+        groupOf.has(path) ? { path, namespace: 'late-package' } : undefined,
       );
       bundler.onLoad({ filter: /.*/, namespace: 'late-package' }, async ({ path }) => {
-        const load = `quorateRequire(${JSON.stringify(`./${fileOf.get(path)}`)})[${JSON.stringify(path)}]`;
+        const header = "import { requirePart as quorateRequirePart } from './src/platform/bundle-parts.ts';";
+        const load = `quorateRequirePart(${JSON.stringify(groupOf.get(path))})[${JSON.stringify(path)}]`;
         const names = exportsOf((await import(path)) as object);
         if (CALLED_LATE.has(path)) {
           const late = names.map((name) => `export const ${name} = (...args) => ${load}.${name}(...args);`);
-          return { contents: late.join('\n') };
+          return { contents: [header, ...late].join('\n'), resolveDir: root };
         }
-        return { contents: `const loaded = ${load};\nexport default loaded.default;\n${constants(names)}` };
+        return {
+          contents: `${header}\nconst loaded = ${load};\nexport default loaded.default;\n${constants(names)}`,
+          resolveDir: root,
+        };
       });
     },
   };

@@ -1,7 +1,7 @@
 /** Makes a database file of ours from one of etcd's: on a thread of its own, so that the process goes on serving meanwhile. */
 import { asError } from '../base/thrown.ts';
-import { Worker } from 'node:worker_threads';
 import type { Backend } from '../mvcc/backend.ts';
+import { startWorker } from '../platform/start-worker.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
@@ -39,7 +39,7 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
   return new Promise((resolve, reject) => {
     const workerData: ImportTask = { source, target };
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MEGABYTES };
-    const worker = new Worker(workerUrl(import.meta.url, './import-worker.ts'), { workerData, resourceLimits });
+    const worker = startWorker(workerUrl(import.meta.url, './import-worker.ts'), { workerData, resourceLimits });
     // oxlint-disable-next-line unicorn/require-post-message-target-origin
     const cancel = (): void => worker.postMessage('cancel');
     signal?.addEventListener('abort', cancel);

@@ -3,7 +3,7 @@
  * thread keeps the pages from being written over, and passes on what comes back.
  */
 import { availableParallelism } from 'node:os';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { BlockPool } from '../base/block-pool.ts';
 import { BLOCK_BYTES, FramedBlock } from '../base/framed-block.ts';
 import { reuseAfterwards } from '../base/shared-memory.ts';
@@ -12,6 +12,7 @@ import type { StoredBackend } from '../mvcc/backend.ts';
 import type { HandedRange } from '../mvcc/handed-range.ts';
 import type { PackedLayer } from '../mvcc/packed-layer.ts';
 import { memoryLimitBytes } from '../platform/memory-limit.ts';
+import { startWorker } from '../platform/start-worker.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { DistantRead } from '../server/api/large-reads.ts';
@@ -42,6 +43,8 @@ import { tidyTimer } from './tidy-timer.ts';
 const THREADS_MAX = 8;
 /** A busy one takes about 40 MB. In little memory there are fewer of them, or none. */
 const MEMORY_PER_THREAD = 256 * 1024 ** 2;
+/** Readers are optional. Under an address-space limit they leave room for the threads that logins and backups need. */
+const HEADROOM_BYTES = 256 * 1024 ** 2;
 /** The blocks of answers that were sent are kept for the next ones, up to this size and this share of the memory. */
 const POOL_BYTES_MAX = 64 * 1024 ** 2;
 const POOL_SHARE_MAX = 1 / 32;
@@ -171,7 +174,9 @@ export class ReaderThreads implements Readers {
   }
 
   hold(): HeldBackend | undefined {
-    const shared = this.#isStopped ? undefined : this.#share();
+    // Without a thread the caller has to do the work itself, and must learn that before it hands the work over.
+    this.prepare();
+    const shared = this.#isStopped || this.#threads.size === 0 ? undefined : this.#share();
     if (shared === undefined) return undefined;
     let isOpen = true;
     const release = (): void => {
@@ -219,7 +224,8 @@ export class ReaderThreads implements Readers {
   }
 
   #start(): Thread | undefined {
-    const worker = this.#orNone(() => new Worker(workerUrl(import.meta.url, './reader-worker.ts')));
+    const url = workerUrl(import.meta.url, './reader-worker.ts');
+    const worker = this.#orNone(() => startWorker(url, { headroomBytes: HEADROOM_BYTES }));
     if (worker === undefined) return undefined;
     const thread: Thread = { worker, isReady: false, given: new Map(), owed: 0 };
     this.#threads.add(thread);

@@ -5,12 +5,14 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { availableParallelism } from 'node:os';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { hashSync } from 'bcryptjs';
 import { Code, EtcdError, etcdError } from '../base/etcd-error.ts';
+import { asError } from '../base/thrown.ts';
 import { utf8Length } from '../base/utf8.ts';
 import type { PasswordHasher } from '../server/callers/password-hasher.ts';
 import type { BcryptDone, BcryptTask } from './bcrypt-worker.ts';
+import { startWorker } from './start-worker.ts';
 import { workerUrl } from './worker-url.ts';
 
 export interface BcryptOptions {
@@ -98,8 +100,7 @@ export class BcryptHasher implements PasswordHasher {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    for (const task of this.#waiting.splice(0)) task.reject(etcdError('Stopped'));
-    this.#waitingOf.clear();
+    this.#rejectWaiting(etcdError('Stopped'));
     for (const { task } of this.#threads) task?.reject(etcdError('Stopped'));
     await Promise.all([...this.#threads].map(({ worker }) => worker.terminate()));
     this.#threads.clear();
@@ -155,11 +156,23 @@ export class BcryptHasher implements PasswordHasher {
 
   #idleThread(): Thread | undefined {
     for (const thread of this.#threads) if (thread.task === undefined) return thread;
-    return this.#threads.size < this.#threadsMax ? this.#startThread() : undefined;
+    if (this.#threads.size >= this.#threadsMax) return undefined;
+    try {
+      return this.#startThread();
+    } catch (error) {
+      // Threads that already run will take the waiting tasks.
+      if (this.#threads.size === 0) this.#rejectWaiting(asError(error));
+      return undefined;
+    }
+  }
+
+  #rejectWaiting(error: Error): void {
+    for (const task of this.#waiting.splice(0)) task.reject(error);
+    this.#waitingOf.clear();
   }
 
   #startThread(): Thread {
-    const thread: Thread = { worker: new Worker(workerUrl(import.meta.url, './bcrypt-worker.ts')), task: undefined };
+    const thread: Thread = { worker: startWorker(workerUrl(import.meta.url, './bcrypt-worker.ts')), task: undefined };
     this.#threads.add(thread);
     // A thread that waits for work is no reason for the process to stay.
     thread.worker.unref();

@@ -14,11 +14,16 @@ interface Addon {
 
 let addon: Addon | undefined;
 
+export function loadFileLockAddon(): Addon {
+  addon ??= createRequire(import.meta.url)(addonPath()) as Addon;
+  return addon;
+}
+
 /** False: another open file, of this or another process, has the lock. `fd` must be open for writing. */
 export function tryLockFile(fd: number): boolean {
-  addon ??= createRequire(import.meta.url)(addonPath()) as Addon;
+  const locks = loadFileLockAddon();
   try {
-    addon.tryLock(fd, 0, 0, true);
+    locks.tryLock(fd, 0, 0, true);
     return true;
   } catch (error) {
     if (error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EACCES')) return false;

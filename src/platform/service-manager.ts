@@ -18,9 +18,16 @@ interface Library {
   readonly DgramSocketWrap: new (events: EventEmitter) => DatagramSocket;
 }
 
-/** `address`: NOTIFY_SOCKET, a path or the name of an abstract socket, which begins with @. Rejects when it cannot be told. */
-export async function tellReady(address: string): Promise<void> {
+/**
+ * Returns the function that reports readiness, and rejects if it cannot. The add-on is loaded now, because the installed files may be
+ * gone by the time a quorum is there. `address`: NOTIFY_SOCKET, a path or the name of an abstract socket, which begins with @.
+ */
+export function readyNotifier(address: string): () => Promise<void> {
   const library = address.startsWith('@') ? undefined : loadLibrary();
+  return () => tellReady(library, address);
+}
+
+async function tellReady(library: Library | undefined, address: string): Promise<void> {
   // systemd listens to the main process only, which therefore says it itself where it can.
   if (library !== undefined) return send(library, address);
   // The library knows no abstract sockets, and is not there for every machine. systemd's own tool is heard when it runs as root,

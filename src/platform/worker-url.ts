@@ -1,9 +1,10 @@
+import { workerPartUrl } from './bundle-parts.ts';
+
 /**
- * The file that a thread begins with. `here`: import.meta.url of the source that starts it; `file`: seen from there. In the bundle there are
- * no sources, and each such file is beside the bundle.
+ * The entry point of a worker thread. `here`: import.meta.url of the source that starts it; `file`: relative to that source. In the
+ * bundle, each such file is a part of the same name.
  */
 export function workerUrl(here: string, file: string): URL {
   if (here.endsWith('.ts')) return new URL(file, here);
-  const name = file.slice(file.lastIndexOf('/') + 1, -'.ts'.length);
-  return new URL(here.replace(/\.mjs$/, `.${name}.mjs`));
+  return workerPartUrl(file.slice(file.lastIndexOf('/') + 1, -'.ts'.length));
 }

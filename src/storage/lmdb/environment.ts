@@ -2,6 +2,7 @@
 import { assert } from '../../base/assert.ts';
 import { TABLES } from '../../mvcc/backend.ts';
 import type { Table } from '../../mvcc/backend.ts';
+import { fittingMapBytes } from './address-space.ts';
 import {
   DBI_CREATE,
   ENV_NO_SUBDIR,
@@ -135,7 +136,7 @@ export class Environment {
       keyBytes: Buffer.from(keyBuffer.buffer),
       maxDbs: STORED_TABLES.length + 1,
       maxReaders: READERS_MAX,
-      mapSize: options.mapSizeBytes,
+      mapSize: fittingMapBytes(options.path, options.mapSizeBytes),
       permissionsMode: FILE_MODE,
     };
     this.#env.open(native, ENV_NO_SUBDIR | (options.noSync ? ENV_NO_SYNC : 0), 0);
