@@ -6,6 +6,7 @@ import {
   removeOld,
   type HousekeepingParts,
   type MergePeriods,
+  type MergeResult,
   type Remains,
   type RemovalRules,
 } from './housekeeping.ts';
@@ -14,7 +15,7 @@ import type { GenerationName } from './names.ts';
 import type { ObjectStore, OpenStore } from './object-store.ts';
 import { Patience } from './patience.ts';
 import { listBackup, nameWithin } from './read-chain.ts';
-import { seal } from './sealed.ts';
+import { seal, unseal, type ObjectCodec } from './sealed.ts';
 import { untilAborted } from './until-aborted.ts';
 
 /** A method whose signal is aborted rejects soon; what it has done by then may stay. */
@@ -29,7 +30,7 @@ export interface Archive {
   /** Removes old objects of all generations, `own` being the one that is written. */
   removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains>;
   /** Makes one of many small objects of this generation, which takes room for a moment. */
-  merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<void>;
+  merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult>;
   /** The number of the file system that it is on, as Node's Stats have it in `dev`; undefined where it is on none. */
   device(signal: AbortSignal): Promise<number | undefined>;
   /** Nothing is asked afterwards. What is still under way then hangs, and nobody waits for it. */
@@ -42,6 +43,8 @@ export interface ArchiveParts {
   readonly openStore: OpenStore;
   readonly key: BackupKey | undefined;
   readonly clock: Clock;
+  /** Default: that of sealed.ts. */
+  readonly codec?: ObjectCodec;
 }
 
 /** A store that does nothing for so long is given up on. */
@@ -50,12 +53,14 @@ const PATIENCE_MS = 60_000;
 /** Does it on the thread that asks. */
 export class StoreArchive implements Archive {
   readonly #parts: ArchiveParts;
+  readonly #codec: ObjectCodec;
   /** One at a time: each that hangs keeps a thread of Node's pool. */
   #opening: Promise<ObjectStore> | undefined;
   #store: ObjectStore | undefined;
 
   constructor(parts: ArchiveParts) {
     this.#parts = parts;
+    this.#codec = parts.codec ?? { seal, unseal };
   }
 
   list(signal: AbortSignal): Promise<Generation[]> {
@@ -73,7 +78,7 @@ export class StoreArchive implements Archive {
     };
     await this.#patiently(signal, (store, patience) => {
       // Both sides of it: what can be compressed well comes out long after it went in.
-      const sealed = seal(nameWithin(name), key, patience.watch(content));
+      const sealed = this.#codec.seal(nameWithin(name), key, patience.watch(content));
       return store.create(name, patience.watch(counted(sealed)), { signal: patience.signal });
     });
     return bytes;
@@ -83,7 +88,7 @@ export class StoreArchive implements Archive {
     return this.#patiently(signal, (...opened) => removeOld(this.#housekeeping(...opened), own, rules));
   }
 
-  merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<void> {
+  merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult> {
     return this.#patiently(signal, (...opened) => mergeLogs(this.#housekeeping(...opened), own, rules));
   }
 
@@ -98,7 +103,7 @@ export class StoreArchive implements Archive {
   }
 
   #housekeeping(store: ObjectStore, patience: Patience): HousekeepingParts {
-    return { source: { store, key: this.#parts.key, signal: patience.signal }, patience };
+    return { source: { store, key: this.#parts.key, signal: patience.signal }, codec: this.#codec, patience };
   }
 
   async #patiently<T>(signal: AbortSignal, run: (store: ObjectStore, patience: Patience) => Promise<T>): Promise<T> {

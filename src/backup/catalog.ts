@@ -1,6 +1,10 @@
 /** What there is of a backup, from the names of its objects alone: which moments can be restored, and what is not needed any more. */
+import { GenerationAge, type Observation } from './ages.ts';
+import { parseClockRecord, type ClockRecord } from './clock-records.ts';
 import type { StoredObject } from './object-store.ts';
 import { generationText, parseObjectName, type GenerationName, type Moment } from './names.ts';
+import type { TimeCut } from './time-cut.ts';
+import { elapsedAtIndex, lastTimeMs, timelineOf } from './timeline.ts';
 
 export interface StoredSnapshot {
   readonly name: string;
@@ -13,12 +17,15 @@ export interface StoredLog extends StoredSnapshot {
   readonly first: number;
 }
 
+export type StoredClockRecord = ClockRecord & { readonly name: string };
+
 export interface Generation {
   readonly name: GenerationName;
   readonly text: string;
   /** By index, as the logs. */
   readonly snapshots: readonly StoredSnapshot[];
   readonly logs: readonly StoredLog[];
+  readonly clockRecords?: readonly StoredClockRecord[];
 }
 
 /** What a restore reads: a snapshot, and the log that follows it without a gap. */
@@ -26,29 +33,45 @@ export interface Chain {
   readonly generation: Generation;
   readonly snapshot: StoredSnapshot;
   readonly logs: readonly StoredLog[];
+  /** The end of the last object. */
   readonly end: Moment;
+  /** Set for a restore to a point in time. The reader passes each batch through cutBatch(). */
+  readonly cut?: TimeCut;
+}
+
+interface Found {
+  readonly name: GenerationName;
+  readonly snapshots: StoredSnapshot[];
+  readonly logs: StoredLog[];
+  readonly clockRecords: StoredClockRecord[];
 }
 
 /** The oldest first. */
 export function readCatalog(objects: Iterable<StoredObject>): Generation[] {
-  const found = new Map<string, { name: GenerationName; snapshots: StoredSnapshot[]; logs: StoredLog[] }>();
+  const found = new Map<string, Found>();
   for (const { name, bytes } of objects) {
-    const parsed = parseObjectName(name);
+    const parsed = parseObjectName(name) ?? parseClockRecord(name);
     if (parsed === undefined) continue;
     const text = generationText(parsed.generation);
-    const generation = found.get(text) ?? { name: parsed.generation, snapshots: [], logs: [] };
+    const generation = found.get(text) ?? { name: parsed.generation, snapshots: [], logs: [], clockRecords: [] };
     found.set(text, generation);
-    if (parsed.kind === 'snapshot') generation.snapshots.push({ name, bytes, end: parsed.end });
+    if ('record' in parsed) generation.clockRecords.push({ ...parsed.record, name });
+    else if (parsed.kind === 'snapshot') generation.snapshots.push({ name, bytes, end: parsed.end });
     else generation.logs.push({ name, bytes, end: parsed.end, first: parsed.first });
   }
   return [...found]
-    .map(([text, { name, snapshots, logs }]) => ({
+    .map(([text, { name, snapshots, logs, clockRecords }]) => ({
       name,
       text,
       snapshots: snapshots.sort((a, b) => a.end.index - b.end.index || a.end.timeMs - b.end.timeMs),
       logs: logs.sort((a, b) => a.first - b.first || a.end.index - b.end.index),
+      clockRecords: clockRecords.sort((a, b) => a.index - b.index || a.sequence - b.sequence),
     }))
-    .sort((a, b) => a.name.number - b.name.number || (a.text < b.text ? -1 : 1));
+    .sort(byAge);
+}
+
+function byAge(a: Generation, b: Generation): number {
+  return a.name.number - b.name.number || (a.text < b.text ? -1 : 1);
 }
 
 /**
@@ -85,12 +108,25 @@ export function newestChain(generation: Generation): Chain | undefined {
   return snapshot === undefined ? undefined : chainFrom(generation, snapshot);
 }
 
-/** The one with the newest state by time; among equals the first. */
+/** The chain with the newest state. */
 export function latestChain(chains: readonly Chain[]): Chain | undefined {
-  return chains.reduce<Chain | undefined>(
-    (latest, chain) => (latest === undefined || chain.end.timeMs > latest.end.timeMs ? chain : latest),
-    undefined,
-  );
+  return newestOf(chains);
+}
+
+/**
+ * The item of the generation that holds the newest state. That is the highest-numbered one, unless an earlier one was still written after it
+ * had ended. A clock that was ahead in the earlier one, or that went back in the later one, does not count as that.
+ */
+export function newestOf<T extends { readonly generation: Generation }>(items: readonly T[]): T | undefined {
+  let newest: { item: T; endMs: number } | undefined;
+  for (const item of items.toSorted((a, b) => byAge(a.generation, b.generation))) {
+    const timeline = timelineOf(item.generation);
+    // By the last entry, not the last stamp: a copy that only idles has no newer state.
+    const { index = 0, timeMs: endMs = 0 } = lastMoment(item.generation) ?? {};
+    const steadyMs = timeline.originMs + elapsedAtIndex(timeline, index);
+    if (Math.max(endMs, steadyMs) >= (newest?.endMs ?? 0)) newest = { item, endMs };
+  }
+  return newest?.item;
 }
 
 /** The latest moment of which anything is there, whether it can be restored or not. */
@@ -127,17 +163,25 @@ export interface MergeRules {
 }
 
 /** Runs of objects that follow each other without a gap, each from one period that is over. */
-export function mergeable(generation: Generation, { periodMs, nowMs, bytesMax }: MergeRules): StoredLog[][] {
+export function mergeable(generation: Generation, rules: MergeRules): StoredLog[][] {
+  return finishedRuns(generation, rules).filter((run) => run.length > 1);
+}
+
+/** As mergeable(), including the runs of one object. A period is over when the wall clock has left it, or a jump or a new term has ended it. */
+export function finishedRuns(generation: Generation, { periodMs, nowMs, bytesMax }: MergeRules): StoredLog[][] {
   const covered = new Set(coveredLogs(generation));
+  const { anchors, segments } = timelineOf(generation);
+  const currentFrom = segments.at(-1)?.stamps[0]?.index ?? 0;
   const periodOf = (timeMs: number): number => Math.floor(timeMs / periodMs);
+  const endsRun = ({ first, end }: StoredLog): boolean => anchors.some((index) => first <= index && index <= end.index);
   const runs: StoredLog[][] = [];
   let bytes = 0;
   for (const log of generation.logs) {
     if (covered.has(log)) continue;
-    if (periodOf(log.end.timeMs) >= periodOf(nowMs)) break;
+    if (log.end.index >= currentFrom && periodOf(log.end.timeMs) === periodOf(nowMs)) break;
     const run = runs.at(-1);
     const last = run?.at(-1);
-    const follows = last !== undefined && log.first <= last.end.index + 1;
+    const follows = last !== undefined && log.first <= last.end.index + 1 && !endsRun(last);
     if (follows && periodOf(last.end.timeMs) === periodOf(log.end.timeMs) && bytes + log.bytes <= bytesMax) {
       run?.push(log);
       bytes += log.bytes;
@@ -146,60 +190,98 @@ export function mergeable(generation: Generation, { periodMs, nowMs, bytesMax }:
       ({ bytes } = log);
     }
   }
-  return runs.filter((run) => run.length > 1);
+  return runs;
 }
 
 export interface RetentionRules {
+  /** The wall clock. */
   readonly nowMs: number;
   /** Every moment of so much time can be restored. */
   readonly keepMs: number;
   /** How many snapshots of the own generation are kept, with the log that follows each; 0: any number. */
   readonly keepSnapshots: number;
+  /** Without it, only the time between the stamps in the backup counts. */
+  readonly observed?: Observation | undefined;
+}
+
+/** A generation, and which of its objects are older than the retention period. */
+interface Judged {
+  readonly generation: Generation;
+  readonly isOld: (object: StoredSnapshot) => boolean;
+  /** Its last stamp is older than the retention period. */
+  readonly hasEndedLongAgo: boolean;
 }
 
 /**
- * What nobody needs any more, the oldest first: a snapshot when a later one is old enough, and the log before the first one that stays. A
- * cluster that was founded by mistake in the place of a lost one must not displace its backup, so generations before `own` go by their age
- * alone. What a later generation has is not for this member to judge.
+ * The objects that are no longer needed, oldest first: a snapshot when a later one is old enough, and the log before the first snapshot that
+ * stays. A cluster that was bootstrapped by mistake in the place of a lost one must not displace its backup, so generations before `own` go
+ * by their age alone. Later generations are left to their own writers.
  */
 export function expired(
   generations: readonly Generation[],
   own: GenerationName,
-  { nowMs, keepMs, keepSnapshots }: RetentionRules,
-): StoredSnapshot[] {
-  const keptFromMs = nowMs - keepMs;
-  const judged = generations.filter(({ name }) => name.number <= own.number);
-  const outlived = outlivedAt(judged, keptFromMs);
+  rules: RetentionRules,
+): Pick<StoredSnapshot, 'name'>[] {
+  const judged = judge(generations, own, rules);
+  const outlived = outlivedOf(judged);
   /** The generations before go when an own snapshot is old enough, so one has to stay until it is, however many follow. */
-  const isWaitedFor = judged.some(({ name, snapshots }) => name.number < own.number && snapshots.length > 0);
-  return judged.flatMap((generation) => {
-    const { snapshots, logs, text } = generation;
+  const isWaitedFor = judged.some(({ generation: { name, snapshots } }) => {
+    return name.number < own.number && snapshots.length > 0;
+  });
+  return judged.flatMap(({ generation, isOld, hasEndedLongAgo }) => {
+    const { snapshots, logs, clockRecords = [], text } = generation;
     const isOwn = text === generationText(own);
-    const countMax = isOwn && keepSnapshots > 0 ? keepSnapshots : Infinity;
+    const countMax = isOwn && rules.keepSnapshots > 0 ? rules.keepSnapshots : Infinity;
+    const lastOld = snapshots.findLastIndex(isOld);
     const gone = snapshots.filter((_snapshot, at) => {
-      const next = snapshots[at + 1];
-      if (next === undefined) return !isOwn && outlived.has(generation);
-      if (next.end.timeMs <= keptFromMs) return true;
+      if (at < lastOld || (!isOwn && outlived.has(generation))) return true;
       // When the first is old enough, the second takes its place in time: the log behind it would grow for ever otherwise.
-      const isFirst = at === 0 || (at === 1 && (snapshots[0]?.end.timeMs ?? 0) <= keptFromMs);
+      const isFirst = at === 0 || (at === 1 && lastOld >= 0);
       return snapshots.length - at > countMax && !(isFirst && isWaitedFor);
     });
     const first = snapshots.find((snapshot) => !gone.includes(snapshot));
     // Without a snapshot they are of no use yet. The first one may still be on its way, in a generation before, too.
-    const isOver = ({ end }: StoredLog): boolean =>
-      first === undefined ? !isOwn && end.timeMs <= keptFromMs : end.index <= first.end.index;
-    return [...logs.filter(isOver), ...gone];
+    const isOver = (log: StoredLog): boolean =>
+      first === undefined ? !isOwn && (gone.length > 0 || isOld(log)) : log.end.index <= first.end.index;
+    // A start record also orders its generation after the earlier ones, so it stays as long as they do.
+    const hasEarlier = generation !== generations[0];
+    const isRecordOver = ({ index, kind }: StoredClockRecord): boolean =>
+      first === undefined ? !isOwn && hasEndedLongAgo : index < first.end.index && !(kind !== 'idle' && hasEarlier);
+    // The records go last: without them, the remaining stamps would look steady.
+    return [...logs.filter(isOver), ...gone, ...clockRecords.filter(isRecordOver)];
   });
 }
 
+/** An object is old when the verified time says so and the wall clock does not object. A time in the future is no objection. */
+function judge(generations: readonly Generation[], own: GenerationName, rules: RetentionRules): Judged[] {
+  const { nowMs, keepMs, observed } = rules;
+  const isOld = (timeMs: number, ageMs: number): boolean =>
+    ageMs >= keepMs && (timeMs <= nowMs - keepMs || timeMs > nowMs);
+  const ownText = generationText(own);
+  const others = generations.filter(({ name, text }) => name.number <= own.number && text !== ownText);
+  const written = generations.filter(({ text }) => text === ownText);
+  const later: GenerationAge[] = [];
+  const judged = [...written, ...others.reverse()].map((generation): Judged => {
+    const age =
+      generation.text === ownText ? GenerationAge.own(generation, observed) : GenerationAge.before(generation, later);
+    later.push(age);
+    return {
+      generation,
+      isOld: (object) => isOld(object.end.timeMs, age.of(object)),
+      hasEndedLongAgo: isOld(lastTimeMs(age.timeline) ?? 0, age.endAgeMs),
+    };
+  });
+  return judged.reverse();
+}
+
 /**
- * Generations that nobody needs for a moment since `timeMs`: they end before, and one that ends later had a snapshot by then. Their numbers do
- * not tell which ends later: a cluster may go on while a copy of it, restored to try that, writes into the same place.
+ * Generations that no point in the retention period needs: they ended before it, and one with a newer state had a snapshot by then. Their
+ * numbers do not say which is newer: a cluster may go on while a test restore of it writes to the same destination.
  */
-function outlivedAt(generations: readonly Generation[], timeMs: number): Set<Generation> {
-  const chains = generations.flatMap((generation) => newestChain(generation) ?? []);
-  chains.sort((a, b) => a.end.timeMs - b.end.timeMs);
-  const hadSnapshot = ({ generation }: Chain): boolean => generation.snapshots.some(({ end }) => end.timeMs <= timeMs);
-  const outlived = chains.filter(({ end }, at) => end.timeMs <= timeMs && chains.slice(at + 1).some(hadSnapshot));
+function outlivedOf(judged: readonly Judged[]): Set<Generation> {
+  const successors = judged.filter(({ generation, isOld }) => generation.snapshots.some(isOld));
+  const outlived = judged.filter(
+    (each) => each.hasEndedLongAgo && successors.some((other) => other !== each && newestOf([each, other]) === other),
+  );
   return new Set(outlived.map(({ generation }) => generation));
 }

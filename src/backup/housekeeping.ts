@@ -1,32 +1,35 @@
-/** Removes what is too old, and keeps the number of objects small. */
+/** Removes expired objects, merges small ones, and reports the damage and the incomplete listings that it meets. */
 import {
   coveredLogs,
   expired,
-  mergeable,
+  finishedRuns,
   newestChain,
   type Generation,
   type MergeRules,
   type RetentionRules,
+  type StoredClockRecord,
   type StoredLog,
-  type StoredSnapshot,
 } from './catalog.ts';
 import { generationText, objectText, type GenerationName } from './names.ts';
 import { ObjectMissing } from './object-store.ts';
 import type { Patience } from './patience.ts';
-import { listBackup, nameWithin, readObject, type BackupSource } from './read-chain.ts';
-import { seal } from './sealed.ts';
+import { listBackup, nameWithin, type BackupSource } from './read-chain.ts';
+import { SealError, type ObjectCodec } from './sealed.ts';
 
 /** Objects become one only up to this size together: a restore to a moment within reads all of it. */
 const MERGED_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface HousekeepingParts {
   readonly source: BackupSource;
+  readonly codec: ObjectCodec;
   readonly patience: Patience;
 }
 
 export interface RemovalRules extends RetentionRules {
   /** Up to which entry the own generation could be restored, as far as its writer knows; 0: not at all. */
   readonly wholeTo: number;
+  /** Objects of the own generation that a complete listing shows, unless they were removed. */
+  readonly written?: readonly string[];
 }
 
 export interface Remains {
@@ -34,80 +37,173 @@ export interface Remains {
   readonly removed: number;
   /** Up to which entry the own generation can be restored; 0: not at all. */
   readonly wholeTo: number;
+  /** An object that exists although the listing omits it. If set, `wholeTo` means nothing. */
+  readonly unlisted?: string;
 }
 
-export type MergePeriods = Omit<MergeRules, 'bytesMax'>;
+export interface MergePeriods extends Omit<MergeRules, 'bytesMax'> {
+  /** Log objects up to this index were read before. They are read again only to be merged. */
+  readonly verifiedIndex?: number;
+  /** The names of objects that are known to be damaged. */
+  readonly damaged?: readonly string[];
+}
+
+export interface DamagedLog {
+  readonly name: string;
+  /** Index of its last entry. */
+  readonly index: number;
+  readonly error: string;
+}
+
+export interface MergeResult {
+  /** How many objects were replaced. */
+  readonly merged: number;
+  readonly verifiedIndex: number;
+  /** Found by this call. */
+  readonly damaged: readonly DamagedLog[];
+}
 
 /**
- * `own`: the generation that this member writes. This takes no room, so it helps where there is none. Others may do the same at the same time:
- * what is removed is never the only copy.
+ * `own`: the generation that this member writes. This needs no free space, so it helps when there is none. Other members may do the same
+ * concurrently: what is removed is never the only copy. Nothing is removed if the listing lacks something that the writer wrote.
  */
-export async function removeOld(
-  { source, patience }: HousekeepingParts,
-  own: GenerationName,
-  rules: RemovalRules,
-): Promise<Remains> {
-  let generations = await listBackup(source);
-  let wholeTo = endOf(find(generations, own));
-  if (wholeTo < rules.wholeTo) {
-    // While another member merges, a listing may have neither the parts nor the whole.
-    patience.moved();
-    generations = await listBackup(source);
-    wholeTo = endOf(find(generations, own));
-  }
+export async function removeOld(parts: HousekeepingParts, own: GenerationName, rules: RemovalRules): Promise<Remains> {
+  let listing = await checkedListing(parts, own, rules);
+  // While another member merges, a listing may have neither the parts nor the merged object.
+  if (!listing.isComplete) listing = await checkedListing(parts, own, rules);
+  const { generations, wholeTo, unlisted, isComplete } = listing;
+  if (!isComplete) return { removed: 0, wholeTo, ...(unlisted !== undefined && { unlisted }) };
   const generation = find(generations, own);
+  const redundant = generation === undefined ? [] : [...coveredLogs(generation), ...repeatedIdleRecords(generation)];
   const old = expired(generations, own, rules);
-  await remove({ source, patience }, new Set([...(generation ? coveredLogs(generation) : []), ...old]));
+  await remove(parts, new Set([...redundant, ...old]));
   return { removed: old.length, wholeTo };
 }
 
-/** What has become one is removed all together, at the end: whoever reads it meanwhile has to list the backup again only once. */
-export async function mergeLogs(parts: HousekeepingParts, own: GenerationName, rules: MergePeriods): Promise<void> {
-  const generation = find(await listBackup(parts.source), own);
-  if (generation === undefined) return;
-  const merged: StoredLog[] = [];
+interface CheckedListing {
+  readonly generations: readonly Generation[];
+  readonly wholeTo: number;
+  readonly unlisted: string | undefined;
+  readonly isComplete: boolean;
+}
+
+async function checkedListing(
+  { source, patience }: HousekeepingParts,
+  own: GenerationName,
+  rules: RemovalRules,
+): Promise<CheckedListing> {
+  patience.moved();
+  const generations = await listBackup(source);
+  const generation = find(generations, own);
+  const wholeTo = (generation && newestChain(generation)?.end.index) ?? 0;
+  const objects = [...(generation?.snapshots ?? []), ...(generation?.logs ?? [])];
+  let unlisted: string | undefined;
+  for (const name of rules.written ?? []) {
+    if (!objects.some((object) => object.name === name) && (await exists(source, name))) unlisted ??= name;
+  }
+  return { generations, wholeTo, unlisted, isComplete: unlisted === undefined && wholeTo >= rules.wholeTo };
+}
+
+async function exists({ store, signal }: BackupSource, name: string): Promise<boolean> {
   try {
-    for (const run of mergeable(generation, { ...rules, bytesMax: MERGED_BYTES_MAX })) {
-      if (await merge(parts, own, run)) merged.push(...run);
+    for await (const _chunk of store.read(name, { signal })) break;
+    return true;
+  } catch (error) {
+    if (error instanceof ObjectMissing) return false;
+    throw error;
+  }
+}
+
+/** Of the idle records that follow each other at one index, the last says all. */
+function repeatedIdleRecords({ clockRecords = [] }: Generation): StoredClockRecord[] {
+  return clockRecords.filter(({ kind, index }, at) => {
+    const next = clockRecords[at + 1];
+    return kind === 'idle' && next?.kind === 'idle' && next.index === index;
+  });
+}
+
+/**
+ * Also reads the finished objects after the newest snapshot that need no merge, so that the whole newest chain gets verified. The merged
+ * objects are removed together at the end: a concurrent reader has to list the backup again only once.
+ */
+export async function mergeLogs(
+  parts: HousekeepingParts,
+  own: GenerationName,
+  rules: MergePeriods,
+): Promise<MergeResult> {
+  const generation = find(await listBackup(parts.source), own);
+  const runs = generation === undefined ? [] : finishedRuns(generation, { ...rules, bytesMax: MERGED_BYTES_MAX });
+  const verifiedIndex = Math.max(rules.verifiedIndex ?? 0, generation?.snapshots.at(-1)?.end.index ?? 0);
+  const merged: StoredLog[] = [];
+  const damaged: DamagedLog[] = [];
+  const waiting = runs.flatMap((run) => without(run, rules.damaged ?? []));
+  try {
+    for (let run = waiting.shift(); run !== undefined; run = waiting.shift()) {
+      if (run.length === 1 && (run[0] as StoredLog).end.index <= verifiedIndex) continue;
+      const outcome = await mergeOrVerify(parts, own, run);
+      if (outcome === 'merged') merged.push(...run);
+      if (typeof outcome === 'string') continue;
+      damaged.push(outcome);
+      waiting.unshift(...without(run, [outcome.name]));
     }
   } finally {
     await remove(parts, merged);
   }
+  return { merged: merged.length, verifiedIndex: runs.at(-1)?.at(-1)?.end.index ?? 0, damaged };
+}
+
+/** The run, split at the named objects. */
+function without(run: readonly StoredLog[], names: readonly string[]): StoredLog[][] {
+  const runs: StoredLog[][] = [[]];
+  for (const log of run) {
+    if (names.includes(log.name)) runs.push([]);
+    else runs.at(-1)?.push(log);
+  }
+  return runs.filter(({ length }) => length > 0);
 }
 
 function find(generations: readonly Generation[], own: GenerationName): Generation | undefined {
   return generations.find(({ text }) => text === generationText(own));
 }
 
-function endOf(generation: Generation | undefined): number {
-  return (generation && newestChain(generation)?.end.index) ?? 0;
-}
-
-async function remove({ source, patience }: HousekeepingParts, objects: Iterable<StoredSnapshot>): Promise<void> {
+async function remove(
+  { source, patience }: HousekeepingParts,
+  objects: Iterable<{ readonly name: string }>,
+): Promise<void> {
   for (const { name } of objects) {
     patience.moved();
     await source.store.remove(name, { signal: source.signal });
   }
 }
 
-/** False where another member was faster. */
-async function merge(
-  { source, patience }: HousekeepingParts,
+/** `kept`: the run is a single intact object, or another member has merged it first. */
+async function mergeOrVerify(
+  { source: { store, key, signal }, codec, patience }: HousekeepingParts,
   generation: GenerationName,
   run: readonly StoredLog[],
-): Promise<boolean> {
-  const [first, last] = [run[0], run.at(-1)];
-  if (first === undefined || last === undefined) return false;
-  const merged = objectText({ kind: 'log', generation, first: first.first, end: last.end });
+): Promise<'merged' | 'kept' | DamagedLog> {
+  const [first, last] = [run[0], run.at(-1)] as [StoredLog, StoredLog];
+  let damaged: DamagedLog | undefined;
   const content = async function* (): AsyncGenerator<Uint8Array> {
-    for (const log of run) yield* readObject(source, log.name);
+    for (const { name, end } of run) {
+      try {
+        yield* codec.unseal(nameWithin(name), key, store.read(name, { signal }));
+      } catch (error) {
+        if (error instanceof SealError) damaged = { name, index: end.index, error: error.message };
+        throw error;
+      }
+    }
   };
-  const chunks = patience.watch(seal(nameWithin(merged), source.key, content()));
   try {
-    await source.store.create(merged, chunks, { signal: source.signal });
-    return true;
+    if (run.length === 1) {
+      for await (const _chunk of patience.watch(content()));
+      return 'kept';
+    }
+    const merged = objectText({ kind: 'log', generation, first: first.first, end: last.end });
+    await store.create(merged, patience.watch(codec.seal(nameWithin(merged), key, content())), { signal });
+    return 'merged';
   } catch (error) {
-    if (!(error instanceof ObjectMissing)) throw error;
-    return false;
+    if (damaged === undefined && !(error instanceof ObjectMissing)) throw error;
+    return damaged ?? 'kept';
   }
 }

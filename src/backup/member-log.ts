@@ -1,5 +1,6 @@
 /** What a backup needs of the member that writes it. */
 import type { Entry } from '../gen/raftpb.ts';
+import type { Clock } from '../ports/clock.ts';
 import type { EntryReader } from '../server/log/durable-log.ts';
 import type { DatabaseSnapshot } from '../server/state/snapshot-source.ts';
 import { BatchWriter } from './batches.ts';
@@ -15,6 +16,8 @@ export interface AppliedMoment {
 export interface BackedUpMember {
   /** This member leads, and has applied all that was committed before. One member at a time does, but for moments. */
   readonly isLeading: boolean;
+  /** The commit index if Raft has elected this member, even if it cannot apply anything; otherwise undefined. */
+  readonly leaderCommitIndex?: number | undefined;
   applied(): AppliedMoment;
   /** Resolves when everything is applied that was committed when it was called, by whomever. */
   catchUp(): Promise<void>;
@@ -27,13 +30,13 @@ export interface BackedUpMember {
 const READ_BYTES = 512 * 1024;
 
 /** What the reader gives after the entry `after`, up to `through`, which is applied. */
-async function* entriesOf(reader: EntryReader, after: number, through: number): AsyncGenerator<Entry[]> {
+async function* entriesOf(reader: EntryReader, after: number, through: number, clock: Clock): AsyncGenerator<Entry[]> {
   for (let last = after; last < through;) {
     const entries = reader.next(through, READ_BYTES);
     last = entries.at(-1)?.index ?? last;
     if (entries.length > 0) yield entries;
     // Reading a file holds up the event loop: others go in between.
-    await new Promise((resolve) => void setImmediate(resolve));
+    await new Promise<void>((resolve) => clock.soon(resolve));
   }
 }
 
@@ -43,8 +46,9 @@ export async function* batchesOnDisk(
   after: number,
   through: number,
   timeMs: number,
+  clock: Clock,
 ): AsyncGenerator<Uint8Array> {
-  for await (const entries of entriesOf(reader, after, through)) {
+  for await (const entries of entriesOf(reader, after, through, clock)) {
     const batches = new BatchWriter();
     for (const entry of entries) batches.add(entry);
     yield* batches.finish(timeMs);
@@ -52,10 +56,10 @@ export async function* batchesOnDisk(
 }
 
 /** Whether the member's log is of the history that a mark was taken from. False, too, where the log begins after it. */
-export async function hasMark(member: BackedUpMember, mark: Mark | undefined): Promise<boolean> {
+export async function hasMark(member: BackedUpMember, mark: Mark | undefined, clock: Clock): Promise<boolean> {
   if (mark === undefined || mark.index > member.applied().index) return false;
   try {
-    for await (const [entry] of entriesOf(member.readLog(mark.index - 1), mark.index - 1, mark.index)) {
+    for await (const [entry] of entriesOf(member.readLog(mark.index - 1), mark.index - 1, mark.index, clock)) {
       return entry !== undefined && markOf(entry).hash === mark.hash;
     }
   } catch {

@@ -17,7 +17,7 @@ export interface Moment {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
-  /** By the clock of who wrote it. Never less than that of an earlier moment. */
+  /** The writer's wall clock. It may be less than that of an earlier moment: see timeline.ts. */
   readonly timeMs: number;
   /** The newest entry that can serve as one, if any is known. */
   readonly mark: Mark | undefined;
@@ -73,11 +73,11 @@ export function parseObjectName(text: string): ObjectName | undefined {
   return from === undefined || from > index || from === 0 ? undefined : { kind: 'log', generation, first: from, end };
 }
 
-function parseGeneration(text: string): GenerationName | undefined {
+export function parseGeneration(text: string): GenerationName | undefined {
   const [, number, tag = '', key = ''] = GENERATION.exec(text) ?? [];
   return number === undefined ? undefined : { number: Number(number), tag, key };
 }
 
-function indexText(index: number): string {
+export function indexText(index: number): string {
   return String(index).padStart(INDEX_DIGITS, '0');
 }

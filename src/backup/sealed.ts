@@ -33,6 +33,12 @@ export class SealError extends Error {
   override readonly name = 'SealError';
 }
 
+/** Turns content into an object's bytes and back. The simulator brings its own, because unseal() decompresses on another thread. */
+export interface ObjectCodec {
+  readonly seal: typeof seal;
+  readonly unseal: typeof unseal;
+}
+
 /** `name`: of the object in its generation. */
 export async function* seal(
   name: string,

@@ -3,11 +3,15 @@ import {
   chainFrom,
   latestChain,
   newestChain,
+  newestOf,
   type Chain,
   type Generation,
   type StoredLog,
   type StoredSnapshot,
 } from './catalog.ts';
+import { JUMP_TOLERANCE_MS, type Stamp } from './clock-records.ts';
+import { locateTime, type Located, type Undecided } from './locate-time.ts';
+import { timelineOf, type Segment, type Timeline } from './timeline.ts';
 
 /** At most one of `revision` and `timeMs`; none: the newest state there is. */
 export interface Target {
@@ -17,26 +21,112 @@ export interface Target {
   readonly generation?: string | undefined;
 }
 
-/** There is no such moment in the backup. */
+/** The backup does not hold the target, or a clock jump makes the target's time ambiguous. */
 export class TargetError extends Error {
   override readonly name = 'TargetError';
 }
 
+/** What one generation holds for a time. */
+interface TimeMatch {
+  readonly generation: Generation;
+  readonly timeline: Timeline;
+  readonly kind: (Located | Undecided)['kind'];
+  /** Set if the kind is `located`. */
+  readonly chain?: Chain;
+  /** The chain holds every entry up to the time, and the generation goes on after it. */
+  readonly isCovered?: boolean;
+}
+
+/** An error message lists at most this many clock segments. */
+const SEGMENTS_SHOWN = 4;
+
 /**
- * The newest state is that of the latest time, in whatever generation: the newest of these may be a copy of the cluster that somebody restored
- * to try that, while the cluster itself went on. A moment is taken from the newest generation that has it.
+ * The newest state need not be in the highest-numbered generation, which may be a test restore while the cluster itself went on. A revision
+ * or a time is taken from the highest-numbered generation that has it.
  */
 export function findTarget(generations: readonly Generation[], target: Target): Chain {
-  const { generation: wanted = '' } = target;
+  const { generation: wanted = '', revision, timeMs } = target;
   const named = generations.filter(({ text }) => text.startsWith(wanted));
   if (named.every(({ snapshots }) => snapshots.length === 0)) {
     throw new TargetError(whyNone(generations, named, wanted));
   }
-  const chains = named.flatMap((generation) => chainIn(generation, target) ?? []).reverse();
-  const { revision, timeMs = Infinity } = target;
-  const chain = chains.find(({ end }) => revision !== undefined || end.timeMs >= timeMs) ?? latestChain(chains);
-  if (chain !== undefined) return upTo(chain, target);
+  let chain: Chain | undefined;
+  if (revision === undefined && timeMs !== undefined) {
+    chain = findTime(named, timeMs);
+  } else {
+    const chains = named.flatMap((generation) => chainIn(generation, target) ?? []);
+    chain = revision === undefined ? latestChain(chains) : chains.at(-1);
+  }
+  if (chain !== undefined) return chain;
   throw new TargetError(`the backup does not hold ${textOf(target)}; quorate backups shows what it holds`);
+}
+
+function findTime(generations: readonly Generation[], timeMs: number): Chain | undefined {
+  const matches = generations.flatMap((generation) => matchTime(generation, timeMs) ?? []);
+  const covering = matches.filter(({ kind, isCovered }) => kind === 'ambiguous' || isCovered === true);
+  const match = covering.at(-1) ?? newestOf(matches);
+  if (match === undefined) return undefined;
+  // The clock went back between two generations, so both have the time.
+  const isRepeated = covering.length > 1 && timeMs <= match.timeline.originMs;
+  if (isRepeated && match.timeline.segments[0]?.jumpMs !== undefined) throw undecided(covering, 'ambiguous', timeMs);
+  if (match.kind === 'located') return match.chain;
+  throw undecided([match], match.kind, timeMs);
+}
+
+function matchTime(generation: Generation, timeMs: number): TimeMatch | undefined {
+  if (generation.snapshots.length === 0) return undefined;
+  const timeline = timelineOf(generation);
+  const found = locateTime(timeline, timeMs);
+  if (found?.kind !== 'located') return found && { generation, timeline, kind: found.kind };
+  const snapshot = generation.snapshots.findLast(({ end }) => end.index <= found.known.index);
+  if (snapshot === undefined) return undefined;
+  const limitIndex = (found.next ?? found.known).index;
+  const chain = through(chainFrom(generation, snapshot), ({ end }) => end.index >= limitIndex);
+  // After a gap in the log, the state is that of the chain's end.
+  const known = chain.end.index < found.known.index ? chain.end : found.known;
+  if (known.timeMs > timeMs) return { generation, timeline, kind: 'skipped' };
+  const cut = { targetMs: timeMs, knownIndex: known.index, knownMs: known.timeMs, limitIndex };
+  // An idle cluster's snapshot holds the state of other times than its own, and that own time may be from another clock.
+  const start = snapshot.end.index === known.index ? { ...snapshot.end, timeMs: known.timeMs } : snapshot.end;
+  return {
+    generation,
+    timeline,
+    kind: 'located',
+    chain: { ...chain, snapshot: { ...snapshot, end: start }, cut },
+    isCovered: !found.isAfterEnd && chain.end.index >= limitIndex,
+  };
+}
+
+function undecided(matches: readonly TimeMatch[], kind: Undecided['kind'], timeMs: number): TargetError {
+  const distance = ({ fromMs, toMs }: Segment): number => Math.max(0, fromMs - timeMs, timeMs - toMs);
+  const segments = matches.flatMap(({ timeline }) => timeline.segments);
+  const nearest = new Set(segments.toSorted((a, b) => distance(a) - distance(b)).slice(0, SEGMENTS_SHOWN));
+  const ranges = segments.filter((segment) => nearest.has(segment)).map(segmentText);
+  const cause = kind === 'ambiguous' ? 'showed that time twice or while it was wrong' : 'jumped over that time';
+  const names = matches.map(({ generation }) => generation.text).join(' and ');
+  return new TargetError(
+    `${timeText(timeMs)} is ambiguous: the clock of ${names} ${cause}. ` +
+      `Choose another time, or use --at-revision; the clock showed ${ranges.join(', then ')}`,
+  );
+}
+
+function segmentText({ stamps, fromMs, toMs }: Segment): string {
+  const [first, last] = [stamps[0], stamps.at(-1)] as [Stamp, Stamp];
+  return `${timeText(fromMs)} to ${timeText(toMs)} for revisions ${first.revision} to ${last.revision}`;
+}
+
+/** One line for each clock jump next to a restored point in time. The backup cannot know on which side of it the clock was right. */
+export function clockWarnings({ generation, cut }: Chain): string[] {
+  if (cut === undefined) return [];
+  const timeline = timelineOf(generation);
+  const found = locateTime(timeline, cut.targetMs);
+  if (found?.kind !== 'located') return [];
+  const at = timeline.segments.indexOf(found.segment);
+  return timeline.segments.slice(at, at + 2).flatMap(({ jumpMs, fromMs, stamps }) => {
+    if (jumpMs === undefined || Math.abs(jumpMs) <= JUMP_TOLERANCE_MS) return [];
+    const jump = `from ${timeText(fromMs - jumpMs)} to ${timeText(fromMs)} at revision ${stamps[0]?.revision}`;
+    return `the writer's clock jumped ${jump}: the times on one side of that revision are wrong`;
+  });
 }
 
 /**
@@ -49,7 +139,6 @@ export function otherChoices(generations: readonly Generation[], target: Target,
   const sinceMs = taken.generation.snapshots[0]?.end.timeMs ?? Infinity;
   return others
     .flatMap((generation) => chainIn(generation, target) ?? [])
-    .map((chain) => upTo(chain, target))
     .filter(({ end }) => target.revision !== undefined || end.revision > taken.end.revision || end.timeMs > sinceMs)
     .reverse();
 }
@@ -60,31 +149,32 @@ function whyNone(all: readonly Generation[], named: readonly Generation[], wante
   return 'the first snapshot is not complete yet: nothing can be restored';
 }
 
-/** From the last snapshot before the moment. Where the log behind that has a gap, the moment is not there. */
+/** From the last snapshot before the target. If the log after that snapshot has a gap, a revision beyond the gap is not held. */
 function chainIn(generation: Generation, { revision, timeMs }: Target): Chain | undefined {
-  if (revision === undefined && timeMs === undefined) return newestChain(generation);
+  if (revision === undefined)
+    return timeMs === undefined ? newestChain(generation) : matchTime(generation, timeMs)?.chain;
   // A snapshot of the very revision may have been compacted since: one before it is better.
-  const isBefore = ({ end }: StoredSnapshot): boolean =>
-    revision === undefined ? end.timeMs <= (timeMs ?? 0) : end.revision < revision;
+  const before = generation.snapshots.findLast(({ end }) => end.revision < revision);
   const exact = generation.snapshots.find(({ end }) => end.revision === revision);
-  const snapshot = generation.snapshots.findLast(isBefore) ?? exact;
-  if (snapshot === undefined) return undefined;
-  const chain = chainFrom(generation, snapshot);
-  if (revision === undefined || chain.end.revision >= revision) return chain;
-  return exact === undefined ? undefined : chainFrom(generation, exact);
+  const chains = [before, exact].flatMap((snapshot) => (snapshot === undefined ? [] : chainFrom(generation, snapshot)));
+  const isReached = ({ end }: Pick<StoredSnapshot, 'end'>): boolean => end.revision >= revision;
+  const chain = chains.find(isReached);
+  return chain && through(chain, isReached);
 }
 
-/** Without the objects behind the moment. That in which it lies is read until there. */
-function upTo(chain: Chain, { revision, timeMs }: Target): Chain {
-  const isReached = ({ end }: StoredSnapshot): boolean =>
-    revision === undefined ? end.timeMs > (timeMs ?? Infinity) : end.revision >= revision;
+/** Drops the objects after the first one that reaches the target. */
+function through(chain: Chain, isReached: (object: StoredSnapshot) => boolean): Chain {
   if (isReached(chain.snapshot)) return { ...chain, logs: [], end: chain.snapshot.end };
   const at = chain.logs.findIndex(isReached);
   return at === -1 ? chain : { ...chain, logs: chain.logs.slice(0, at + 1), end: (chain.logs[at] as StoredLog).end };
 }
 
 function textOf({ revision, timeMs }: Target): string {
-  return revision === undefined ? new Date(timeMs ?? 0).toISOString() : `revision ${revision}`;
+  return revision === undefined ? timeText(timeMs ?? 0) : `revision ${revision}`;
+}
+
+function timeText(timeMs: number): string {
+  return new Date(timeMs).toISOString();
 }
 
 /** The highest revision that the backup knows of, whatever became of it: clients may have seen it. */

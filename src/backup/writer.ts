@@ -5,17 +5,22 @@
  *
  * Two members may believe that they lead, one that stood still among them. Both write committed entries of one log, under names that say
  * which, so what they write fits together, and nothing is ever overwritten.
+ *
+ * The wall clock only labels objects (stamp-clock.ts). Snapshots and merges are due when either clock says so, and deletion needs the
+ * monotonic clock's evidence (ages.ts).
  */
-import { messageOf } from '../base/thrown.ts';
 import { randomBytes } from 'node:crypto';
 import type { Entry } from '../gen/raftpb.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { EntryReader } from '../server/log/durable-log.ts';
 import type { Archive, Content } from './archive.ts';
-import { lastMoment, newestChain } from './catalog.ts';
-import { batchesOnDisk, hasMark, type BackedUpMember } from './member-log.ts';
-import { generationText, objectText, type GenerationName, type Moment, type ObjectName } from './names.ts';
+import { Attempts, type RetryState } from './attempts.ts';
+import { clockRecordText } from './clock-records.ts';
+import { BackupLag } from './lag.ts';
+import { batchesOnDisk, type BackedUpMember } from './member-log.ts';
+import { generationText, objectText, type Moment } from './names.ts';
+import { PositionFinder, type BackupPosition } from './position.ts';
 import { RecentEntries } from './recent-entries.ts';
 
 export interface BackupSettings {
@@ -41,36 +46,14 @@ export interface BackupWriterParts {
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-/** Where the backup is, as this member knows while it writes it. */
-interface Place {
-  /** In which it was found. Since another one has begun, another member may have written, and elsewhere. */
-  readonly term: number;
-  readonly generation: GenerationName;
-  /** Up to where it is written; undefined: what comes next has to be a snapshot. */
-  end: Moment | undefined;
-  /** The newest snapshot, if the log follows it without a gap. */
-  base: { readonly timeMs: number; readonly bytes: number } | undefined;
-  /** The size of the log behind it. */
-  logBytes: number;
-}
-
-/** What is tried again after pauses that grow. */
-interface Effort {
-  /** For the log, when it fails. */
-  readonly doing: string;
-  /** In a row. */
-  failures: number;
-  /** When it is next looked at, by the monotonic clock. */
-  dueMs: number;
+  /** Makes the 8 hexadecimal digits of a new generation. Default: random ones. */
+  readonly newTag?: () => string;
 }
 
 /** A small log is no reason for a snapshot, however small that would be. */
 const LOG_BYTES_MIN = 16 * 1024 * 1024;
-const RETRY_MS_MAX = 10_000;
-/** Between two lines in the log about a store that does not answer. */
-const COMPLAIN_MS = 60_000;
+/** Between two listings while they are incomplete. */
+const RELIST_MS = 60_000;
 /** How long the last entries may take when the server stops, where its disk has them, too. */
 const STOP_MS = 400;
 /** Between two attempts while the server waits for them. */
@@ -80,9 +63,13 @@ export class BackupWriter {
   readonly #parts: BackupWriterParts;
   readonly #recent = new RecentEntries();
   readonly #stopping = new AbortController();
-  #place: Place | undefined;
-  /** That of the last place. */
-  #lastGeneration = '';
+  readonly #lag = new BackupLag();
+  readonly #finder: PositionFinder;
+  readonly #attempts: Attempts;
+  readonly #tasks: Record<'log' | 'removal' | 'snapshot' | 'merge' | 'idle', RetryState>;
+  #position: BackupPosition | undefined;
+  /** The last entry that applied() has seen. */
+  #lastSeen: Pick<Entry, 'index' | 'term'> | undefined;
   #cancelTurn: () => void = () => {};
   #turn: Promise<void> = Promise.resolve();
   /** A snapshot and the housekeeping, beside which the log is written on. */
@@ -91,23 +78,37 @@ export class BackupWriter {
   #snapshot: Promise<void> | undefined;
   #isStopped = false;
   readonly #finished = Promise.withResolvers<void>();
-  readonly #efforts = {
-    log: newEffort('writing the log'),
-    removal: newEffort('removing old parts'),
-    snapshot: newEffort('writing a snapshot'),
-    merge: newEffort('merging small parts'),
-  };
-  #complainedMs = -Infinity;
-  /** Of the latest moment that was written. */
-  #momentMs = 0;
-  /** When all that was committed was in the backup, or this member began with it. */
-  #wholeMs = 0;
-  #leadsSinceMs: number | undefined;
+  /** Monotonic time of the last stamp that was stored. */
+  #stampedMs = 0;
+  /** Log objects of this generation up to this index were read back. */
+  #verified = { generation: '', index: 0 };
+  /** The names of log objects that were found damaged. */
+  readonly #damaged: string[] = [];
+  #isListingIncomplete = false;
   /** Since the process runs. */
-  readonly totals = { failures: 0, bytes: 0, snapshots: 0 };
+  readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0 };
 
   constructor(parts: BackupWriterParts) {
+    const { clock, logger, settings, newTag = () => randomBytes(4).toString('hex') } = parts;
     this.#parts = parts;
+    this.#finder = new PositionFinder({ ...parts, newTag });
+    const attempts = new Attempts({
+      clock,
+      logger,
+      intervalMs: settings.intervalMs,
+      stopping: this.#stopping.signal,
+      totals: this.totals,
+      behindSeconds: () => this.behindSeconds,
+      hasBase: () => this.#position?.base !== undefined,
+    });
+    this.#attempts = attempts;
+    this.#tasks = {
+      log: attempts.add('writing the log'),
+      removal: attempts.add('removing old parts'),
+      snapshot: attempts.add('writing a snapshot'),
+      merge: attempts.add('merging small parts'),
+      idle: attempts.add('recording the time'),
+    };
   }
 
   start(): void {
@@ -116,6 +117,15 @@ export class BackupWriter {
 
   /** Called for each entry in the step in which it is applied. */
   applied(entry: Entry): void {
+    const position = this.#position;
+    const last = this.#lastSeen;
+    if (position !== undefined && entry.term > position.term && last?.term === position.term) {
+      // A term's first entry is empty, so the revision is still that of the term before.
+      const { revision } = this.#parts.member.applied();
+      const { index, term } = last;
+      if (entry.index === index + 1) position.final = { index, term, revision, mark: this.#recent.mark() };
+    }
+    this.#lastSeen = entry;
     this.#recent.applied(entry);
   }
 
@@ -131,9 +141,9 @@ export class BackupWriter {
       this.#stopping.abort(new Error('the server stops'));
     });
     await this.#turn;
-    const place = this.#place;
+    const position = this.#position;
     if (isLast) await this.#finish();
-    else if (place?.end !== undefined) await this.#try(this.#efforts.log, () => this.#writeLog(place));
+    else if (position?.end !== undefined) await this.#attempts.run(this.#tasks.log, () => this.#writeLog(position));
     cancelEnd();
     this.#finished.resolve();
     this.#stopping.abort(new Error('the server stops'));
@@ -149,11 +159,11 @@ export class BackupWriter {
   /** The next start may have nothing but the backup. Without a snapshot in its generation, that would be the state before this one. */
   async #finish(): Promise<void> {
     const { clock, logger, member, settings } = this.#parts;
-    const { log, snapshot } = this.#efforts;
+    const { log, snapshot } = this.#tasks;
     if (!this.#isWhole) logger.info('finishing the backup before the server stops', { withinMs: settings.finishMs });
     while (!this.#isWhole && member.isLeading && !this.#stopping.signal.aborted) {
-      const isWritten = await this.#try(log, () => this.#write());
-      if (isWritten) await this.#try(snapshot, () => this.#writeMissingSnapshot());
+      const isWritten = await this.#attempts.run(log, () => this.#write());
+      if (isWritten) await this.#attempts.run(snapshot, () => this.#writeMissingSnapshot());
       // Also where nothing has failed: without a pause, no timer would come to end this.
       if (!this.#isWhole) await new Promise<void>((resolve) => void clock.after(FINISH_RETRY_MS, resolve));
     }
@@ -169,26 +179,33 @@ export class BackupWriter {
 
   /** Whether this member is the one that writes. */
   get isWriting(): boolean {
-    return this.#place !== undefined;
+    return this.#position !== undefined;
   }
 
-  /** How much would be lost if everything were lost now, in seconds; 0 on members that do not write. */
+  /** For how long committed entries have been missing from what a restore would find, in seconds; 0 on members that do not lead. */
   get behindSeconds(): number {
-    const { clock } = this.#parts;
-    if (this.#leadsSinceMs === undefined || this.#isWhole) return 0;
-    return (clock.monotonicMs() - Math.max(this.#wholeMs, this.#leadsSinceMs)) / 1000;
+    const { clock, member } = this.#parts;
+    const commitIndex = member.leaderCommitIndex;
+    const hasAll =
+      this.#isWhole && !this.#isListingIncomplete && (this.#position?.end?.index ?? 0) >= (commitIndex ?? 0);
+    return commitIndex === undefined || hasAll ? 0 : this.#lag.seconds(clock.monotonicMs());
+  }
+
+  /** Whether the last listing omitted an object that exists. A restore would not find it either. */
+  get isListingIncomplete(): boolean {
+    return this.#isListingIncomplete;
   }
 
   /** Everything that this member has applied can be restored. */
   get #isWhole(): boolean {
-    const { base, end } = this.#place ?? {};
+    const { base, end } = this.#position ?? {};
     // A disk that lost its last writes, as with --unsafe-no-fsync, is behind the backup.
     return base !== undefined && end !== undefined && end.index >= this.#parts.member.applied().index;
   }
 
   /** When the state of the newest snapshot was, in seconds since 1970; 0: there is none, or another member writes. */
   get snapshotTimeSeconds(): number {
-    return (this.#place?.base?.timeMs ?? 0) / 1000;
+    return (this.#position?.base?.timeMs ?? 0) / 1000;
   }
 
   #arm(delayMs: number): void {
@@ -200,243 +217,267 @@ export class BackupWriter {
   async #takeTurn(): Promise<void> {
     const { clock, settings } = this.#parts;
     const startMs = clock.monotonicMs();
-    const isDone = await this.#try(this.#efforts.log, () => this.#write());
+    const isDone = await this.#attempts.run(this.#tasks.log, () => this.#write());
     if (this.#isStopped) return;
     const tookMs = clock.monotonicMs() - startMs;
-    this.#arm(isDone ? Math.max(0, settings.intervalMs - tookMs) : this.#retryMs(this.#efforts.log));
-  }
-
-  /** The longer it fails, the longer are the pauses. */
-  #retryMs({ failures }: Effort): number {
-    const { intervalMs } = this.#parts.settings;
-    return Math.min(intervalMs * 2 ** failures, Math.max(RETRY_MS_MAX, intervalMs));
-  }
-
-  /** False where it failed: that is told, and nothing else happens. */
-  async #try(effort: Effort, run: () => Promise<void>): Promise<boolean> {
-    const { clock, logger } = this.#parts;
-    try {
-      await run();
-    } catch (error) {
-      if (this.#stopping.signal.aborted) return false;
-      effort.failures++;
-      this.totals.failures++;
-      if (clock.monotonicMs() - this.#complainedMs > COMPLAIN_MS) {
-        this.#complainedMs = clock.monotonicMs();
-        const behindSeconds = Math.round(this.behindSeconds);
-        const { doing } = effort;
-        logger.error('cannot write the backup; will try again', { doing, error: messageOf(error), behindSeconds });
-      }
-      return false;
-    }
-    effort.failures = 0;
-    this.#tellRecovery();
-    return true;
-  }
-
-  /** Where the log can be written and a snapshot cannot, the backup is not well yet. */
-  #tellRecovery(): void {
-    const isFailing = Object.values(this.#efforts).some(({ failures }) => failures > 0);
-    if (this.#complainedMs === -Infinity || isFailing || this.#place?.base === undefined) return;
-    this.#complainedMs = -Infinity;
-    this.#parts.logger.info('the backup is written again');
+    this.#arm(isDone ? Math.max(0, settings.intervalMs - tookMs) : this.#attempts.retryMs(this.#tasks.log));
   }
 
   async #write(): Promise<void> {
-    const { member, clock } = this.#parts;
+    const { archive, member, clock } = this.#parts;
+    this.#finder.sample();
+    if (member.leaderCommitIndex === undefined) this.#lag.follow();
+    else this.#lag.lead(clock.monotonicMs());
     if (!member.isLeading) {
-      this.#place = undefined;
-      this.#leadsSinceMs = undefined;
+      this.#position = undefined;
+      this.#isListingIncomplete = false;
       this.#recent.pause();
       return;
     }
-    this.#leadsSinceMs ??= clock.monotonicMs();
     const { term } = member.applied();
-    if (this.#place?.term !== term) this.#place = undefined;
-    this.#place ??= await this.#findPlace(term);
-    const place = this.#place;
-    this.#lastGeneration = generationText(place.generation);
+    if (this.#position?.term !== term) {
+      this.#position = undefined;
+      this.#position = await this.#finder.find(await archive.list(this.#stopping.signal), term);
+    }
+    const position = this.#position;
+    if (position === undefined) return;
     try {
-      if (place.end !== undefined) await this.#writeLog(place);
+      if (position.end !== undefined) await this.#writeLog(position);
     } finally {
       // Where the log cannot be written because the place is full, they make room.
-      this.#chores ??= this.#doChores(place).finally(() => {
+      this.#chores ??= this.#doChores(position).finally(() => {
         this.#chores = undefined;
       });
     }
   }
 
-  /** Goes on where this cluster's last writer has stopped, or begins a generation. */
-  async #findPlace(term: number): Promise<Place> {
-    const { archive, keyId, member, logger } = this.#parts;
-    const generations = await archive.list(this.#stopping.signal);
-    // Whoever leads no more without knowing it might take what is ahead of it for another cluster's.
-    await member.catchUp();
-    const number = (generations.at(-1)?.name.number ?? 0) + 1;
-    for (const generation of generations.filter(({ name }) => name.key === keyId).reverse()) {
-      const end = lastMoment(generation);
-      // After a long pause the log may not reach back to the mark.
-      const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
-      if (end === undefined || !(isKnown || (await hasMark(member, end.mark)))) continue;
-      const chain = newestChain(generation);
-      const isWhole = chain?.end.index === end.index;
-      const { text, name } = generation;
-      logger.info('going on with the backup', { generation: text, from: end.index });
-      if (name.number < number - 1) logger.warn('another cluster has begun a backup in the same place', { number });
-      const base = isWhole ? { timeMs: chain.snapshot.end.timeMs, bytes: chain.snapshot.bytes } : undefined;
-      const logBytes = chain?.logs.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
-      return { term, generation: name, end, base, logBytes };
+  /**
+   * Calls `use` with the applied state and its time, in the same event-loop turn in which it reads them. A clock jump is recorded first. Does
+   * nothing if the member's state is of a later term: that term's times come from its own writer's clock alone.
+   */
+  async #withMoment(position: BackupPosition, use: (moment: Moment) => Promise<void>): Promise<void> {
+    for (;;) {
+      const applied = position.final ?? { ...this.#parts.member.applied(), mark: this.#recent.mark() };
+      if (applied.term !== position.term) return;
+      const { index, term, revision, mark = position.end?.mark } = applied;
+      const stamp = position.stamps.stamp({ index, term, revision });
+      if (stamp !== undefined) return use({ ...stamp, mark });
+      await this.#recordJump(position);
     }
-    // By time the newest generation is restored, also where the machine of the one before had a clock that was ahead.
-    const ends = generations.flatMap((before) => lastMoment(before)?.timeMs ?? []);
-    this.#momentMs = Math.max(this.#momentMs, ...ends);
-    const generation = { number, tag: randomBytes(4).toString('hex'), key: keyId };
-    logger.info('beginning a backup', { generation: generationText(generation) });
-    return { term, generation, end: undefined, base: undefined, logBytes: 0 };
   }
 
-  async #writeLog(place: Place): Promise<void> {
+  async #recordJump({ stamps, generation }: BackupPosition): Promise<void> {
+    const record = stamps.pending;
+    if (record === undefined || record.kind === 'idle') return;
+    await this.#create(clockRecordText(generation, record), []);
+    // The log and a snapshot may both have waited for this record.
+    if (stamps.pending !== record) return;
+    stamps.stored(record);
+    this.totals.clockJumps++;
+    const message =
+      record.kind === 'jump'
+        ? 'the wall clock jumped: restores to a time around the jump may be refused'
+        : "the wall clock disagrees with the backup's last time: check the clocks of all members";
+    const [from, to] = [record.previousMs, record.timeMs].map((timeMs) => new Date(timeMs).toISOString());
+    this.#parts.logger.warn(message, { from, to, revision: record.revision });
+  }
+
+  #writeLog(position: BackupPosition): Promise<void> {
+    const { clock, member } = this.#parts;
+    return this.#withMoment(position, async (end) => {
+      const [startMs, commitIndex = 0] = [clock.monotonicMs(), member.leaderCommitIndex];
+      const after = position.end as Moment;
+      if (end.index > after.index) await this.#createLog(position, after, end);
+      if (position.base !== undefined && !this.#isListingIncomplete) this.#lag.reached(end.index, commitIndex, startMs);
+    });
+  }
+
+  async #createLog(position: BackupPosition, after: Moment, end: Moment): Promise<void> {
     const { clock, logger } = this.#parts;
     const startMs = clock.monotonicMs();
-    const after = place.end as Moment;
-    const end = this.#moment(after);
-    if (end.index > after.index) {
-      // In the same turn as the moment is taken: what is applied later is in the next object.
-      const recent = this.#recent.take(after.index, end.index);
-      const content = recent?.finish(end.timeMs) ?? this.#contentOnDisk(after, end);
-      if (content === undefined) {
-        place.end = undefined;
-        place.base = undefined;
-        logger.warn(
-          'the log does not reach back to the end of the backup any more: there is a gap before the next snapshot',
-          {
-            from: after.index,
-          },
-        );
-        return;
-      }
-      place.logBytes += await this.#create(
-        { kind: 'log', generation: place.generation, first: after.index + 1, end },
-        content,
+    // In the same turn as the moment is taken: what is applied later is in the next object.
+    const content = this.#recent.take(after.index, end.index)?.finish(end.timeMs) ?? this.#contentOnDisk(after, end);
+    if (content === undefined) {
+      position.end = undefined;
+      position.base = undefined;
+      logger.warn(
+        'the log does not reach back to the end of the backup any more: there is a gap before the next snapshot',
+        { from: after.index },
       );
-      place.end = end;
+      return;
     }
-    if (place.base !== undefined) this.#wholeMs = startMs;
+    const name = objectText({ kind: 'log', generation: position.generation, first: after.index + 1, end });
+    const bytes = await this.#create(name, content);
+    position.logBytes += bytes;
+    position.end = end;
+    position.endSeenMs = startMs;
+    position.lastLog = name;
   }
 
   /** undefined where the log on the disk begins later by now. */
   #contentOnDisk({ index }: Moment, end: Moment): AsyncIterable<Uint8Array> | undefined {
+    const { member, clock } = this.#parts;
     let reader: EntryReader;
     try {
-      reader = this.#parts.member.readLog(index);
+      reader = member.readLog(index);
     } catch {
       return undefined;
     }
-    return batchesOnDisk(reader, index, end.index, end.timeMs);
-  }
-
-  /** What is applied now. */
-  #moment(before: Moment | undefined): Moment {
-    const { member, clock } = this.#parts;
-    // A snapshot begins while the log up to a moment before it is still being written.
-    this.#momentMs = Math.max(Math.floor(clock.wallMs()), before?.timeMs ?? 0, this.#momentMs);
-    return { ...member.applied(), timeMs: this.#momentMs, mark: this.#recent.mark() ?? before?.mark };
+    return batchesOnDisk(reader, index, end.index, end.timeMs, clock);
   }
 
   /** What makes room comes first. What only lowers the number of objects takes some for a while, so it comes last, when nothing else fails. */
-  async #doChores(place: Place): Promise<void> {
-    const { log, removal, snapshot, merge } = this.#efforts;
-    const { mergeMs } = this.#parts.settings;
-    await this.#whenDue(removal, mergeMs, () => this.#removeOld(place));
-    if (this.#place !== place) return;
-    if (this.#isSnapshotDue(place)) {
-      await this.#whenDue(snapshot, 0, () => this.#writeSnapshot(place));
+  async #doChores(position: BackupPosition): Promise<void> {
+    const { log, removal, snapshot, merge, idle } = this.#tasks;
+    const { clock, settings } = this.#parts;
+    const { mergeMs } = settings;
+    await this.#whenDue(removal, mergeMs, () => this.#removeOld(position));
+    if (this.#isListingIncomplete) removal.dueMs = Math.min(removal.dueMs, clock.monotonicMs() + RELIST_MS);
+    if (this.#position !== position) return;
+    if (this.#isSnapshotDue(position)) {
+      await this.#whenDue(snapshot, 0, () => this.#writeSnapshot(position));
     } else {
       // Another member may have written the one that failed here.
       snapshot.failures = 0;
     }
     if (log.failures + snapshot.failures > 0) return;
-    await this.#whenDue(merge, mergeMs, () => this.#merge(place));
+    if (clock.monotonicMs() - this.#stampedMs < mergeMs) idle.failures = 0;
+    else await this.#whenDue(idle, 0, () => this.#recordIdleTime(position));
+    if (!this.#isListingIncomplete) await this.#whenDue(merge, mergeMs, () => this.#merge(position));
   }
 
-  /** `periodMs`: until it is due again when it has succeeded. */
-  async #whenDue(effort: Effort, periodMs: number, run: () => Promise<void>): Promise<void> {
-    const { clock } = this.#parts;
-    if (clock.monotonicMs() < effort.dueMs || this.#isStopped) return;
-    const isDone = await this.#try(effort, run);
-    effort.dueMs = clock.monotonicMs() + (isDone ? periodMs : this.#retryMs(effort));
+  async #whenDue(task: RetryState, periodMs: number, work: () => Promise<void>): Promise<void> {
+    if (!this.#isStopped) await this.#attempts.whenDue(task, periodMs, work);
   }
 
-  #isSnapshotDue({ base, end, logBytes }: Place): boolean {
+  #isSnapshotDue({ base, end, logBytes }: BackupPosition): boolean {
     const { clock, settings } = this.#parts;
     if (base === undefined || end === undefined) return true;
     if (logBytes === 0) return false;
-    return logBytes > Math.max(base.bytes, LOG_BYTES_MIN) || clock.wallMs() - base.timeMs >= settings.snapshotMs;
+    const ageMs = Math.max(clock.wallMs() - base.timeMs, clock.monotonicMs() - base.monotonicMs);
+    return logBytes > Math.max(base.bytes, LOG_BYTES_MIN) || ageMs >= settings.snapshotMs;
   }
 
   async #writeMissingSnapshot(): Promise<void> {
-    const place = this.#place;
-    if (place !== undefined && place.base === undefined) await this.#writeSnapshot(place);
+    const position = this.#position;
+    if (position !== undefined && position.base === undefined) await this.#writeSnapshot(position);
   }
 
   /** One at a time: a stop waits for that which has begun. */
-  #writeSnapshot(place: Place): Promise<void> {
-    this.#snapshot ??= this.#createSnapshot(place).finally(() => {
+  #writeSnapshot(position: BackupPosition): Promise<void> {
+    this.#snapshot ??= this.#withMoment(position, (end) => this.#createSnapshot(position, end)).finally(() => {
       this.#snapshot = undefined;
     });
     return this.#snapshot;
   }
 
-  async #createSnapshot(place: Place): Promise<void> {
-    const { member, logger } = this.#parts;
-    const end = this.#moment(place.end);
+  async #createSnapshot(position: BackupPosition, end: Moment): Promise<void> {
+    const { member, clock, logger } = this.#parts;
+    // The database has moved on to a later term.
+    if (position.final !== undefined) return;
+    const monotonicMs = clock.monotonicMs();
     const opening = member.openSnapshot();
     // The log goes on from here while the snapshot is being written.
-    if (place.end === undefined) {
-      place.end = end;
+    if (position.end === undefined) {
+      position.end = end;
+      position.endSeenMs = monotonicMs;
       this.#recent.take(end.index, end.index);
     }
-    const { logBytes } = place;
+    const { logBytes } = position;
     const snapshot = await opening;
     try {
-      const bytes = await this.#create({ kind: 'snapshot', generation: place.generation, end }, snapshot.pieces());
-      place.base = { timeMs: end.timeMs, bytes };
-      place.logBytes -= logBytes;
+      const name = objectText({ kind: 'snapshot', generation: position.generation, end });
+      const bytes = await this.#create(name, snapshot.pieces());
+      position.base = { name, index: end.index, timeMs: end.timeMs, monotonicMs, bytes };
+      position.logBytes -= logBytes;
       this.totals.snapshots++;
       logger.info('wrote a snapshot into the backup', { index: end.index, revision: end.revision, bytes });
+      this.#checkListingSoon();
     } finally {
       snapshot.close();
     }
   }
 
-  async #removeOld(place: Place): Promise<void> {
+  /** Without a stamp from time to time, the time that an idle cluster has run would not count for retention after a restart. */
+  #recordIdleTime(position: BackupPosition): Promise<void> {
+    return this.#withMoment(position, async (moment) => {
+      if (position.base === undefined || moment.index !== position.end?.index) return;
+      await this.#create(clockRecordText(position.generation, position.stamps.idleRecord(moment)), []);
+    });
+  }
+
+  /** The removal of old objects compares the listing with what was written. */
+  #checkListingSoon(): void {
+    const { removal } = this.#tasks;
+    if (removal.failures === 0) removal.dueMs = -Infinity;
+  }
+
+  async #removeOld(position: BackupPosition): Promise<void> {
     const { archive, clock, settings, logger } = this.#parts;
     const { keepMs, keepSnapshots } = settings;
-    const written = place.base === undefined ? 0 : (place.end?.index ?? 0);
-    const rules = { nowMs: clock.wallMs(), keepMs, keepSnapshots, wholeTo: written };
-    const { removed, wholeTo } = await archive.removeOld(place.generation, rules, this.#stopping.signal);
+    const { generation, base, end, endSeenMs, lastLog } = position;
+    const writtenTo = base === undefined ? 0 : (end?.index ?? 0);
+    const rules = {
+      nowMs: clock.wallMs(),
+      keepMs,
+      keepSnapshots,
+      observed: end && { index: end.index, agoMs: clock.monotonicMs() - endSeenMs },
+      wholeTo: writtenTo,
+      written: [base?.name, lastLog].filter((name) => name !== undefined),
+    };
+    const { removed, wholeTo, unlisted } = await archive.removeOld(generation, rules, this.#stopping.signal);
     if (removed > 0) logger.info('removed old parts of the backup', { objects: removed });
-    if (wholeTo >= written) return;
-    place.base = undefined;
+    this.#noteListing(unlisted);
+    if (unlisted !== undefined || wholeTo >= writtenTo) return;
+    position.base = undefined;
     logger.warn('parts of the backup have vanished from its place: it needs a new snapshot', {
-      writtenTo: written,
+      writtenTo,
       restorableTo: wholeTo,
     });
   }
 
-  #merge({ generation }: Place): Promise<void> {
-    const { archive, clock, settings } = this.#parts;
-    return archive.merge(generation, { periodMs: settings.mergeMs, nowMs: clock.wallMs() }, this.#stopping.signal);
+  #noteListing(unlisted: string | undefined): void {
+    const { logger } = this.#parts;
+    if (unlisted !== undefined) this.totals.failures++;
+    if (this.#isListingIncomplete === (unlisted !== undefined)) return;
+    this.#isListingIncomplete = unlisted !== undefined;
+    if (unlisted === undefined) return logger.info("the backup's listing is complete again");
+    logger.error(
+      "the store's listing omits an object that exists, so a restore may miss the newest state, and nothing is deleted or merged: " +
+        'expire the delete markers of a versioned bucket, or use another store',
+      { object: unlisted },
+    );
+  }
+
+  async #merge(position: BackupPosition): Promise<void> {
+    const { archive, clock, settings, logger } = this.#parts;
+    const generation = generationText(position.generation);
+    const rules = {
+      periodMs: settings.mergeMs,
+      nowMs: clock.wallMs(),
+      verifiedIndex: this.#verified.generation === generation ? this.#verified.index : 0,
+      damaged: this.#damaged,
+    };
+    const { merged, verifiedIndex, damaged } = await archive.merge(position.generation, rules, this.#stopping.signal);
+    this.#verified = { generation, index: verifiedIndex };
+    // In a versioned bucket, the delete markers of the merged objects can break the listing.
+    if (merged > 0) this.#checkListingSoon();
+    for (const { name, index, error } of damaged) {
+      this.#damaged.push(name);
+      this.totals.damagedObjects++;
+      const current = this.#position ?? position;
+      if (index > (current.base?.index ?? 0)) current.base = undefined;
+      const effect = current.base === undefined ? 'writing a new snapshot' : 'a later snapshot holds the newest state';
+      logger.error(`a log object of the backup is damaged: ${effect}`, { object: name, error });
+    }
   }
 
   /** Resolves to the size of the object. */
-  async #create(name: ObjectName, content: Content): Promise<number> {
-    const bytes = await this.#parts.archive.write(objectText(name), content, this.#stopping.signal);
+  async #create(name: string, content: Content): Promise<number> {
+    const { archive, clock } = this.#parts;
+    const bytes = await archive.write(name, content, this.#stopping.signal);
     this.totals.bytes += bytes;
+    this.#stampedMs = clock.monotonicMs();
     return bytes;
   }
-}
-
-function newEffort(doing: string): Effort {
-  return { doing, failures: 0, dueMs: -Infinity };
 }

@@ -1,7 +1,7 @@
 /** What the main thread and that of the archive tell each other. */
 import type { ReadableStream } from 'node:stream/web';
 import type { Generation } from '../backup/catalog.ts';
-import type { MergePeriods, Remains, RemovalRules } from '../backup/housekeeping.ts';
+import type { MergePeriods, MergeResult, Remains, RemovalRules } from '../backup/housekeeping.ts';
 import type { BackupKey } from '../backup/key.ts';
 import type { GenerationName } from '../backup/names.ts';
 
@@ -28,7 +28,7 @@ export type ToArchive =
   /** Nobody waits for the answer any more. */
   | { readonly id: number; readonly abort: string };
 
-export type ArchiveResult = number | Generation[] | Remains | undefined;
+export type ArchiveResult = number | Generation[] | Remains | MergeResult | undefined;
 
 export type FromArchive =
   { readonly id: number; readonly result: ArchiveResult } | { readonly id: number; readonly error: string };

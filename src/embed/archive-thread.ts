@@ -7,7 +7,7 @@ import { Worker, type Transferable } from 'node:worker_threads';
 import { asError } from '../base/thrown.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Archive, Content } from '../backup/archive.ts';
-import type { MergePeriods, Remains, RemovalRules } from '../backup/housekeeping.ts';
+import type { MergePeriods, MergeResult, Remains, RemovalRules } from '../backup/housekeeping.ts';
 import type { GenerationName } from '../backup/names.ts';
 import type { ArchiveCall, ArchiveResult, ArchiveTask, FromArchive, ToArchive } from './archive-messages.ts';
 import type { Generation } from '../backup/catalog.ts';
@@ -50,8 +50,8 @@ export class ArchiveThread implements Archive {
     return (await this.#call({ kind: 'remove old', own, rules }, [], signal)) as Remains;
   }
 
-  async merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<void> {
-    await this.#call({ kind: 'merge', own, rules }, [], signal);
+  async merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult> {
+    return (await this.#call({ kind: 'merge', own, rules }, [], signal)) as MergeResult;
   }
 
   async device(signal: AbortSignal): Promise<number | undefined> {

@@ -18,7 +18,7 @@ function run(archive: Archive, call: ArchiveCall, signal: AbortSignal): Promise<
     case 'remove old':
       return archive.removeOld(call.own, call.rules, signal);
     case 'merge':
-      return archive.merge(call.own, call.rules, signal).then(() => undefined);
+      return archive.merge(call.own, call.rules, signal);
     case 'device':
       return archive.device(signal);
     case 'close':

@@ -19,6 +19,9 @@ export function backedUpMember({ state, core, snapshots }: Parts, node: RaftNode
     get isLeading() {
       return node.isLeader && loop.appliedTerm === node.term;
     },
+    get leaderCommitIndex() {
+      return node.isLeader ? node.commitIndex : undefined;
+    },
     applied: () => ({ index: loop.appliedIndex, term: loop.appliedTerm, revision: store.currentRev }),
     catchUp: async () => {
       await core.linearizable();

@@ -5,7 +5,8 @@ export interface BackupState {
   readonly isWriting: boolean;
   readonly behindSeconds: number;
   readonly snapshotTimeSeconds: number;
-  readonly totals: { readonly failures: number; readonly bytes: number; readonly snapshots: number };
+  readonly isListingIncomplete: boolean;
+  readonly totals: Readonly<Record<'failures' | 'bytes' | 'snapshots' | 'clockJumps' | 'damagedObjects', number>>;
 }
 
 export function registerBackupMetrics(registry: MetricRegistry, state: BackupState): void {
@@ -24,4 +25,16 @@ export function registerBackupMetrics(registry: MetricRegistry, state: BackupSta
   registry
     .counter('quorate_backup_written_bytes_total', 'What was written into the backup, compressed.')
     .collect(() => state.totals.bytes);
+  registry
+    .gauge(
+      'quorate_backup_listing_incomplete',
+      "Whether the store's listing omits an object that exists in the backup.",
+    )
+    .collect(() => (state.isListingIncomplete ? 1 : 0));
+  registry
+    .counter('quorate_backup_clock_jumps_total', 'Wall-clock jumps that the writer recorded in the backup.')
+    .collect(() => state.totals.clockJumps);
+  registry
+    .counter('quorate_backup_damaged_objects_total', 'Log objects in the backup that the writer found damaged.')
+    .collect(() => state.totals.damagedObjects);
 }

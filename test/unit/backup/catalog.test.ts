@@ -7,6 +7,7 @@ import {
   newestChain,
   readCatalog,
   type Generation,
+  type RetentionRules,
 } from '../../../src/backup/catalog.ts';
 import { objectText, type GenerationName } from '../../../src/backup/names.ts';
 import { findTarget, otherChoices, type Target } from '../../../src/backup/target.ts';
@@ -39,6 +40,14 @@ const short = (objects: readonly { readonly name: string }[]): string[] =>
         .join('-')
     );
   });
+
+/** For a writer that has run with a steady clock since its last object. */
+function expiredWhileRunning(generations: readonly Generation[], own: GenerationName, rules: RetentionRules): string[] {
+  const written = generations.find(({ name }) => name.number === own.number);
+  const end = written && lastMoment(written);
+  const observed = end && { index: end.index, agoMs: rules.nowMs - end.timeMs };
+  return short(expired(generations, own, { ...rules, observed }));
+}
 
 describe('what can be restored', () => {
   test('the log behind a snapshot, up to the first gap', () => {
@@ -139,10 +148,12 @@ describe('what becomes one, and what goes', () => {
     const generations = catalog('s10', 'l11-20', 's20', 'l21-30', 's30', 'l31-40', '2:s1@50000');
     const [first, own] = generations.map(({ name }) => name) as [GenerationName, GenerationName];
     const gone = (nowMs: number, keepMs: number, keepSnapshots = 0): string[] =>
-      short(expired(generations, own, { nowMs, keepMs, keepSnapshots }));
+      expiredWhileRunning(generations, own, { nowMs, keepMs, keepSnapshots });
     expect(gone(60_000, 100_000)).toEqual([]);
-    // At 25 s the state is that of the snapshot at 20 s with a part of its log.
-    expect(gone(60_000, 35_000)).toEqual(['l11-20', 's10']);
+    // The snapshot at 20 s is followed by 20 s of its own generation and 10 s of the next.
+    expect(gone(60_000, 30_000)).toEqual(['l11-20', 's10']);
+    // The 10 s between the two generations are unverified, and do not count.
+    expect(gone(60_000, 35_000)).toEqual([]);
     expect(gone(60_000, 0)).toEqual(['l11-20', 'l21-30', 'l31-40', 's10', 's20', 's30']);
     // The number is for the own generation: that before may be the only one with the data.
     expect(gone(60_000, 100_000, 1)).toEqual([]);
@@ -153,19 +164,17 @@ describe('what becomes one, and what goes', () => {
 
   test('a generation before is kept for as long as it has the state of a moment that is kept', () => {
     const gone = (generations: readonly Generation[], own: number, nowMs: number): string[] =>
-      short(
-        expired(
-          generations,
-          { number: own, tag: '00000000', key: 'plain' },
-          { nowMs, keepMs: 10_000, keepSnapshots: 1 },
-        ),
+      expiredWhileRunning(
+        generations,
+        { number: own, tag: '00000000', key: 'plain' },
+        { nowMs, keepMs: 10_000, keepSnapshots: 1 },
       );
     // The first cluster goes on, and the second was restored to try that.
     const beside = catalog('s10', 'l11-40', '2:s5@15000', '2:l6-9@16000');
     expect(gone(beside, 2, 45_000)).toEqual([]);
-    // Both have ended, the first one later, when a third one begins, and when that is old enough.
-    expect(gone(beside, 3, 90_000)).toEqual(['l6-9', 's5']);
-    expect(gone([...beside, ...catalog('3:s1@90000')], 3, 95_000)).toEqual(['l6-9', 's5']);
+    // Both have ended when a third one begins. Only the time that the third one has run shows how long ago that was.
+    expect(gone(beside, 3, 90_000)).toEqual([]);
+    expect(gone([...beside, ...catalog('3:s1@90000')], 3, 95_000)).toEqual([]);
     expect(gone([...beside, ...catalog('3:s1@90000')], 3, 101_000)).toEqual(['l11-40', 's10', 'l6-9', 's5']);
     // The first snapshot may still be on its way.
     const without = catalog('l1-20', 'l21-30', '2:s1@25000');
@@ -175,7 +184,7 @@ describe('what becomes one, and what goes', () => {
   test('while a generation before is there, an own snapshot gets old enough to take its place', () => {
     const own: GenerationName = { number: 2, tag: '00000000', key: 'plain' };
     const gone = (nowMs: number, ...texts: readonly string[]): string[] =>
-      short(expired(catalog(...texts), own, { nowMs, keepMs: 10_000, keepSnapshots: 1 }));
+      expiredWhileRunning(catalog(...texts), own, { nowMs, keepMs: 10_000, keepSnapshots: 1 });
     const later = ['2:s2@22000', '2:l3-3@23000', '2:s3@23000'];
     expect(gone(24_000, 's10', '2:s1@20000', ...later)).toEqual(['s2']);
     expect(gone(30_000, 's10', '2:s1@20000', '2:s3@29000')).toEqual(['s10']);

@@ -83,8 +83,18 @@ export class TestMember implements BackedUpMember {
     return this.#electedIn > 0 && this.applied().term === this.#electedIn;
   }
 
-  lead(): void {
+  get leaderCommitIndex(): number | undefined {
+    const isDeposed = this.applied().term > this.#electedIn;
+    return this.#electedIn === 0 || isDeposed ? undefined : this.#history.last;
+  }
+
+  /** Wins an election, but applies nothing yet. */
+  elect(): void {
     this.#electedIn = this.#history.elect();
+  }
+
+  lead(): void {
+    this.elect();
     this.apply();
   }
 

@@ -1,0 +1,54 @@
+/** Lower bounds for the ages of a backup's objects. They rest on time that a monotonic clock has confirmed, so no clock jump inflates them. */
+import {
+  elapsedAtIndex,
+  elapsedAtObject,
+  steadyEndMs,
+  timelineOf,
+  type Stamped,
+  type Timeline,
+  type TimelineSource,
+} from './timeline.ts';
+
+/** What the running writer has measured itself: the entry `index` of its generation was applied at least `agoMs` ago. */
+export interface Observation {
+  readonly index: number;
+  readonly agoMs: number;
+}
+
+export class GenerationAge {
+  readonly timeline: Timeline;
+  /** The verified time from the first stamp until now. */
+  readonly startAgeMs: number;
+
+  private constructor(timeline: Timeline, startAgeMs: number) {
+    this.timeline = timeline;
+    this.startAgeMs = startAgeMs;
+  }
+
+  /** For the generation that the caller writes. */
+  static own(generation: TimelineSource, observed?: Observation): GenerationAge {
+    const timeline = timelineOf(generation);
+    const observedMs = observed === undefined ? 0 : elapsedAtIndex(timeline, observed.index) + observed.agoMs;
+    return new GenerationAge(timeline, Math.max(timeline.elapsedMs, observedMs));
+  }
+
+  /** A generation that ended before a later one began is at least as old as that one. One that kept running is younger by the overlap. */
+  static before(generation: TimelineSource, later: readonly GenerationAge[]): GenerationAge {
+    const timeline = timelineOf(generation);
+    const endMs = steadyEndMs(timeline);
+    const endAgeMs = later.reduce(
+      (oldest, other) => Math.max(oldest, other.startAgeMs - Math.max(0, endMs - other.timeline.originMs)),
+      0,
+    );
+    return new GenerationAge(timeline, endAgeMs + timeline.elapsedMs);
+  }
+
+  /** The age of the last stamp. */
+  get endAgeMs(): number {
+    return this.startAgeMs - this.timeline.elapsedMs;
+  }
+
+  of(object: Stamped): number {
+    return this.startAgeMs - elapsedAtObject(this.timeline, object);
+  }
+}

@@ -1,0 +1,142 @@
+/** Finds where a new leader continues the backup: after its cluster's last writer, or in a new generation. */
+import type { Clock } from '../ports/clock.ts';
+import type { Logger } from '../ports/logger.ts';
+import { GenerationAge } from './ages.ts';
+import { lastMoment, newestChain, type Generation } from './catalog.ts';
+import { JUMP_TOLERANCE_MS } from './clock-records.ts';
+import { hasMark, type AppliedMoment, type BackedUpMember } from './member-log.ts';
+import { generationText, type GenerationName, type Moment } from './names.ts';
+import { StampClock, type Predecessor } from './stamp-clock.ts';
+import { lastTimeMs, timelineOf } from './timeline.ts';
+
+/** The writer's view of the backup during one term. */
+export interface BackupPosition {
+  /** After a later term has begun, another member may have written, also to another generation. */
+  readonly term: number;
+  readonly generation: GenerationName;
+  readonly stamps: StampClock;
+  /** Up to where the backup is written. undefined: a snapshot must come next. */
+  end: Moment | undefined;
+  /** Monotonic time at which `end` was already applied. */
+  endSeenMs: number;
+  /** The newest snapshot, if the log follows it intact and without a gap. */
+  base: BaseSnapshot | undefined;
+  /** The size of the log after `base`. */
+  logBytes: number;
+  /** The name of the last log object that this member wrote. */
+  lastLog?: string;
+  /** Set once a later term has begun: the last state of `term`, beyond which this writer must not stamp. */
+  final?: AppliedMoment & Pick<Moment, 'mark'>;
+}
+
+export interface BaseSnapshot {
+  readonly name: string;
+  readonly index: number;
+  readonly timeMs: number;
+  /** The same time on the monotonic clock, or a later one. */
+  readonly monotonicMs: number;
+  readonly bytes: number;
+}
+
+export interface PositionFinderDeps {
+  readonly keyId: string;
+  readonly member: BackedUpMember;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly newTag: () => string;
+}
+
+/** Enough for a leader change at the shortest backup interval. */
+const SAMPLES_MAX = 256;
+
+export class PositionFinder {
+  readonly #deps: PositionFinderDeps;
+  /** The generation of the last position. */
+  #lastGeneration = '';
+  /** The last monotonic time at which each index was still the applied one. Ascending. */
+  readonly #samples: { readonly index: number; atMs: number }[] = [];
+
+  constructor(deps: PositionFinderDeps) {
+    this.#deps = deps;
+  }
+
+  /** Call periodically, also on followers: the samples reveal at a leader change that this member's clock is ahead of the last writer's. */
+  sample(): void {
+    const { index } = this.#deps.member.applied();
+    if (this.#samples.at(-1)?.index === index) this.#samples.pop();
+    this.#samples.push({ index, atMs: this.#deps.clock.monotonicMs() });
+    if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
+  }
+
+  /** `generations`: a listing taken while this member led in `term`. undefined: it no longer does. */
+  async find(generations: readonly Generation[], term: number): Promise<BackupPosition | undefined> {
+    const { member } = this.#deps;
+    // A deposed leader that does not know it yet would take what is ahead of it for another cluster's backup.
+    await member.catchUp();
+    const own = await this.#ownOf(generations);
+    if (member.applied().term !== term) return undefined;
+    const position = own === undefined ? this.#begin(generations, term) : this.#resume(generations, own, term);
+    this.#lastGeneration = generationText(position.generation);
+    return position;
+  }
+
+  async #ownOf(generations: readonly Generation[]): Promise<Generation | undefined> {
+    const { keyId, member, clock } = this.#deps;
+    for (const generation of generations.filter(({ name }) => name.key === keyId).reverse()) {
+      const end = lastMoment(generation);
+      // After a long pause the log may not reach back to the mark.
+      const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
+      if (end !== undefined && (isKnown || (await hasMark(member, end.mark, clock)))) return generation;
+    }
+    return undefined;
+  }
+
+  #resume(generations: readonly Generation[], generation: Generation, term: number): BackupPosition {
+    const { member, clock, logger } = this.#deps;
+    const end = lastMoment(generation) as Moment;
+    logger.info('going on with the backup', { generation: generation.text, from: end.index });
+    const number = nextNumber(generations);
+    if (generation.name.number < number - 1) {
+      logger.warn('another cluster has begun a backup in the same place', { number });
+    }
+    const nowMs = clock.monotonicMs();
+    const age = GenerationAge.own(generation);
+    const chain = newestChain(generation);
+    let base: BaseSnapshot | undefined;
+    if (chain?.end.index === end.index) {
+      const { name, bytes, end: taken } = chain.snapshot;
+      base = { name, bytes, index: taken.index, timeMs: taken.timeMs, monotonicMs: nowMs - age.of(chain.snapshot) };
+    }
+    const timeMs = lastTimeMs(age.timeline) ?? end.timeMs;
+    // The last object was stamped after this member had last seen an earlier index applied, unless this member lagged.
+    const elapsedMsMax = nowMs - (this.#samples.findLast(({ index }) => index < end.index)?.atMs ?? -Infinity);
+    const latestMs = timeMs + elapsedMsMax + JUMP_TOLERANCE_MS;
+    const predecessor: Predecessor = { timeMs, earliestMs: timeMs - JUMP_TOLERANCE_MS, latestMs };
+    return {
+      term,
+      generation: generation.name,
+      stamps: new StampClock(clock, member.applied(), predecessor),
+      end,
+      endSeenMs: nowMs,
+      base,
+      logBytes: chain?.logs.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0,
+    };
+  }
+
+  #begin(generations: readonly Generation[], term: number): BackupPosition {
+    const { keyId, member, clock, logger, newTag } = this.#deps;
+    const generation = { number: nextNumber(generations), tag: newTag(), key: keyId };
+    logger.info('beginning a backup', { generation: generationText(generation) });
+    // If an earlier generation ends in the future, a start record makes this one the newer all the same.
+    const timeMs = generations.reduce(
+      (latest, before) => Math.max(latest, lastMoment(before)?.timeMs ?? 0, lastTimeMs(timelineOf(before)) ?? 0),
+      0,
+    );
+    const stamps = new StampClock(clock, member.applied(), { timeMs, earliestMs: timeMs, latestMs: Infinity });
+    return { term, generation, stamps, end: undefined, endSeenMs: 0, base: undefined, logBytes: 0 };
+  }
+}
+
+function nextNumber(generations: readonly Generation[]): number {
+  return (generations.at(-1)?.name.number ?? 0) + 1;
+}
