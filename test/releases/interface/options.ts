@@ -1,0 +1,47 @@
+/** The flags, variables and configuration-file keys that a checkout takes. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type * as CommandLine from '../../../src/config/command-line.ts';
+import type * as ConfigFile from '../../../src/config/config-file.ts';
+import type * as Environment from '../../../src/config/environment.ts';
+import type * as Gates from '../../../src/config/feature-gates.ts';
+import type * as Options from '../../../src/config/options.ts';
+import { captures, type Checkout } from './checkout.ts';
+
+/** Each name with its type, and each value of a choice, a switch or a feature gate with which the server would start. */
+export async function flags(checkout: Checkout): Promise<string[]> {
+  const { optionNames } = await checkout.module<typeof Options>('src/config/options.ts');
+  const { FEATURE_GATES } = await checkout.module<typeof Gates>('src/config/feature-gates.ts');
+  const { parseCommandLine } = await checkout.module<typeof CommandLine>('src/config/command-line.ts');
+  const options = [...optionNames()];
+  const commandLines = options.flatMap(([name, { name: present, spec }]) => {
+    const values = spec.choices ?? (spec.type === 'bool' ? ['true', 'false'] : []);
+    const bothNames = name === present ? [] : [`--${name}=${spec.default} --${present}=${spec.default}`];
+    return [...values.map((value) => `--${name}=${value}`), ...bothNames];
+  });
+  for (const gate of [...Object.keys(FEATURE_GATES), 'AllAlpha', 'AllBeta']) {
+    commandLines.push(`--feature-gates=${gate}=true`, `--feature-gates=${gate}=false`);
+  }
+  const isAccepted = (line: string): boolean => parseCommandLine(line.split(' '), {}, () => '').kind !== 'error';
+  return [...options.map(([name, { spec }]) => `--${name} <${spec.type}>`), ...commandLines.filter(isAccepted)];
+}
+
+/** Those of the options, and the others that the server's code names. The subcommands' are listed with them. */
+export async function variables(checkout: Checkout): Promise<string[]> {
+  const { optionNames } = await checkout.module<typeof Options>('src/config/options.ts');
+  const { variableOf } = await checkout.module<typeof Environment>('src/config/environment.ts');
+  const code = readdirSync(join(checkout.root, 'src'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap((file) => checkout.text(join('src', file)).split('\n'))
+    .filter((line) => !/^\s*(?:\/\*|\*|\/\/)/.test(line))
+    .join('\n');
+  // QUORATE_VERSION is a constant of the program.
+  const named = captures(code, /\b((?:QUORATE_(?!VERSION)|AWS_)[A-Z0-9_]+|NOTIFY_SOCKET)\b/g);
+  return [...Array.from(optionNames(), ([name]) => variableOf(name)), ...named];
+}
+
+export async function fileKeys(checkout: Checkout): Promise<string[]> {
+  const { optionNames } = await checkout.module<typeof Options>('src/config/options.ts');
+  const { fileKeyOf } = await checkout.module<typeof ConfigFile>('src/config/config-file.ts');
+  return [...optionNames()].flatMap(([name, option]) => fileKeyOf(name, option)?.replaceAll('/', '.') ?? []);
+}
