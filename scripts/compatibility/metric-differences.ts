@@ -42,6 +42,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'The JavaScript runtime: heap, memory outside of it, and how long the event loop was held up.',
   },
   {
+    names: ['quorate_disk_stalled', 'quorate_disk_stalls_total'],
+    kind: 'additional',
+    reason: 'Writes of the WAL or the database that do not complete. etcd does not detect them.',
+  },
+  {
     names: ['etcd_debugging_mvcc_range_total'],
     kind: 'additional',
     until: '3.5',

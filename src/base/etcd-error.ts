@@ -121,6 +121,11 @@ export function contextCanceled(): EtcdError {
   return new EtcdError(Code.Canceled, 'context canceled');
 }
 
+/** What a member with a stalled disk responds with. etcd has no such error; on Unavailable its clients try another endpoint. */
+export function diskStalled(): EtcdError {
+  return new EtcdError(Code.Unavailable, `${PREFIX}the disk of this member is stalled, use another endpoint`);
+}
+
 /** The error that another member answered with: only code and text come over the wire. */
 export function receivedError(code: Code, text: string): EtcdError {
   names ??= new Map(Object.entries(TABLE).map(([name, [, message]]) => [PREFIX + message, name as EtcdErrorName]));

@@ -94,6 +94,7 @@ function makeFlusher(parts: MemberParts, state: MemberState, consensus: Consensu
       onNoRoom: (error, lastedMs) => noteRoom(parts, services, error, lastedMs),
       onError: (error) => onFatal('failed to write the database', error),
       metrics: metrics.disk,
+      progress: services.commitProgress,
     },
   );
 }

@@ -1,6 +1,7 @@
 /** What clients talk to: the gRPC services and the HTTP endpoints of a member. */
 import type { LookupFunction } from 'node:net';
 import { AssertionError } from '../base/assert.ts';
+import { diskStalled } from '../base/etcd-error.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import { clientEndpoints } from '../http/endpoints.ts';
@@ -70,7 +71,9 @@ export interface FrontEndParts {
 
 export class FrontEnd {
   readonly #health = new HealthStatus();
+  readonly #member: LocalMember;
   #isStopping = false;
+  #isDefragmenting = false;
   readonly #dispatcher: Dispatcher;
   /** Holds the clients that wait for a lock or to be elected. */
   readonly #queue: KeyQueue;
@@ -82,6 +85,7 @@ export class FrontEnd {
 
   constructor(parts: FrontEndParts) {
     const { member, monitoring, metrics, config, held } = parts;
+    this.#member = member;
     const kv = new KvApi(member.server, member.compactor, held, new ReadDurations(metrics));
     const source = new ServerHealth(member.server, kv);
     this.#queue = new KeyQueue({
@@ -96,7 +100,8 @@ export class FrontEnd {
       member.flusher,
       { ...metrics.mvcc, ...metrics.disk },
       (isUnderWay) => {
-        if (config.featureGates.StopGRPCServiceOnDefrag) this.#health.setServing(!isUnderWay && !this.#isStopping);
+        this.#isDefragmenting = isUnderWay && config.featureGates.StopGRPCServiceOnDefrag;
+        this.#updateHealth();
       },
     );
     const rewrite = (): Promise<void> => maintenance.rewriteDatabase();
@@ -105,6 +110,7 @@ export class FrontEnd {
     const services = registerServices(parts, kv, this.#queue, maintenance);
     this.#health.register(services);
     this.#dispatcher = makeDispatcher(parts, services, source);
+    member.server.disk.onChange(() => this.#onDiskHealthChange());
     const version = {
       serverVersion: ETCD_COMPAT_VERSION,
       clusterVersion: () => member.server.cluster.version,
@@ -140,6 +146,17 @@ export class FrontEnd {
     return { clients: { http2: this.#transport, http1: this.#http.http1 }, http: this.#http };
   }
 
+  #onDiskHealthChange(): void {
+    this.#updateHealth();
+    if (!this.#member.core.isUnavailable) return;
+    this.#dispatcher.endStalledStreams();
+    this.#queue.interruptAll(diskStalled());
+  }
+
+  #updateHealth(): void {
+    this.#health.setServing(!this.#isStopping && !this.#isDefragmenting && !this.#member.core.isUnavailable);
+  }
+
   /** Read when the first request comes, as the gateway. */
   #makeDashboard(
     parts: FrontEndParts,
@@ -169,7 +186,7 @@ export class FrontEnd {
   /** Ends every call and connection, at the latest after `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
-    this.#health.setServing(false);
+    this.#updateHealth();
     this.#dispatcher.stop();
     this.#queue.stop();
     this.#gateway?.stop();

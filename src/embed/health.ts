@@ -1,6 +1,7 @@
 /** What the health endpoints learn of the server. */
 import { rangeOf } from '../apply/range-of.ts';
 import { EMPTY } from '../base/bytes.ts';
+import { diskStalled } from '../base/etcd-error.ts';
 import { AlarmType } from '../gen/rpc.ts';
 import type { HealthSource } from '../http/health-source.ts';
 import { SELF } from '../server/callers/caller.ts';
@@ -9,7 +10,7 @@ import type { KvApi } from '../server/api/kv-api.ts';
 
 const PROBE_KEY = new Uint8Array([0x00]);
 
-type ServerHealthParts = Pick<Server, 'alarms' | 'cluster' | 'memberId' | 'node'>;
+type ServerHealthParts = Pick<Server, 'alarms' | 'cluster' | 'core' | 'disk' | 'memberId' | 'node'>;
 
 export class ServerHealth implements HealthSource {
   readonly #server: ServerHealthParts;
@@ -36,12 +37,28 @@ export class ServerHealth implements HealthSource {
     return cluster.member(memberId)?.isLearner ?? false;
   }
 
-  serializableRead(): Promise<unknown> {
-    return this.#read(true);
+  isUnavailable(): boolean {
+    return this.#server.core.isUnavailable;
   }
 
-  linearizableRead(): Promise<unknown> {
-    return this.#read(false);
+  /** Liveness. A restart does not cure a stalled disk, and a read from it could block the main thread. */
+  async serializableRead(): Promise<unknown> {
+    return this.#server.disk.isStalled ? undefined : this.#read(true);
+  }
+
+  /** Readiness. Fails as soon as the disk is stalled, also on a sole voter. */
+  async linearizableRead(): Promise<unknown> {
+    const { disk } = this.#server;
+    if (disk.isStalled) throw diskStalled();
+    const stalled = Promise.withResolvers<never>();
+    const unsubscribe = disk.onChange(() => {
+      if (disk.isStalled) stalled.reject(diskStalled());
+    });
+    try {
+      return await Promise.race([stalled.promise, this.#read(false)]);
+    } finally {
+      unsubscribe();
+    }
   }
 
   async #read(serializable: boolean): Promise<unknown> {

@@ -11,6 +11,7 @@ import type { EntryHandler } from '../server/state/apply-loop.ts';
 import type { ClusterApi } from '../server/api/cluster-api.ts';
 import type { Compactor } from '../server/state/compactor.ts';
 import type { Server, ServerCore } from '../server/core.ts';
+import { StallFailover } from '../server/disk/stall-failover.ts';
 import type { Flusher } from '../server/state/flusher.ts';
 import type { JobRunner } from '../server/job-runner.ts';
 import { handOver } from '../server/api/leadership.ts';
@@ -48,6 +49,7 @@ export class LocalMember {
   readonly #database: Database;
   readonly #exchange: PeerExchange;
   readonly #entryHandler: EntryHandler;
+  readonly #failover: StallFailover;
   readonly #stopping = new AbortController();
 
   static async open(parts: MemberParts): Promise<LocalMember> {
@@ -89,6 +91,12 @@ export class LocalMember {
     const made = { parts, state, consensus, services, database, version, rejoining };
     this.#exchange = makePeerExchange(made);
     this.#entryHandler = makeEntryHandler({ ...made, stopping: this.#stopping.signal });
+    this.#failover = new StallFailover({
+      ...services.server,
+      raft: consensus.raft,
+      logger: parts.logger.child('server/disk/stall-failover.ts'),
+      isApplyBlocked: () => database.flusher.isFull,
+    });
     this.#parts = parts;
     this.#auth = auth;
     this.state = state;
@@ -158,7 +166,8 @@ export class LocalMember {
     // A new member holds nothing yet that could be compared. Others that start just now are answered meanwhile.
     if (config.featureGates.InitialCorruptCheck && applied.index > 0 && awaited === undefined)
       await duties.corruption.initialCheck();
-    node.start(partners);
+    node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
+    this.server.disk.start();
     if (awaited !== undefined) takeOver.begin(awaited);
     // Committed entries of the last run come first: among them, on the first start, who the voters are.
     await new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
@@ -208,6 +217,8 @@ export class LocalMember {
     this.#stopping.abort();
     // First: a lease that nobody can renew any more must not expire while the backup is finished.
     duties.stop();
+    this.server.disk.stop();
+    this.#failover.stop();
     await this.backup?.stop();
     membership.stop();
     snapshotDispatch.stop();

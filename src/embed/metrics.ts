@@ -8,6 +8,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { ClusterApi } from '../server/api/cluster-api.ts';
 import type { CompactionMetrics } from '../server/state/compactor.ts';
 import type { Server } from '../server/core.ts';
+import { DISK_WRITERS } from '../server/disk/stall-detector.ts';
 import type { WatchHub } from '../watch/watch-hub.ts';
 import { CellsByKind, operationName } from './request-durations.ts';
 
@@ -42,6 +43,7 @@ export function collectServerMetrics(
   collectRaft(metrics, member);
   collectStore(metrics, member);
   collectWatches(metrics, hub);
+  collectDiskStalls(registry, member);
   observeRequests(metrics, member, clusterApi);
 }
 
@@ -103,6 +105,16 @@ function collectWatches({ watch }: EtcdMetrics, hub: WatchHub): void {
   watch.slowWatchers.collect(() => hub.stats.slowWatchers);
   watch.pendingEvents.collect(() => hub.stats.pendingEvents);
   watch.events.collect(() => hub.stats.eventsSent);
+}
+
+function collectDiskStalls(registry: MetricRegistry, { disk }: Server): void {
+  const stalled = registry.gauges('quorate_disk_stalled', 'Whether writes of the WAL or the database have stalled.', [
+    'writes',
+  ]);
+  registry.onExpose(() => {
+    for (const writer of DISK_WRITERS) stalled.with(writer).set(disk.hasStalled(writer) ? 1 : 0);
+  });
+  registry.counter('quorate_disk_stalls_total', 'Disk stalls that were detected.').collect(() => disk.total);
 }
 
 function observeRequests({ server }: EtcdMetrics, { proposals, clock }: Server, clusterApi: ClusterApi): void {

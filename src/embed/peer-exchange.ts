@@ -1,5 +1,6 @@
 /** The fourth step of making a member: what goes between it and the others, Raft's messages and snapshots of the database. */
 import { must } from '../base/assert.ts';
+import { diskStalled } from '../base/etcd-error.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { RaftNodePartners } from '../server/log/raft-node.ts';
 import { LogFeed } from '../server/peers/log-feed.ts';
@@ -104,7 +105,7 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
 
 /** What the peer service does with a snapshot from the leader. */
 function snapshotStore(
-  { parts, state, consensus, rejoining }: PeerExchangeParts,
+  { parts, state, consensus, services, rejoining }: PeerExchangeParts,
   takeOver: TakeOver,
 ): Pick<PeerServiceParts, 'storeSnapshot' | 'onSnapshotTaken'> {
   const { files } = parts.platform;
@@ -112,6 +113,8 @@ function snapshotStore(
   const { open } = importMeans(parts.platform);
   return {
     storeSnapshot: async (metadata, database, isImage) => {
+      // Storing it would block the main thread.
+      if (services.server.disk.isStalled) throw diskStalled();
       const openImage = isImage ? open : undefined;
       await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: parts });
       return {

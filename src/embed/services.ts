@@ -1,4 +1,5 @@
 /** The second step of making a member: what answers its clients, and what it does by itself, on top of Raft and the data. */
+import { join } from 'node:path';
 import type { AuthParts } from '../apply/auth-command.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import { sha1 } from '../platform/sha1.ts';
@@ -6,6 +7,8 @@ import { AuthApi } from '../server/api/auth-api.ts';
 import { Authenticator } from '../server/callers/authenticator.ts';
 import { ClusterApi } from '../server/api/cluster-api.ts';
 import { ServerCore, type Server } from '../server/core.ts';
+import { StallDetector } from '../server/disk/stall-detector.ts';
+import { WriteProgress } from '../server/disk/write-progress.ts';
 import { JobRunner } from '../server/job-runner.ts';
 import { LeaderDuties } from '../server/duties/leader-duties.ts';
 import { LeaseApi } from '../server/api/lease-api.ts';
@@ -14,6 +17,7 @@ import type { VolumeGuard } from '../server/state/volume-guard.ts';
 import { DistantHistory } from '../server/state/distant-history.ts';
 import { WatchDriver } from '../server/state/watch-driver.ts';
 import { WatchSource } from '../server/state/watch-source.ts';
+import { probeDisk } from '../storage/disk-probe.ts';
 import { DEFAULT_WATCH_HUB_OPTIONS, WatchHub } from '../watch/watch-hub.ts';
 import { authParts, type AuthPlatform } from './auth.ts';
 import { newRandom, type Consensus } from './consensus.ts';
@@ -30,6 +34,8 @@ const TOKEN_LOOK_MS = 10;
 export interface Services {
   readonly jobs: JobRunner;
   readonly volumes: VolumeGuard | undefined;
+  /** The flusher reports its commits here. */
+  readonly commitProgress: WriteProgress;
   readonly authParts: AuthParts;
   readonly server: Server;
   readonly watchDriver: WatchDriver;
@@ -56,6 +62,7 @@ export function makeServices(
   const jobs = new JobRunner(clock, areOthersWaiting);
   const volumeLogger = logger.child('server/state/volume-guard.ts');
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
+  const commitProgress = new WriteProgress();
   const standing = {
     ...state,
     ...consensus,
@@ -72,6 +79,7 @@ export function makeServices(
     clock,
     logger: logger.child('server/core.ts'),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
+    disk: makeStallDetector(parts, state, commitProgress),
     volumes,
     readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('embed/reader-threads.ts')),
   };
@@ -82,6 +90,7 @@ export function makeServices(
   return {
     jobs,
     volumes,
+    commitProgress,
     authParts: forApplying,
     server,
     watchDriver,
@@ -98,6 +107,19 @@ export function makeServices(
     }),
     duties: new LeaderDuties(server, leaderDuties(config)),
   };
+}
+
+function makeStallDetector(parts: MemberParts, state: MemberState, commits: WriteProgress): StallDetector {
+  const probePath = join(state.databaseDir, 'quorate.mdb-probe');
+  return new StallDetector({
+    clock: parts.clock,
+    logger: parts.logger.child('server/disk/stall-detector.ts'),
+    electionMs: parts.config.electionMs,
+    wal: state.walProgress,
+    commits,
+    commitBytes: () => state.buffer.flushingBytes,
+    probe: (done) => probeDisk(parts.platform.files, probePath, done),
+  });
 }
 
 function simpleTokens(

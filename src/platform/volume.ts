@@ -1,12 +1,52 @@
-import { statfsSync } from 'node:fs';
+/** Free space of volumes. statfs blocks on a network or FUSE file system that hangs, so it is polled off the main thread. */
+import { statfs, statfsSync, type StatsFs } from 'node:fs';
 import type { VolumeSpace } from '../ports/volume.ts';
 
-/** How much room the volume that holds `dir` has. It takes some microseconds: the kernel has the numbers at hand. */
+const POLL_MS = 100;
+/** Polling ends after this many polls without a caller. A running member asks every second. */
+const UNASKED_POLLS_MAX = 50;
+
+interface Polled {
+  space: VolumeSpace | undefined;
+  unaskedPolls: number;
+}
+
+const volumes = new Map<string, Polled>();
+
+/** How much room the volume that holds `dir` had at the last poll. Only the call that starts the polling blocks. */
 export function volumeSpace(dir: string): VolumeSpace | undefined {
+  let volume = volumes.get(dir);
+  if (volume === undefined) {
+    volume = { space: spaceNow(dir), unaskedPolls: 0 };
+    volumes.set(dir, volume);
+    poll(dir, volume);
+  }
+  volume.unaskedPolls = 0;
+  return volume.space;
+}
+
+/** One call at a time, so that a hung volume takes one thread of the pool. */
+function poll(dir: string, volume: Polled): void {
+  if (++volume.unaskedPolls > UNASKED_POLLS_MAX) {
+    volumes.delete(dir);
+    return;
+  }
+  const refresh = (): void =>
+    statfs(dir, (error, stats) => {
+      volume.space = error === null ? spaceOf(stats) : undefined;
+      poll(dir, volume);
+    });
+  setTimeout(refresh, POLL_MS).unref();
+}
+
+function spaceNow(dir: string): VolumeSpace | undefined {
   try {
-    const { bavail, blocks, bsize } = statfsSync(dir);
-    return blocks > 0 ? { freeBytes: bavail * bsize, totalBytes: blocks * bsize } : undefined;
+    return spaceOf(statfsSync(dir));
   } catch {
     return undefined;
   }
+}
+
+function spaceOf({ bavail, blocks, bsize }: StatsFs): VolumeSpace | undefined {
+  return blocks > 0 ? { freeBytes: bavail * bsize, totalBytes: blocks * bsize } : undefined;
 }

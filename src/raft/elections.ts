@@ -17,7 +17,9 @@ export type CampaignKind = 'timeout' | 'suspicion' | 'transfer';
 export function campaign(state: RaftState, kind: CampaignKind): boolean {
   if (state.role === 'leader') return false;
   if (!state.promotable) {
-    state.logger.warn('cannot campaign: not a voter, or without a whole log or state', { id: state.id });
+    state.logger.warn('cannot campaign: not a voter, without a whole log or state, or the disk is stalled', {
+      id: state.id,
+    });
     return false;
   }
   if (state.log.committedUnapplied().some(isConfChangeEntry)) {

@@ -16,7 +16,7 @@ import { RaftLog, payloadBytes } from './raft-log.ts';
 import { ReadOnly, type PendingRead } from './read-only.ts';
 import { Rejoining } from './rejoining.ts';
 import { Tracker } from './tracker.ts';
-import { NONE, type RaftOptions, type ReadState, type RejoiningOptions, type Role } from './types.ts';
+import { NONE, type DiskHealth, type RaftOptions, type ReadState, type RejoiningOptions, type Role } from './types.ts';
 
 /** The options with their defaults filled in. */
 export interface RaftLimits {
@@ -71,6 +71,7 @@ export class RaftState {
 
   /** False where the state machine is not to be relied on. */
   mayLead = true;
+  diskHealth: DiskHealth = 'healthy';
   /** Until this member has the log again that it lost. */
   rejoining: Rejoining | undefined;
   /** Until this member has the leader's log, where it may have had one before. */
@@ -120,7 +121,7 @@ export class RaftState {
   /** May be elected: a voter whose log and state machine are in place. */
   get promotable(): boolean {
     const isWhole = !this.log.awaitsSnapshot && this.rejoining === undefined;
-    return this.tracker.isVoter(this.id) && isWhole && this.mayLead;
+    return this.tracker.isVoter(this.id) && isWhole && this.mayLead && this.diskHealth !== 'stalled';
   }
 
   /** An entry of this term is committed, so the commit index covers everything earlier leaders committed (paper §8). */

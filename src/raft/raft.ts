@@ -31,6 +31,7 @@ import {
 import { finishDeparture, startTransfer } from './transfer.ts';
 import {
   NONE,
+  type DiskHealth,
   type ProgressStatus,
   type ProposalOutcome,
   type RaftOptions,
@@ -83,6 +84,10 @@ export class Raft {
   /** From now on this member does not stand for election: its state machine is not to be relied on. */
   neverLead(): void {
     this.#state.mayLead = false;
+  }
+
+  setDiskHealth(health: DiskHealth): void {
+    this.#state.diskHealth = health;
   }
 
   /** This member has lost its log, or may have, and does not have the leader's yet, durably. */
@@ -492,7 +497,7 @@ export class Raft {
       case MessageType.MsgTransferLeader:
         return this.transferLeader(message.from);
       case MessageType.MsgTimeoutNow:
-        if (state.role === 'follower') campaign(state, 'transfer');
+        if (state.role === 'follower' && state.diskHealth === 'healthy') campaign(state, 'transfer');
         return;
       default:
         return;

@@ -19,6 +19,9 @@ export type {
 export const NONE = 0n;
 
 /** A learner is a follower that no configuration counts as a voter. */
+/** `slow`: does not accept a leadership transfer. `stalled`: does not campaign at all. */
+export type DiskHealth = 'healthy' | 'slow' | 'stalled';
+
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
 /** Identifies one entry of one log: two logs that hold it agree on everything before it (log matching). */

@@ -1,11 +1,20 @@
 /** The checks that come before every handler, in etcd's order (etcd-behaviour §4): learner, client-api-version, hasleader. */
 
-import { etcdError } from '../base/etcd-error.ts';
+import { diskStalled, etcdError } from '../base/etcd-error.ts';
 import { fromBinaryString } from '../base/bytes.ts';
 import { utf8IsValid } from '../base/utf8.ts';
+import { HealthService, LeaseService, MaintenanceService } from '../gen/services.ts';
 import type { CallEnvironment } from './call-environment.ts';
 import type { Method } from './service-registry.ts';
 import type { RpcMetadata } from './transport.ts';
+
+/** What a member with a stalled disk still serves. Renewals need no disk, and a client with one endpoint would lose its leases. */
+export const SERVED_WHILE_STALLED: ReadonlySet<string> = new Set([
+  LeaseService.methods.LeaseKeepAlive.path,
+  MaintenanceService.methods.Status.path,
+  MaintenanceService.methods.MoveLeader.path,
+  ...Object.values(HealthService.methods).map(({ path }) => path),
+]);
 
 /** Throws the EtcdError to answer with when the call may not go on. */
 export function admit(
@@ -20,6 +29,7 @@ export function admit(
   if (!isUtf8(version)) throw etcdError('InvalidClientAPIVersion');
   env.metrics.clientRequest(type, version);
   if (requiresLeader(metadata) && !env.member.hasLeader()) throw etcdError('NoLeader');
+  if (env.member.isUnavailable?.() === true && !SERVED_WHILE_STALLED.has(method.path)) throw diskStalled();
 }
 
 export function requiresLeader(metadata: RpcMetadata): boolean {

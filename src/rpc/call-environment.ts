@@ -11,6 +11,8 @@ import type { RpcTracer } from './rpc-tracer.ts';
 export interface MemberStanding {
   hasLeader(): boolean;
   isLearner(): boolean;
+  /** Whether the member refuses clients because its disk is stalled. Default: never. */
+  isUnavailable?(): boolean;
 }
 
 export interface CallEnvironment {

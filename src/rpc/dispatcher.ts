@@ -3,9 +3,10 @@
  * server stops.
  */
 
-import { Code, EtcdError, etcdError } from '../base/etcd-error.ts';
+import { Code, diskStalled, EtcdError, etcdError } from '../base/etcd-error.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
+import { SERVED_WHILE_STALLED } from './admission.ts';
 import type { CallEnvironment, MemberStanding } from './call-environment.ts';
 import { DeadlineWheel } from './deadline-wheel.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
@@ -87,6 +88,11 @@ export class Dispatcher implements CallOpener {
     const call = new StreamCallImpl(this.#env, method, metrics, transport, this.#openStreams);
     call.start();
     return call;
+  }
+
+  /** Ends the streams that a member with a stalled disk does not serve, so that their clients move to another endpoint. */
+  endStalledStreams(): void {
+    for (const call of this.#openStreams) if (!SERVED_WHILE_STALLED.has(call.path)) call.cancelWith(diskStalled());
   }
 
   /** Ends every stream and refuses new calls, both with `etcdserver: server stopped`. Unary calls under way may finish. */

@@ -18,6 +18,7 @@ import type { Logger } from '../ports/logger.ts';
 import type { ApplyLoop } from './state/apply-loop.ts';
 import type { Authenticator } from './callers/authenticator.ts';
 import type { Caller } from './callers/caller.ts';
+import type { StallDetector } from './disk/stall-detector.ts';
 import type { JobRunner } from './job-runner.ts';
 import type { PeerCalls, PeerTransport } from './peers/peer-transport.ts';
 import type { Proposals } from './log/proposals.ts';
@@ -82,6 +83,7 @@ export interface CoreParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly pendingBytes: () => number;
+  readonly disk: StallDetector;
   /** Without, nobody looks at the disk. */
   readonly volumes: VolumeGuard | undefined;
   /** Without, all ranges are read on this thread. */
@@ -104,6 +106,11 @@ export class ServerCore {
 
   constructor(parts: CoreParts) {
     this.#parts = parts;
+  }
+
+  /** Whether clients are sent to other members because the disk is stalled. Those of a sole voter have nowhere to go, and wait. */
+  get isUnavailable(): boolean {
+    return this.#parts.disk.isStalled && !this.#parts.node.isSoleVoter;
   }
 
   /** The header of an answer; the revision must be the one the answer was read or written at. */

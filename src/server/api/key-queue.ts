@@ -168,11 +168,11 @@ export class KeyQueue {
 
   /**
    * Takes the key of one that has given up out of the line, unless it is another's by now. In this server's name: the caller,
-   * who was allowed to put it there, may be gone by now, and its token with it. Not while the server stops: the client may come
-   * back to another member, and finds its place kept until its lease ends.
+   * who was allowed to put it there, may be gone by now, and its token with it. Not while the server stops or its disk is stalled:
+   * the client may come back to another member, and finds its place kept until its lease ends.
    */
   async leave(key: Uint8Array, createRev: number): Promise<void> {
-    if (this.#isStopped) return;
+    if (this.#isStopped || this.#parts.core.isUnavailable) return;
     try {
       await this.txn(SELF, {
         compare: [createdAt(key, createRev)],
@@ -188,7 +188,11 @@ export class KeyQueue {
   /** Everybody's wait ends with Stopped. */
   stop(): void {
     this.#isStopped = true;
-    for (const waiting of this.#waiting) interrupt(waiting, etcdError('Stopped'));
+    this.interruptAll(etcdError('Stopped'));
+  }
+
+  interruptAll(error: EtcdError): void {
+    for (const waiting of this.#waiting) interrupt(waiting, error);
   }
 
   async #untilGone(waiting: Waiting, key: Uint8Array, startRevision: number): Promise<void> {

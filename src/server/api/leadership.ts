@@ -25,7 +25,10 @@ export async function moveLeader(parts: LeadershipParts, target: bigint): Promis
   }
 }
 
-/** To the voter that has been heard from for longest. Whatever comes of it, this member may stop. */
+/**
+ * To the voter that has been heard from for longest, preferring those that have stored every committed entry: a voter with a stalled disk
+ * is connected too. Whatever comes of it, this member may stop.
+ */
 export async function handOver(parts: LeadershipParts): Promise<void> {
   const { node, cluster, transport, memberId, logger } = parts;
   if (!node.isLeader) return;
@@ -34,7 +37,8 @@ export async function handOver(parts: LeadershipParts): Promise<void> {
     .map(({ id }) => ({ id, sinceMs: id === memberId ? undefined : transport.activeSince(id) }))
     .filter((voter): voter is { id: bigint; sinceMs: number } => voter.sinceMs !== undefined)
     .sort((a, b) => a.sinceMs - b.sinceMs);
-  const target = active[0]?.id;
+  const { progress, committed } = node.status();
+  const target = (active.find(({ id }) => (progress.get(id)?.match ?? 0) >= committed) ?? active[0])?.id;
   if (target === undefined) return;
   try {
     await moveLeader(parts, target);

@@ -3,7 +3,7 @@ import { composed, received } from '../../apply/proposal.ts';
 import { authorizeLeaseRead, authorizeLeaseWrite } from '../../apply/authorize.ts';
 import { LEASE_COST_BYTES } from '../../apply/quota-cost.ts';
 import { NOBODY, type AuthInfo } from '../../auth/auth-info.ts';
-import { Code, etcdError, EtcdError, isEtcdError } from '../../base/etcd-error.ts';
+import { Code, diskStalled, etcdError, EtcdError, isEtcdError } from '../../base/etcd-error.ts';
 import {
   encodeLeaseGrantRequest,
   encodeLeaseRevokeRequest,
@@ -134,7 +134,7 @@ export class LeaseApi {
   async renewAsLeader(ID: bigint): Promise<number> {
     const { lessor, clock, limits } = this.#parts;
     // A lease that is known here needs nothing of what is still to be applied: large writes must not end it.
-    await (limits.hasFastKeepAlive && lessor.has(ID) ? this.#core.confirmLeader() : this.#core.linearizable());
+    await (limits.hasFastKeepAlive && lessor.has(ID) ? this.#core.confirmLeader() : this.#catchUp());
     for (;;) {
       const renewal = lessor.renew(ID, clock.monotonicMs());
       switch (renewal.status) {
@@ -153,9 +153,15 @@ export class LeaseApi {
 
   /** For another member. undefined where the lease is not there; rejects where this member does not lead. */
   async timeToLiveAsLeader(request: LeaseTimeToLiveRequest): Promise<LeaseDetails | undefined> {
-    await this.#core.linearizable();
+    await this.#catchUp();
     if (!this.#parts.lessor.primary) throw etcdError('LeaderChanged');
     return this.#timeToLiveHere(request);
+  }
+
+  /** Fails at once on a stalled disk: the caller has to reach the next leader before the lease expires there. */
+  #catchUp(): Promise<void> | undefined {
+    if (this.#core.isUnavailable) throw diskStalled();
+    return this.#core.linearizable();
   }
 
   /** Needs READ on the keys of all of them. */

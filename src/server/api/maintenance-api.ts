@@ -1,6 +1,6 @@
 /** Alarms, status, hashes, defragmentation and snapshots as a client asks for them. */
 import { composed } from '../../apply/proposal.ts';
-import { etcdError } from '../../base/etcd-error.ts';
+import { diskStalled, etcdError } from '../../base/etcd-error.ts';
 import {
   AlarmAction,
   AlarmType,
@@ -31,6 +31,7 @@ export type MaintenanceApiParts = Pick<
   | 'core'
   | 'alarms'
   | 'applyLoop'
+  | 'disk'
   | 'auth'
   | 'authenticator'
   | 'backend'
@@ -185,8 +186,9 @@ export class MaintenanceApi {
 
   /** In Go's text form of the messages, as clients print them. */
   #errors(): string[] {
-    const { node, alarms } = this.#parts;
+    const { node, alarms, disk } = this.#parts;
     const errors = node.leader === 0n ? [etcdError('NoLeader').message] : [];
+    if (disk.isStalled) errors.push(diskStalled().message);
     for (const { memberID, alarm } of alarms.list(AlarmType.NONE)) {
       const name = Object.entries(AlarmType).find(([, value]) => value === alarm)?.[0] ?? String(alarm);
       errors.push(`memberID:${memberID} alarm:${name} `);

@@ -317,6 +317,11 @@ export class RaftNode {
     return answer;
   }
 
+  /** Fails every pending linearizable read with Timeout. */
+  expireReads(): void {
+    this.#reads.tick(Infinity);
+  }
+
   stop(): void {
     this.#stopped = true;
     this.#cancelTick?.();

@@ -7,6 +7,7 @@ import { NoRoomError, type Backend, type Batch } from '../../mvcc/backend.ts';
 import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Histogram } from '../../ports/metrics.ts';
+import type { WriteProgress } from '../disk/write-progress.ts';
 
 /** Between two looks whether the disk has room again. */
 const ROOM_LOOK_MS = 500;
@@ -36,6 +37,8 @@ export interface FlusherParts {
   /** The backend failed; nothing can be stored any more. */
   readonly onError: (error: Error) => void;
   readonly metrics: CommitMetrics;
+  /** Where commits are reported, for the stall detector. */
+  readonly progress?: WriteProgress | undefined;
   /** Whether a commit probably fits on the disk: if not, it waits, but not for ever. */
   readonly hasRoom?: (() => boolean) | undefined;
   /**
@@ -235,9 +238,11 @@ export class Flusher {
   }
 
   #commit(flush: Flush): void {
-    const { clock, backend, onError, onNoRoom } = this.#parts;
+    const { clock, backend, onError, onNoRoom, progress } = this.#parts;
     const startMs = clock.monotonicMs();
+    progress?.begin();
     backend.commit(flush.batch, (error) => {
+      progress?.end();
       if (error instanceof NoRoomError) {
         this.#tryAgain(flush, error);
       } else if (error !== undefined) {

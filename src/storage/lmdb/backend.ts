@@ -70,12 +70,15 @@ export class LmdbBackend implements StoredBackend {
   /** undefined: to be read again. */
   #sizeBytes: number | undefined;
   #sizeInUseBytes: number | undefined;
+  /** The length of the file when it was opened, or after the last failed commit. undefined: to be read again. */
+  #fileBytes: number | undefined;
   #rewriting: Rewriting | undefined;
 
   constructor(options: DataFileOptions) {
     this.#options = options;
     this.#environment = openDataFile(options);
     this.#committer = new Committer(this.#environment);
+    this.#fileBytes = fileBytes(options.path);
   }
 
   /** May see the commit in flight already; then all of it. */
@@ -94,7 +97,7 @@ export class LmdbBackend implements StoredBackend {
     this.#commits++;
     this.#mayFollow = false;
     const ended = (error: Error | undefined): void => {
-      this.#forgetSizes();
+      this.#forgetSizes(error === undefined);
       const failure = error && commitFailure(this.#options.path, error);
       const goOn = (): void => {
         if (--this.#commits === 0) this.#state = 'ready';
@@ -181,8 +184,11 @@ export class LmdbBackend implements StoredBackend {
     return this.#commits > 0 || this.#rewriting !== undefined || this.#retiring > 0;
   }
 
+  /** A commit only extends the file to its last page, so the common case needs no stat, which blocks on a hung network volume. */
   sizeBytes(): number {
-    return (this.#sizeBytes ??= fileBytes(this.#options.path));
+    this.#fileBytes ??= fileBytes(this.#options.path);
+    if (this.#state === 'failed' || this.#state === 'closed') return this.#sizeBytes ?? this.#fileBytes;
+    return (this.#sizeBytes ??= Math.max(this.#fileBytes, this.#environment.endBytes()));
   }
 
   /** Costs some 30 µs once per commit. */
@@ -242,7 +248,8 @@ export class LmdbBackend implements StoredBackend {
     rewritten.retire(former, () => this.#retiring--);
   }
 
-  #forgetSizes(): void {
+  #forgetSizes(hasOnlyGrown = false): void {
+    if (!hasOnlyGrown) this.#fileBytes = undefined;
     this.#sizeBytes = undefined;
     this.#sizeInUseBytes = undefined;
   }

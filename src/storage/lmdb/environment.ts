@@ -96,6 +96,17 @@ export class Environment {
     this.#env.copy(path, true, (error) => done(error === undefined ? undefined : describeNativeError(error)));
   }
 
+  /** Where the pages of the newest commit end in the file. Does not ask the file system. */
+  endBytes(): number {
+    // See bytesInUse().
+    const txn = new native.Txn(this.#env, TXN_READ_ONLY);
+    try {
+      return (this.#env.info().lastPageNumber + 1) * this.#env.stat().pageSize;
+    } finally {
+      txn.abort();
+    }
+  }
+
   /** The size of all pages that the newest commit can reach. Finding it takes about 30 µs. */
   bytesInUse(): number {
     // Statistics read through the transaction created last, which must be no pooled one.

@@ -179,6 +179,7 @@ export class NodeRig {
       clock: this.clock,
       logger: silentLogger,
       pendingBytes: () => 0,
+      disk: { isStalled: false },
     };
     this.core = new ServerCore(parts as unknown as CoreParts);
     this.server = { ...(parts as unknown as CoreParts), core: this.core };
