@@ -1,4 +1,5 @@
 /** Makes a plan from a seed. */
+import { amidHungDisks, withDiskFaultAlone } from './disk-faults.ts';
 import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { amidLosses } from './losses.ts';
@@ -66,7 +67,8 @@ class Generator {
       faults.push({ atMs: 0, kind: 'powerLossInSnapshot', steps, atStart: this.#chance(0.6), downMs });
     }
     faults.sort((a, b) => a.atMs - b.atMs);
-    return amidLosses(amidLargeWrites({ seed: this.#seed, knobs, clients, faults }));
+    const plan = { seed: this.#seed, knobs, clients, faults };
+    return withDiskFaultAlone(plan) ?? amidHungDisks(amidLosses(amidLargeWrites(plan)));
   }
 
   #knobs(): Knobs {

@@ -171,6 +171,13 @@ export interface WatchAction {
   readonly fragment?: boolean;
 }
 
+/**
+ * `slow`: about 500 ms per sync. `verySlow`: about 4 s, so that some syncs count as stalls. `longCommits`: commits take about 6 s on a disk
+ * that responds at once.
+ */
+export type DiskTrouble =
+  'hung' | 'walHung' | 'databaseHung' | 'slow' | 'verySlow' | 'databaseVerySlow' | 'longCommits';
+
 interface FaultBase {
   readonly atMs: number;
   /** Which member it befalls; the first one if not told, or if there is no leader. */
@@ -205,6 +212,14 @@ export type Fault = FaultBase &
     | { readonly kind: 'slowDisk'; readonly forMs: number; readonly syncMs: number }
     /** Nothing that the disk is asked to do ends before this is over. */
     | { readonly kind: 'stuckDisk'; readonly forMs: number }
+    /** `everywhere`: on all members at once. `isChecked`: it is the plan's only fault, and checks/disk-fault.ts applies. */
+    | {
+        readonly kind: 'diskTrouble';
+        readonly trouble: DiskTrouble;
+        readonly forMs: number;
+        readonly everywhere?: boolean;
+        readonly isChecked?: boolean;
+      }
     | { readonly kind: 'slowCommit'; readonly forMs: number; readonly commitMs: number }
     | { readonly kind: 'syncError'; readonly forMs: number }
     | { readonly kind: 'writeError'; readonly forMs: number; readonly bytes: number }

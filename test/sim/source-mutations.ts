@@ -246,6 +246,21 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: 'return begunAt === undefined || begunAt === this.#store.currentRev;',
     after: 'return true;',
   }),
+  mutation('a leader with a hung disk keeps leading', {
+    file: 'src/server/disk/stall-failover.ts',
+    before: 'if (!this.#isActive) this.#attempt();',
+    after: '',
+  }),
+  mutation('a member with a slow or hung disk accepts leadership', {
+    file: 'src/server/disk/stall-failover.ts',
+    before: "raft.setDiskHealth(node.isSoleVoter ? 'healthy' : disk.health);",
+    after: '',
+  }),
+  mutation('a long commit counts as a hung disk', {
+    file: 'src/server/disk/stall-detector.ts',
+    before: '    return this.#sinceProbeMs;',
+    after: '    return commitMs;',
+  }),
   ...LARGE_WRITE_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
 ];

@@ -1,5 +1,6 @@
 /** Makes go wrong what the plan says, when it says. */
-import type { Fault } from '../plan.ts';
+import { checkDiskFault } from '../checks/disk-fault.ts';
+import type { DiskTrouble, Fault } from '../plan.ts';
 import type { SimClient } from '../workload/sim-client.ts';
 import type { SimNode } from './sim-node.ts';
 import type { SimWorld } from './sim-world.ts';
@@ -67,6 +68,13 @@ function inflict(world: SimWorld, node: SimNode, clients: readonly SimClient[], 
       marks.hit('stuckDisk');
       disk.stuckUntilMs = Math.max(disk.stuckUntilMs, world.nowMs + fault.forMs);
       return;
+    case 'diskTrouble': {
+      marks.hit('diskTrouble');
+      const victims = fault.everywhere === true ? [...world.nodes] : [node];
+      for (const victim of victims) during(fault.forMs, troubleDisk(world, victim, fault.trouble, fault.forMs));
+      if (fault.isChecked === true) checkDiskFault(world, victims, fault);
+      return;
+    }
     case 'slowCommit':
       marks.hit('slowCommit');
       database.timing.commitMs = fault.commitMs;
@@ -99,6 +107,24 @@ function inflict(world: SimWorld, node: SimNode, clients: readonly SimClient[], 
     default:
       breakDisk(world, node, fault);
   }
+}
+
+/** Returns what ends a slowdown. A hang ends by itself. */
+function troubleDisk(world: SimWorld, { disk, database }: SimNode, trouble: DiskTrouble, forMs: number): () => void {
+  const { timing } = database;
+  const hang = (part: { stuckUntilMs: number }): void => {
+    part.stuckUntilMs = Math.max(part.stuckUntilMs, world.nowMs + forMs);
+  };
+  if (trouble === 'hung' || trouble === 'walHung') hang(disk);
+  if (trouble === 'hung' || trouble === 'databaseHung') [timing, disk.databaseVolume].forEach(hang);
+  if (trouble === 'slow') [disk.syncMs, timing.commitMs] = [500, 1000];
+  if (trouble === 'verySlow') [disk.syncMs, timing.commitMs] = [4000, 8000];
+  if (trouble === 'databaseVerySlow') [disk.databaseVolume.delayMs, timing.commitMs] = [4000, 8000];
+  if (trouble === 'longCommits') timing.commitMs = 6000;
+  return () => {
+    const { syncMs, commitMs } = world.plan.knobs;
+    [disk.syncMs, timing.commitMs, disk.databaseVolume.delayMs] = [syncMs, commitMs, 0];
+  };
 }
 
 type LinkFault = Extract<Fault, { kind: 'partition' | 'lossyLinks' | 'slowLinks' }>;
@@ -163,7 +189,11 @@ export async function heal(world: SimWorld, clients: readonly SimClient[]): Prom
   for (const { watches } of clients) watches.setReading(true);
   world.links.heal();
   const stuckUntilMs = Math.max(
-    ...world.nodes.flatMap(({ disk, machine }) => [disk.stuckUntilMs, machine.busyUntilMs]),
+    ...world.nodes.flatMap(({ disk, database, machine }) => [
+      disk.stuckUntilMs,
+      database.timing.stuckUntilMs,
+      machine.busyUntilMs,
+    ]),
   );
   await world.sleep(Math.max(0, stuckUntilMs - world.nowMs), 'stuck');
 }

@@ -11,6 +11,8 @@ import type { Scheduler } from './scheduler.ts';
 
 export interface DatabaseTiming {
   commitMs: number;
+  /** No commit ends before. */
+  stuckUntilMs: number;
 }
 
 export interface DatabaseParts {
@@ -54,7 +56,7 @@ export class SimDatabase {
     this.#machine = machine;
     this.#random = random;
     this.#marks = marks;
-    this.timing = { commitMs };
+    this.timing = { commitMs, stuckUntilMs: 0 };
     this.#imageForm = imageForm;
     this.#visible = visibleAtOnce ? 'atOnce' : 'whenDone';
   }
@@ -125,7 +127,7 @@ export class SimDatabase {
       stored.pending = undefined;
       run();
     };
-    this.#scheduler.at(atMs, 'commit', end, this.#machine);
+    this.#scheduler.at(Math.max(atMs, this.timing.stuckUntilMs), 'commit', end, this.#machine);
   }
 
   /** The database whose file that is; a new one if there is no file, or the power went before anything was in it. */

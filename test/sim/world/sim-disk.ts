@@ -9,6 +9,7 @@ import type { Scheduler } from './scheduler.ts';
 const SPIKE_EVERY = 50;
 const SPIKE_FACTOR = 20;
 const SPIKE_MS_MAX = 50;
+const DATABASE_DIR = '/data/member/snap/';
 
 export class SimDisk {
   readonly files: MemoryFileSystem;
@@ -16,12 +17,16 @@ export class SimDisk {
   syncMs: number;
   /** Nothing ends before. */
   stuckUntilMs = 0;
+  /** The database's volume by itself: how much longer it takes to create a file there, and before when it creates none. */
+  readonly databaseVolume = { delayMs: 0, stuckUntilMs: 0 };
   readonly #scheduler: Scheduler;
   readonly #machine: Machine;
   readonly #random: Random;
   readonly #marks: Marks;
   /** Within an operation off the caller's thread: its time has passed already. */
   #inBackground = false;
+  /** The operation that is being started does not end before. */
+  #notBeforeMs = 0;
 
   constructor(scheduler: Scheduler, machine: Machine, random: Random, marks: Marks, seed: number, syncMs: number) {
     this.#scheduler = scheduler;
@@ -30,6 +35,13 @@ export class SimDisk {
     this.#marks = marks;
     this.syncMs = syncMs;
     this.files = new MemoryFileSystem({ seed, defer: (run) => this.#defer(run) });
+    const createAsync = this.files.createAsync.bind(this.files);
+    this.files.createAsync = (path, lengthBytes, done) => {
+      const { delayMs, stuckUntilMs } = this.databaseVolume;
+      if (path.startsWith(DATABASE_DIR)) this.#notBeforeMs = Math.max(stuckUntilMs, machine.nowMs + delayMs);
+      createAsync(path, lengthBytes, done);
+      this.#notBeforeMs = 0;
+    };
     this.files.faults.onSync = () => {
       if (this.#inBackground) return;
       this.#marks.hit('blockingSync');
@@ -56,7 +68,12 @@ export class SimDisk {
         this.#inBackground = false;
       }
     };
-    this.#scheduler.at(this.#machine.nowMs + this.#durationMs(), 'disk', work, this.#machine);
+    this.#scheduler.at(
+      Math.max(this.#machine.nowMs + this.#durationMs(), this.#notBeforeMs),
+      'disk',
+      work,
+      this.#machine,
+    );
   }
 
   #durationMs(): number {

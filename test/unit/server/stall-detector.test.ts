@@ -54,7 +54,11 @@ test('a WAL write that does not return is slow, then stalled, and recovers', () 
   clock.advance(2900);
   expect(changes).toEqual(['slow']);
   clock.advance(400);
-  expect([detector.hasStalled('wal'), detector.hasStalled('database'), logged]).toEqual([true, false, ['disk stalled']]);
+  expect([detector.hasStalled('wal'), detector.hasStalled('database'), logged]).toEqual([
+    true,
+    false,
+    ['disk stalled'],
+  ]);
   clock.advance(60_000);
   wal.end();
   clock.advance(200);
