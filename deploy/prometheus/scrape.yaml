@@ -3,6 +3,7 @@
 # whose name contains "etcd".
 rule_files:
   - etcd-mixin-rules.yaml
+  - quorate-rules.yaml
 scrape_configs:
   # Members on machines.
   - job_name: quorate-etcd
