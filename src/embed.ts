@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from './config/version.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { openBackup } from './embed/backup.ts';
-import { removeOriginal } from './embed/etcd-aside.ts';
 import { findFounders } from './embed/founders.ts';
 import { FrontEnd } from './embed/front-end.ts';
 import { importInThread } from './embed/import-database.ts';
@@ -14,8 +13,10 @@ import type { Platform } from './embed/member-state.ts';
 import { collectServerMetrics } from './embed/metrics.ts';
 import { Monitoring } from './embed/monitoring.ts';
 import { httpPeerNetwork } from './embed/peer-network.ts';
+import { completeRestore } from './embed/restored-start.ts';
 import { logSettings } from './embed/settings-log.ts';
 import { secureEndpoints } from './embed/secure-endpoints.ts';
+import type { StaleDataCheck } from './embed/stale-data-check.ts';
 import { transportClass, type TransportName } from './embed/transport-class.ts';
 import type { CallTracer } from './observability/call-tracer.ts';
 import { createEtcdMetrics } from './observability/etcd-metrics.ts';
@@ -99,12 +100,12 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
   listeners.openToProbes(monitoring.sinks);
   const platform = nodePlatform();
   const network = httpPeerNetwork(config, { clock, logger, metrics, names, tls: tls.peer });
-  let hasRestored = false;
   if (config.restoreFrom !== undefined) {
     const { restoreAtStart } = await import('./restore-at-start.ts');
-    hasRestored = await restoreAtStart(config, config.restoreFrom, logger.child('restore-at-start.ts'));
+    await restoreAtStart(config, config.restoreFrom, logger.child('restore-at-start.ts'));
   }
-  const backup = await openBackup(config, { clock, logger, registry });
+  const staleCheck = await staleDataCheck(config, platform, parts);
+  const backup = await openBackup(config, { clock, logger, registry, staleCheck });
   const { onRemoved } = parts;
   const callbacks = { onFatal, onRemoved };
   const member = await LocalMember.open({
@@ -119,7 +120,8 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
     findFounders: () => findFounders(config, { clock, logger }),
   });
   opened.push(() => member.stop());
-  if (hasRestored) await removeOriginal(config.dataDir);
+  await completeRestore(platform.files, config.dataDir, member.state);
+  await staleCheck?.beforeStart(member);
   const tracer = await callTracer(config, logger);
   const shared = { config, member, monitoring, clock, logger, registry, metrics, transport, held, tracer, onFatal };
   const frontEnd = new FrontEnd({ ...shared, tls: tls.client, lookup: names.lookup, listBackup: backup?.list });
@@ -144,6 +146,17 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
       stopMeasuring();
     },
   };
+}
+
+/** Loads the backup code only for a server that uses a backup. */
+async function staleDataCheck(
+  config: ServerConfig,
+  { files }: Platform,
+  { logger, onFatal }: StartParts,
+): Promise<StaleDataCheck | undefined> {
+  if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
+  const loaded = await import('./embed/stale-data-check.ts');
+  return new loaded.StaleDataCheck({ config, files, logger: logger.child('embed/stale-data-check.ts'), onFatal });
 }
 
 /** Loads the tracing libraries only if tracing is on, because most servers do without. */

@@ -1,87 +1,159 @@
-/** `--restore-from`: a member whose data are gone begins with what its backup holds. */
-import { existsSync } from 'node:fs';
+/**
+ * `--restore-from` for a sole member without data: it restores the backup's newest state, or refuses to start. Only an absent backup permits
+ * a bootstrap, because an empty cluster would become the backup's newest generation. embed/stale-data-check.ts covers a member with data.
+ */
 import { join } from 'node:path';
-import { messageOf } from './base/thrown.ts';
 import type { Generation } from './backup/catalog.ts';
-import { keyId, readBackupKey } from './backup/key.ts';
-import type { ObjectStore } from './backup/object-store.ts';
+import { keyId, readBackupKey, type BackupKey } from './backup/key.ts';
+import { supersede } from './backup/lineage.ts';
 import { openObjectStore } from './backup/open-store.ts';
-import { Patience } from './backup/patience.ts';
-import { listBackup } from './backup/read-chain.ts';
-import { untilAborted } from './backup/until-aborted.ts';
-import { restoreBackup } from './cli/data/restore-backup.ts';
+import { redactUrl } from './backup/redact-url.ts';
+import { messageOf } from './base/thrown.ts';
+import { IncompleteBackup, restoreBackup, type Restored } from './cli/data/restore-backup.ts';
+import { removeUnfinished } from './cli/data/restore.ts';
 import type { RestoreFromConfig } from './config/backup-config.ts';
 import type { ServerConfig } from './config/server-config.ts';
+import { clearMemberDir, isBlank } from './embed/blank-directory.ts';
+import { freeName } from './embed/etcd-aside.ts';
+import { listWithin } from './embed/list-within.ts';
 import { directoryAccess } from './embed/offline-member.ts';
-import { NodeClock } from './platform/node-clock.ts';
+import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from './embed/restore-records.ts';
+import type { Member } from './membership/member.ts';
+import { NodeFileSystem } from './platform/node-file-system.ts';
 import type { Logger } from './ports/logger.ts';
+import { removeRestoreWork } from './storage/restore-work.ts';
 
-/** A place that says nothing for so long keeps the server from starting, and the log tells why. */
-const PATIENCE_MS = 60_000;
+const LIST_TIMEOUT_MS = 60_000;
+/** In --restore-key-files: accept an unencrypted generation. */
+const NO_KEY = 'none';
 
 /**
- * Does nothing where there are data, and where others may have them: a member of a cluster gets them from its leader. Rejects where the backup
- * cannot be read. To begin without it would mean to lose it. Resolves to whether there are data now that were not there before, in etcd's
- * layout.
+ * Does nothing if the member has data, or is configured with peers: then it gets its data from the leader. Resolves to whether it restored,
+ * which leaves the data in etcd's layout.
  */
 export async function restoreAtStart(config: ServerConfig, from: RestoreFromConfig, logger: Logger): Promise<boolean> {
-  if (existsSync(join(config.dataDir, 'member'))) return false;
-  const { discovery, forceNewCluster, initialCluster, initialClusterState } = config;
-  const isAlone = initialCluster.length === 1 && initialClusterState === 'new' && discovery === undefined;
-  if (!isAlone || forceNewCluster) {
-    logger.warn('not restoring from the backup: this member may not be alone in its cluster', { from: from.url });
+  // First, because the WAL of an interrupted restore is not data.
+  removeInterrupted(config);
+  if (!isBlank(config)) return false;
+  const { discovery, initialCluster, initialClusterState } = config;
+  const url = redactUrl(from.url);
+  if (initialCluster.length !== 1 || initialClusterState !== 'new' || discovery !== undefined) {
+    logger.warn('not restoring from the backup: this member may not be alone in its cluster', { from: url });
     return false;
   }
-  const patience = new Patience(new NodeClock(), PATIENCE_MS, new AbortController().signal);
-  const store = await answerOf(from, patience, untilAborted(openObjectStore(from.url), patience.signal));
+  const generations = await listWithin(from.url, LIST_TIMEOUT_MS).catch((error: unknown) => {
+    throw new Error(`${config.dataDir} has no data, and the backup at ${url} cannot be listed: ${messageOf(error)}`, {
+      cause: error,
+    });
+  });
+  if (generations.length === 0) {
+    logger.warn('there is nothing to restore in the backup yet: beginning without data', { from: url });
+    return false;
+  }
+  if (generations.every(({ snapshots }) => snapshots.length === 0)) {
+    throw new Error(
+      `the backup at ${url} is incomplete: it lists objects but no snapshot. ` +
+        'Check that the store lists all objects; to start with an empty cluster, use an empty backup destination',
+    );
+  }
+  const startMs = performance.now();
+  logger.info('there are no data: restoring them from the backup', { from: url });
+  clearMemberDir(config, logger);
+  // A signal ends the process without unwinding the restore.
+  const cleanUp = (): void => removeInterrupted(config);
+  process.once('exit', cleanUp);
   try {
-    const generations = await answerOf(from, patience, listBackup({ store, signal: patience.signal }));
-    return await restoreFrom(store, generations, config, from, logger);
+    logRestored(logger, await restoreNewest(config, from, keyChooser(from, generations, logger)), startMs);
+  } catch (error) {
+    throw error instanceof IncompleteBackup ? incompleteError(error, url) : error;
+  } finally {
+    process.off('exit', cleanUp);
+  }
+  return true;
+}
+
+function removeInterrupted(config: ServerConfig): void {
+  removeUnfinished(config);
+  removeRestoreWork(config.dataDir);
+}
+
+type KeyChooser = (generation: Generation) => BackupKey | undefined;
+
+async function restoreNewest(config: ServerConfig, from: RestoreFromConfig, keyFor: KeyChooser): Promise<Restored> {
+  const { dataDir, walDir, name, initialCluster, initialClusterToken, initialAdvertisePeerUrls } = config;
+  const store = await openObjectStore(from.url);
+  try {
+    return await restoreBackup({
+      store,
+      key: undefined,
+      keyFor,
+      target: {},
+      exact: false,
+      tolerated: from.allowIncomplete === true ? ['missing', 'damaged'] : [],
+      access: directoryAccess,
+      dataDir,
+      walDir: walDir === join(dataDir, 'member', 'wal') ? '' : walDir,
+      allowOtherFiles: true,
+      name,
+      initialCluster,
+      initialClusterToken,
+      advertisePeerURLs: initialAdvertisePeerUrls.map(({ text }) => text),
+      checkVoters: (voters) => checkVoters(voters, from),
+      memberFilesFor: (generations) => ({
+        [AUTOMATIC_RESTORE]: encodeAutomaticRestore(freeName({ config, files: new NodeFileSystem() })),
+        [SUPERSEDED]: encodeSuperseded(supersede(generations)),
+      }),
+    });
   } finally {
     await store.close();
   }
 }
 
-async function answerOf<T>({ url }: RestoreFromConfig, patience: Patience, answer: Promise<T>): Promise<T> {
-  patience.moved();
-  try {
-    return await answer;
-  } catch (error) {
-    throw error === patience.signal.reason ? new Error(`${url}: ${messageOf(error)}`, { cause: error }) : error;
-  } finally {
-    patience.end();
-  }
+/** The first member of a grown cluster still has flags that name only itself. Its peers may be running, with newer data. */
+function checkVoters(voters: readonly Member[], { url, otherVotersGone }: RestoreFromConfig): void {
+  if (voters.length <= 1 || otherVotersGone === true) return;
+  const names = voters.map(({ id, name }) => name || id.toString(16)).sort();
+  throw new Error(
+    `the backup at ${redactUrl(url)} is of a cluster with ${voters.length} voters (${names.join(', ')}), and restoring it would ` +
+      'create a second cluster. If the others are gone for good, start with --restore-other-voters-gone; ' +
+      'otherwise rejoin them as an existing member',
+  );
 }
 
-async function restoreFrom(
-  store: ObjectStore,
-  generations: readonly Generation[],
-  config: ServerConfig,
-  { url, keyFile }: RestoreFromConfig,
-  logger: Logger,
-): Promise<boolean> {
-  const key = keyFile === '' ? undefined : readBackupKey(keyFile);
-  if (!generations.some(({ snapshots }) => snapshots.length > 0)) {
-    logger.warn('there is nothing to restore in the backup yet: beginning without data', { from: url });
-    return false;
-  }
-  const { dataDir, walDir, name, initialCluster, initialClusterToken, initialAdvertisePeerUrls } = config;
-  const startMs = performance.now();
-  logger.info('there are no data: restoring them from the backup', { from: url, key: keyId(key) });
-  const restored = await restoreBackup({
-    store,
-    key,
-    target: {},
-    exact: false,
-    access: directoryAccess,
-    dataDir,
-    walDir: walDir === join(dataDir, 'member', 'wal') ? '' : walDir,
-    name,
-    initialCluster,
-    initialClusterToken,
-    advertisePeerURLs: initialAdvertisePeerUrls.map(({ text }) => text),
-  });
-  const { generation, revision, timeMs, others } = restored;
+/** Reads the key files at once, so that a wrong path is reported whichever key is needed. */
+function keyChooser(from: RestoreFromConfig, generations: readonly Generation[], logger: Logger): KeyChooser {
+  const current = from.keyFile === '' ? undefined : readBackupKey(from.keyFile);
+  const earlier = (from.earlierKeyFiles ?? []).map((file) => (file === NO_KEY ? undefined : readBackupKey(file)));
+  // Encryption is being turned on. Later an unencrypted generation is suspect, because writing one needs no key.
+  const hasEncrypted = generations.some(({ name, snapshots }) => name.key !== 'plain' && snapshots.length > 0);
+  const keys = [current, ...earlier, ...(hasEncrypted ? [] : [undefined])];
+  return ({ name, text }) => {
+    const at = keys.findIndex((key) => keyId(key) === name.key);
+    if (at === -1) {
+      throw new Error(
+        name.key === 'plain'
+          ? `generation ${text} is not encrypted, but an older one is: if you trust it, start with --restore-key-files=${NO_KEY}`
+          : `generation ${text} is encrypted with another key: name its key file in --restore-key-files`,
+      );
+    }
+    if (at > 0) logger.warn('restoring a generation that was not written with the current key', { generation: text });
+    return keys[at];
+  };
+}
+
+function incompleteError(error: IncompleteBackup, url: string): Error {
+  const { problem, restorable } = error;
+  const advice =
+    restorable === undefined
+      ? 'No intact snapshot remains; restore the objects from a copy'
+      : `To accept revision ${restorable.revision} of ${restorable.generation} and lose the later writes, ` +
+        'start with --restore-allow-incomplete';
+  return new Error(`the backup at ${url} is incomplete: ${problem}. ${advice}`, { cause: error });
+}
+
+function logRestored(logger: Logger, restored: Restored, startMs: number): void {
+  const { generation, revision, timeMs, others, warnings } = restored;
+  for (const problem of warnings) logger.warn('the backup has damaged or missing objects', { problem });
   logger.info('restored the data from the backup', {
     generation,
     revision,
@@ -92,5 +164,4 @@ async function restoreFrom(
     const names = others.map((other) => other.generation);
     logger.warn('other generations in the backup may hold what is wanted', { generations: names });
   }
-  return true;
 }

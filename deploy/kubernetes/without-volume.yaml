@@ -44,7 +44,7 @@ spec:
             - --listen-client-urls=http://0.0.0.0:2379
             - --advertise-client-urls=http://quorate-small:2379
             - --listen-metrics-urls=http://0.0.0.0:2381
-            # Your bucket: docs/backup.md.
+            # Your bucket: docs/backup.md. When the pod restores or refuses to start: docs/restore-at-start.md.
             - --backup-to=s3://my-backups/quorate-small
             - --restore-from=s3://my-backups/quorate-small
           # AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION; or a service account with a role.

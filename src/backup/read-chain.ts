@@ -1,11 +1,13 @@
 /** Reads what a backup's objects hold. */
-import { BatchError, BatchReader } from './batches.ts';
+import { BatchError, BatchReader, type Batch } from './batches.ts';
 import type { Entry } from '../gen/raftpb.ts';
 import type { Chain } from './catalog.ts';
 import type { BackupKey } from './key.ts';
 import type { ObjectStore } from './object-store.ts';
+import { prefetch } from './prefetch.ts';
 import { readCatalog, type Generation } from './catalog.ts';
 import { SealError, unseal } from './sealed.ts';
+import { cutBatch } from './time-cut.ts';
 
 /**
  * How often to list a backup again where an object that was listed is gone: the writer of one that is in use replaces objects by one with the
@@ -19,15 +21,45 @@ export interface BackupSource {
   readonly signal: AbortSignal;
 }
 
-export async function listBackup({ store, signal }: Omit<BackupSource, 'key'>): Promise<Generation[]> {
+/** An object whose bytes fail verification. */
+export class DamagedObject extends SealError {
+  /** The full name, including the generation. */
+  readonly object: string;
+
+  constructor(object: string, message: string, options: ErrorOptions) {
+    super(message, options);
+    this.object = object;
+  }
+}
+
+/** `onProgress`: called for each listed object. */
+export async function listBackup(
+  { store, signal }: Omit<BackupSource, 'key'>,
+  onProgress?: () => void,
+): Promise<Generation[]> {
   const objects = [];
-  for await (const object of store.list('', { signal })) objects.push(object);
+  for await (const object of store.list('', { signal })) {
+    objects.push(object);
+    onProgress?.();
+  }
   return readCatalog(objects);
 }
 
-/** What an object was made from. `name` is the whole one. */
+/** The content of an object, by its full name. Throws DamagedObject. */
 export function readObject({ store, key, signal }: BackupSource, name: string): AsyncGenerator<Uint8Array> {
-  return unseal(nameWithin(name), key, store.read(name, { signal }));
+  return contentOf(name, key, store.read(name, { signal }));
+}
+
+async function* contentOf(
+  name: string,
+  key: BackupKey | undefined,
+  sealed: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  try {
+    yield* unseal(nameWithin(name), key, sealed);
+  } catch (error) {
+    throw error instanceof SealError ? new DamagedObject(name, error.message, { cause: error }) : error;
+  }
 }
 
 /** An object's name within its generation: what its checksums cover, so that a folder can be copied under another name. */
@@ -35,31 +67,42 @@ export function nameWithin(name: string): string {
   return name.slice(name.indexOf('/') + 1);
 }
 
-/** The entries behind the chain's snapshot, without a gap, as far as they were committed at `throughMs`. */
+/** The entries after the chain's snapshot, without a gap. They end at the chain's cut or, if it has none, at the commit time `throughMs`. */
 export async function* chainEntries(
   source: BackupSource,
   chain: Chain,
   throughMs: number = Infinity,
 ): AsyncGenerator<Entry[]> {
+  for await (const { entries } of chainBatches(source, chain, throughMs)) yield [...entries];
+}
+
+/** As chainEntries(), with the commit time of each batch. Throws DamagedObject. */
+export async function* chainBatches(
+  source: BackupSource,
+  chain: Chain,
+  throughMs: number = Infinity,
+): AsyncGenerator<Batch> {
   let { index } = chain.snapshot.end;
-  for (const { name } of chain.logs) {
+  for await (const { name, chunks } of prefetch(source, chain.logs)) {
     const reader = new BatchReader();
     try {
-      for await (const piece of readObject(source, name)) {
-        for (const { timeMs, entries } of reader.push(piece)) {
-          if (timeMs > throughMs) return;
+      for await (const piece of contentOf(name, source.key, chunks)) {
+        for (const batch of reader.push(piece)) {
+          const kept = chain.cut === undefined && batch.timeMs > throughMs ? undefined : cutBatch(batch, chain.cut);
+          if (kept === undefined) return;
+          const { timeMs, entries } = kept;
           // Others may have written some of them, too.
           const next = entries.filter((entry) => entry.index > index);
-          if (next.length === 0) continue;
-          if (next[0]?.index !== index + 1) throw new BatchError(`entry ${index + 1} is missing`);
+          if (next.length > 0 && next[0]?.index !== index + 1) throw new BatchError(`entry ${index + 1} is missing`);
           index += next.length;
-          yield next;
+          if (next.length > 0) yield { timeMs, entries: next };
+          if (entries.length < batch.entries.length) return;
         }
       }
       reader.end();
     } catch (error) {
-      if (error instanceof BatchError) throw new SealError(`${name}: damaged: ${error.message}`, { cause: error });
-      throw error;
+      if (!(error instanceof BatchError)) throw error;
+      throw new DamagedObject(name, `${name}: damaged: ${error.message}`, { cause: error });
     }
   }
 }

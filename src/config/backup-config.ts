@@ -1,4 +1,5 @@
 /** The backup that a server writes itself. */
+import { redactUrl } from '../base/redact-url.ts';
 import { invalidValue } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
 import type { OptionName } from './options.ts';
@@ -20,6 +21,14 @@ export interface RestoreFromConfig {
   readonly url: string;
   /** Empty: it is not encrypted. */
   readonly keyFile: string;
+  /** Keys that older generations may be encrypted with; `none` stands for no encryption. */
+  readonly earlierKeyFiles?: readonly string[];
+  /** Start with existing data although the backup is newer. */
+  readonly keepLocalData?: boolean;
+  /** Restore although the backup's last membership had several voters. */
+  readonly otherVotersGone?: boolean;
+  /** Restore an older state when the newest one cannot be restored. */
+  readonly allowIncomplete?: boolean;
 }
 
 const INTERVAL_MS_MIN = 100;
@@ -45,12 +54,19 @@ export function readRestoreFromConfig(values: OptionValues): RestoreFromConfig |
   const url = values.get('restore-from');
   if (url === '') return undefined;
   checkUrl(values, 'restore-from');
-  return { url, keyFile: values.get('backup-key-file') };
+  return {
+    url,
+    keyFile: values.get('backup-key-file'),
+    earlierKeyFiles: values.get('restore-key-files'),
+    keepLocalData: values.get('restore-keep-local-data'),
+    otherVotersGone: values.get('restore-other-voters-gone'),
+    allowIncomplete: values.get('restore-allow-incomplete'),
+  };
 }
 
 function checkUrl(values: OptionValues, name: 'backup-to' | 'restore-from'): void {
   if (URL.parse(values.get(name)) !== null) return;
-  throw invalid(values, name, 'it must be a URL, as file:///mnt/backup/prod');
+  throw invalidValue(`flag --${name}`, redactUrl(values.text(name)), 'it must be a URL, as file:///mnt/backup/prod');
 }
 
 type Duration = 'backup-interval' | 'backup-snapshot-interval' | 'backup-keep';

@@ -3,12 +3,14 @@ import { stat } from 'node:fs/promises';
 import type { Archive } from '../backup/archive.ts';
 import type { BackedUpMember } from '../backup/member-log.ts';
 import type { BackupWriter } from '../backup/writer.ts';
+import { redactUrl } from '../base/redact-url.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import type { MetricRegistry } from '../observability/metric-registry.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { ListBackup } from './backup-overview.ts';
+import type { StaleDataCheck } from './stale-data-check.ts';
 
 const HOUR_MS = 3600 * 1000;
 /** Kubernetes kills a pod 30 s after its signal, if nothing else is said, and the rest of a stop has to fit in as well. */
@@ -18,6 +20,7 @@ export interface BackupParts {
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly registry: MetricRegistry;
+  readonly staleCheck?: StaleDataCheck | undefined;
 }
 
 export interface OpenedBackup {
@@ -40,15 +43,15 @@ export function finishBackupMs({ backup, restoreFrom, initialCluster }: ServerCo
  */
 export async function openBackup(
   config: ServerConfig,
-  { clock, logger, registry }: BackupParts,
+  { clock, logger, registry, staleCheck }: BackupParts,
 ): Promise<OpenedBackup | undefined> {
   const { backup, dataDir } = config;
   if (backup === undefined) return undefined;
   const { BackupWriter: Writer } = await import('../backup/writer.ts');
   const { ArchiveThread } = await import('./archive-thread.ts');
-  const { keyId, readBackupKey } = await import('../backup/key.ts');
+  const { keyId, readEncryptionKey } = await import('../backup/key.ts');
   const { registerBackupMetrics } = await import('../observability/backup-metrics.ts');
-  const key = backup.keyFile === '' ? undefined : readBackupKey(backup.keyFile);
+  const key = backup.keyFile === '' ? undefined : readEncryptionKey(backup.keyFile);
   // Now, when nobody is served yet, and not when this member begins to lead.
   const archive = await ArchiveThread.open({ url: backup.to, key });
   const writerLogger = logger.child('backup/writer.ts');
@@ -57,7 +60,7 @@ export async function openBackup(
     const writer = new Writer({
       settings: { ...backup, mergeMs: HOUR_MS, finishMs: finishBackupMs(config) },
       keyId: keyId(key),
-      archive,
+      archive: staleCheck === undefined ? archive : withCheckedListing(archive, staleCheck),
       member,
       clock,
       logger: writerLogger,
@@ -66,6 +69,21 @@ export async function openBackup(
     return writer;
   };
   return { makeWriter, list: (signal) => archive.list(signal) };
+}
+
+/** The writer lists the backup before it writes, so a rejected listing keeps stale data out of the backup. */
+function withCheckedListing(archive: Archive, check: StaleDataCheck): Archive {
+  const list: Archive['list'] = async (signal) => {
+    const generations = await archive.list(signal);
+    await check.onWriterListing(generations);
+    return generations;
+  };
+  return new Proxy(archive, {
+    get: (target, name): unknown => {
+      const value: unknown = name === 'list' ? list : Reflect.get(target, name);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
 }
 
 interface Places {
@@ -88,7 +106,7 @@ async function warnOfSameDevice({ archive, url, dataDir, logger }: Places): Prom
     return;
   }
   logger.warn('the backup is on the same disk as the data, and would be lost with them: is its volume mounted?', {
-    backup: url,
+    backup: redactUrl(url),
     dataDir,
   });
 }

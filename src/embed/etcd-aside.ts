@@ -83,8 +83,8 @@ export function finishAside(parts: AsideParts): void {
 }
 
 /** For data that were made for this member alone, where nobody has to go back to: they take as much room as its database. */
-export async function removeOriginal(dataDir: string): Promise<void> {
-  await rm(join(dataDir, ASIDE), { recursive: true, force: true });
+export async function removeOriginal(dataDir: string, name: string = ASIDE): Promise<void> {
+  await rm(join(dataDir, name), { recursive: true, force: true });
 }
 
 /** After an interruption between the two: etcd's database is still in its place, and the log as it was. */
@@ -116,7 +116,7 @@ function asideDirs({ config, files, dir }: AsideParts): { aside: string; member:
 }
 
 /** For a new directory in the data directory. */
-function freeName({ config, files }: AsideParts): string {
+export function freeName({ config, files }: Pick<AsideParts, 'config' | 'files'>): string {
   for (let number = 1; ; number++) {
     const name = number === 1 ? ASIDE : `${ASIDE}-${number}`;
     if (!files.exists(join(config.dataDir, name))) return name;

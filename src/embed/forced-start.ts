@@ -8,6 +8,7 @@ import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import { membersIn } from './members-in-log.ts';
+import { ALL, writeSuperseded } from './restore-records.ts';
 import { removeIfThere, writeWhole } from './whole-files.ts';
 
 /** There since a start with the flag, until one without it. */
@@ -52,8 +53,11 @@ export async function mayForce(parts: ForcedStartParts, self: bigint, entries: r
 /** After each start that went through. */
 export function noteForced({ files, dir }: Pick<ForcedStartParts, 'files' | 'dir'>, isFlagSet: boolean): void {
   const path = `${dir}/${MARKER}`;
-  if (!isFlagSet) removeIfThere(files, path);
-  else if (!files.exists(path)) writeWhole(files, path, Buffer.from(MARKER_TEXT));
+  if (!isFlagSet) return removeIfThere(files, path);
+  if (files.exists(path)) return;
+  // Before the marker, so that a crash in between repeats both.
+  writeSuperseded({ files, dir }, ALL);
+  writeWhole(files, path, Buffer.from(MARKER_TEXT));
 }
 
 /**

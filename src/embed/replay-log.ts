@@ -27,14 +27,26 @@ export interface ReplayParts extends DatabaseWithLog {
 
 /** `save`: called once, when everything is applied. Resolves to the revision that the state has then. */
 export async function replayLog(parts: ReplayParts, save: (member: LocalMember) => Promise<void>): Promise<number> {
-  const { workDir, entries, throughRevision, makeParts } = parts;
+  const source = parted(parts.entries);
+  try {
+    return await replayParts(parts, source, save);
+  } finally {
+    // Cancels the downloads that are still in flight.
+    await source.return(undefined);
+  }
+}
+
+async function replayParts(
+  { workDir, throughRevision, makeParts }: ReplayParts,
+  source: AsyncGenerator<Entry[]>,
+  save: (member: LocalMember) => Promise<void>,
+): Promise<number> {
   const start = startOf(join(workDir, 'member', 'snap', 'db'));
   const walDir = join(workDir, 'member', 'wal');
   const options: WalOptions = { fs: new NodeFileSystem(), dir: walDir, clock: new NodeClock(), logger: silentLogger };
   await writeStart(createWal(options, { nodeID: NOBODY, clusterID: NOBODY }), start);
   // The first part is without entries: what is taken over from etcd is copied once.
   let part: Entry[] = [];
-  const source = parted(entries);
   for (let isFirst = true; ; isFirst = false) {
     if (part.length > 0) await writePart(openWal(options, undefined).wal, part);
     const { done, value } = await source.next();
@@ -45,7 +57,6 @@ export async function replayLog(parts: ReplayParts, save: (member: LocalMember) 
       const { currentRev } = member.state.store;
       if (done === true || currentRev >= (throughRevision ?? Infinity)) {
         await save(member);
-        await source.return(undefined);
         return currentRev;
       }
       part = value;

@@ -1,21 +1,25 @@
 /** `quorate restore`: a data directory with the state of any moment that a backup holds. */
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Chain } from '../../backup/catalog.ts';
+import type { Chain, Generation } from '../../backup/catalog.ts';
 import { keyId, type BackupKey } from '../../backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '../../backup/object-store.ts';
-import { LIST_ATTEMPTS, chainEntries, listBackup, readObject, type BackupSource } from '../../backup/read-chain.ts';
-import { findTarget, highestRevision, otherChoices, type Target } from '../../backup/target.ts';
-import { NodeFileSystem } from '../../platform/node-file-system.ts';
-import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import {
-  BACKUP_WORK,
-  checkRestorable,
-  removeIfEmpty,
-  removeUnfinished,
-  restore,
-  type RestoreOptions,
-} from './restore.ts';
+  DamagedObject,
+  LIST_ATTEMPTS,
+  chainBatches,
+  listBackup,
+  readObject,
+  type BackupSource,
+} from '../../backup/read-chain.ts';
+import { clockWarnings, highestRevision, otherChoices, type Target } from '../../backup/target.ts';
+import type { Member } from '../../membership/member.ts';
+import { NodeFileSystem } from '../../platform/node-file-system.ts';
+import type { DirectoryAccess, LoggedEntry } from '../../ports/directory-access.ts';
+import { planRestore, type Shortfall } from './restore-plan.ts';
+import { BACKUP_WORK } from '../../storage/restore-work.ts';
+import { checkRestorable, removeIfEmpty, removeUnfinished, restore, type RestoreOptions } from './restore.ts';
+import { readRaftState } from './restored-raft-state.ts';
 
 /**
  * What may have been written after the end of the backup is not known: so far above all that it knows of, no client has seen a revision. A
@@ -24,13 +28,24 @@ import {
 const REVISIONS_AHEAD = 1_000_000_000;
 const DIR_MODE = 0o700;
 
-export interface RestoreBackupOptions extends Omit<RestoreOptions, 'file' | 'skipHashCheck' | 'bumpRevision'> {
+export interface RestoreBackupOptions extends Omit<
+  RestoreOptions,
+  'file' | 'skipHashCheck' | 'bumpRevision' | 'memberFiles'
+> {
   readonly store: ObjectStore;
   readonly key: BackupKey | undefined;
   readonly target: Target;
   /** The revision stays as it was, which clients of the old cluster do not notice: to look at the data only. */
   readonly exact: boolean;
   readonly access: DirectoryAccess;
+  /** Chooses the key for a generation, in place of `key`. Throws if there is none. */
+  readonly keyFor?: (generation: Generation) => BackupKey | undefined;
+  /** For which causes an older state than the requested one is restored, with a warning. Default: `missing` only. */
+  readonly tolerated?: readonly Shortfall['cause'][];
+  /** Sees the voters of the restored state before the data directory changes. Throws to refuse. */
+  readonly checkVoters?: (voters: readonly Member[]) => void;
+  /** As in RestoreOptions, from the listing that the restore used. */
+  readonly memberFilesFor?: (generations: readonly Generation[]) => RestoreOptions['memberFiles'];
 }
 
 /** A state that the backup holds. */
@@ -38,14 +53,35 @@ export interface BackedUpState {
   readonly generation: string;
   /** Before it was raised. */
   readonly revision: number;
-  /** No entry of the log that was committed later is in it. */
+  /** When the state's last entry was known to be committed. Never the time that the caller asked for. */
   readonly timeMs: number;
 }
 
 /** What was restored. */
 export interface Restored extends BackedUpState {
-  /** What other generations hold, where that may have been meant; their revisions are those they go up to at most. */
+  /** What other generations hold, where that may have been meant; their revisions and times are upper bounds. */
   readonly others: readonly BackedUpState[];
+  /** One line each for damaged objects, a state older than requested, and clock jumps near the target. The caller must show them. */
+  readonly warnings: readonly string[];
+}
+
+/** Objects of the requested state are missing or damaged. */
+export class IncompleteBackup extends Error {
+  override readonly name = 'IncompleteBackup';
+  /** The message without its advice. */
+  readonly problem: string;
+  /** The best state that the remaining objects reach, if any. */
+  readonly restorable: BackedUpState | undefined;
+
+  constructor(problem: string, restorable: BackedUpState | undefined) {
+    const advice =
+      restorable === undefined
+        ? 'list the intact states with `quorate backups --check`'
+        : `restore an older state with --generation=${restorable.generation} --at-revision=${restorable.revision}`;
+    super(`${problem}: ${advice}`);
+    this.problem = problem;
+    this.restorable = restorable;
+  }
 }
 
 /** Rejects with an Error of one line, and leaves nothing behind. */
@@ -56,12 +92,14 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<Rest
   removeUnfinished(restoring);
   const hadDir = existsSync(dataDir);
   const work = join(dataDir, BACKUP_WORK);
+  const damaged = new Map<string, string>();
   try {
-    for (let attempt = 1; ; attempt++) {
+    for (let attempt = 1; ;) {
       try {
-        return await restoreOnce(options, work);
+        return await restoreOnce(options, work, damaged, attempt > 1);
       } catch (error) {
-        if (!(error instanceof ObjectMissing) || attempt === LIST_ATTEMPTS) throw error;
+        if (error instanceof DamagedObject && !damaged.has(error.object)) damaged.set(error.object, error.message);
+        else if (!isListingRace(error) || ++attempt > LIST_ATTEMPTS) throw error;
       }
     }
   } finally {
@@ -70,40 +108,89 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<Rest
   }
 }
 
-async function restoreOnce(options: RestoreBackupOptions, work: string): Promise<Restored> {
-  const { store, key, target, exact, access } = options;
-  const source: BackupSource = { store, key, signal: new AbortController().signal };
-  const generations = await listBackup(source);
-  const chain = findTarget(generations, target);
-  checkKey(chain, key);
+/** A listing taken while the writer merges may have neither the parts nor the merged object, so a gap is confirmed by a second one. */
+class UnconfirmedGap extends Error {}
+
+function isListingRace(error: unknown): boolean {
+  return error instanceof ObjectMissing || error instanceof UnconfirmedGap;
+}
+
+async function restoreOnce(
+  options: RestoreBackupOptions,
+  work: string,
+  damaged: ReadonlyMap<string, string>,
+  isRelisted: boolean,
+): Promise<Restored> {
+  const { store, target, exact, tolerated = ['missing'] } = options;
+  const signal = new AbortController().signal;
+  const generations = await listBackup({ store, signal });
+  const { chain, shortfall } = planRestore(generations, target, damaged);
+  if (shortfall?.cause === 'missing' && !isRelisted) throw new UnconfirmedGap();
+  if (chain === undefined || (shortfall !== undefined && !tolerated.includes(shortfall.cause))) {
+    throw new IncompleteBackup(shortfall?.text ?? '', chain && stateOf(chain, target));
+  }
+  const key = options.keyFor === undefined ? checkedKey(chain, options.key) : options.keyFor(chain.generation);
+  const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);
+  options.checkVoters?.(voters);
+  const bumpRevision = exact ? 0 : Math.max(0, highestRevision(generations) - revision) + REVISIONS_AHEAD;
+  const memberFiles = options.memberFilesFor?.(generations);
+  await restore({ ...options, file, skipHashCheck: !hasHash, bumpRevision, memberFiles });
+  const others = otherChoices(generations, target, chain).map((other) => stateOf(other, target));
+  const warnings = [...damaged.values()].map((problem) => `${problem}; restored from ${chain.snapshot.name} instead`);
+  if (shortfall !== undefined) warnings.push(`${shortfall.text}; the restored state ends at revision ${revision}`);
+  warnings.push(...clockWarnings(chain));
+  return { generation: chain.generation.text, revision, timeMs, others, warnings };
+}
+
+/** A database in etcd's format that holds the state at the target. */
+interface Assembled {
+  readonly file: string;
+  readonly hasHash: boolean;
+  readonly revision: number;
+  readonly timeMs: number;
+  readonly voters: readonly Member[];
+}
+
+async function assemble(
+  { target, access }: RestoreBackupOptions,
+  source: BackupSource,
+  chain: Chain,
+  work: string,
+): Promise<Assembled> {
   rmSync(work, { recursive: true, force: true });
   mkdirSync(join(work, 'member', 'snap'), { recursive: true, mode: DIR_MODE });
   const database = join(work, 'member', 'snap', 'db');
   await download(source, chain, database);
-  let file = database;
-  let { revision } = chain.snapshot.end;
-  if (chain.logs.length > 0) {
-    file = join(work, 'restored.db');
-    const entries = chainEntries(source, chain, target.timeMs);
-    const throughRevision = target.revision;
-    revision = await access.saveReplayed({ workDir: work, entries, throughRevision }, file);
-    // The volume need not hold the database a third time.
-    rmSync(join(work, 'member'), { recursive: true });
+  const start = chain.snapshot.end;
+  if (chain.logs.length === 0) {
+    const { voters } = await readRaftState(database);
+    return { file: database, hasHash: false, revision: start.revision, timeMs: start.timeMs, voters };
   }
-  const bumpRevision = exact ? 0 : Math.max(0, highestRevision(generations) - revision) + REVISIONS_AHEAD;
-  await restore({ ...options, file, skipHashCheck: file === database, bumpRevision });
-  const others = otherChoices(generations, target, chain).map((other) => stateOf(other, target));
-  return { ...stateOf(chain, target), revision, others };
+  // The replay reads ahead of what it applies, so the time is looked up afterwards.
+  const commitTimes = [{ index: start.index, timeMs: start.timeMs }];
+  const entries = async function* (): AsyncGenerator<readonly LoggedEntry[]> {
+    for await (const batch of chainBatches(source, chain)) {
+      commitTimes.push({ index: batch.entries.at(-1)?.index ?? 0, timeMs: batch.timeMs });
+      yield batch.entries;
+    }
+  };
+  const file = join(work, 'restored.db');
+  const replay = { workDir: work, entries: entries(), throughRevision: target.revision };
+  const revision = await access.saveReplayed(replay, file);
+  // The volume need not hold the database a third time.
+  rmSync(join(work, 'member'), { recursive: true });
+  const { appliedIndex, voters } = await readRaftState(file);
+  const { timeMs } = commitTimes.find(({ index }) => index >= appliedIndex) ?? chain.end;
+  return { file, hasHash: true, revision, timeMs, voters };
 }
 
 function stateOf({ generation, end }: Chain, target: Target): BackedUpState {
-  const revision = target.revision ?? end.revision;
-  return { generation: generation.text, revision, timeMs: Math.min(end.timeMs, target.timeMs ?? Infinity) };
+  return { generation: generation.text, revision: target.revision ?? end.revision, timeMs: end.timeMs };
 }
 
-function checkKey({ generation }: Chain, key: BackupKey | undefined): void {
+function checkedKey({ generation }: Chain, key: BackupKey | undefined): BackupKey | undefined {
   const { text, name } = generation;
-  if (name.key === keyId(key)) return;
+  if (name.key === keyId(key)) return key;
   if (name.key === 'plain') throw new Error(`${text} is not encrypted: leave out the key`);
   throw new Error(`${text} is encrypted${key === undefined ? '' : ' with another key'}: give its key file`);
 }

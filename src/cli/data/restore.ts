@@ -12,11 +12,12 @@ import {
   rmdirSync,
   writeFileSync,
 } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import { NodeFileSystem } from '../../platform/node-file-system.ts';
 import { sha1 } from '../../platform/sha1.ts';
 import { bootstrap, type Bootstrap } from '../../server/log/bootstrap.ts';
 import { startProgress } from '../progress.ts';
+import { BACKUP_WORK, UNFINISHED } from '../../storage/restore-work.ts';
 import { writeRestored } from './restored-database.ts';
 import { writeRestoredLog, writeRestoredSnap } from './restored-log.ts';
 import { checkHash, withDatabase } from './snapshot-file.ts';
@@ -35,12 +36,14 @@ export interface RestoreOptions {
   readonly skipHashCheck: boolean;
   /** 0: not. Otherwise the new revision is marked as compacted. */
   readonly bumpRevision: number;
+  /** Restores beside unrelated files, which etcdutl refuses. An existing `member` directory or WAL is always refused. */
+  readonly allowOtherFiles?: boolean | undefined;
+  /** Contents by name of further files in `member`. They appear atomically with the restored data. */
+  readonly memberFiles?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Inside the data directory, which may be a mount point; what an interruption left is removed. */
-const UNFINISHED = 'restore.tmp';
-/** Where a backup is put together before it is restored: beside that. */
-export const BACKUP_WORK = 'backup.tmp';
+type Directories = Pick<RestoreOptions, 'dataDir' | 'walDir'>;
+
 /** It is in every volume of its own. */
 const LOST_FOUND = 'lost+found';
 const PASSED_OVER: ReadonlySet<string> = new Set([UNFINISHED, BACKUP_WORK, LOST_FOUND]);
@@ -48,6 +51,7 @@ const PASSED_OVER: ReadonlySet<string> = new Set([UNFINISHED, BACKUP_WORK, LOST_
 const LOG_BEGUN = 'wal-dir';
 const LOG_FILE = /\.(wal|tmp)$/;
 const DIR_MODE = 0o700;
+const FILE_MODE = 0o600;
 
 /** Rejects with an Error of one line, and leaves nothing behind. */
 export async function restore(options: RestoreOptions): Promise<void> {
@@ -91,8 +95,12 @@ async function finish(options: RestoreOptions, first: Bootstrap, work: string): 
   const { dataDir, walDir } = options;
   const files = new NodeFileSystem();
   writeRestoredSnap(files, join(work, 'member', 'snap'), first);
-  const isApart = walDir !== '' && resolve(walDir) !== resolve(dataDir, 'member', 'wal');
-  const log = isApart ? walDir : join(work, 'member', 'wal');
+  for (const [name, content] of Object.entries(options.memberFiles ?? {})) {
+    writeFileSync(join(work, 'member', name), content, { flush: true, mode: FILE_MODE });
+  }
+  const withinMember = walDir === '' ? 'wal' : relative(join(dataDir, 'member'), walDir);
+  const isApart = withinMember.split(sep)[0] === '..';
+  const log = isApart ? walDir : join(work, 'member', withinMember);
   // The database may have taken minutes. What somebody else has written meanwhile is not ours to remove.
   checkEmpty(options);
   const hadDir = existsSync(log);
@@ -121,7 +129,7 @@ export function checkRestorable(options: RestoreOptions): void {
 }
 
 /** What an interruption left, which may be as large as the database. */
-export function removeUnfinished(options: RestoreOptions): void {
+export function removeUnfinished(options: Directories): void {
   if (isBegun(options)) removeLog(options.walDir);
   rmSync(join(options.dataDir, UNFINISHED), { recursive: true, force: true });
 }
@@ -141,13 +149,14 @@ function founders(options: RestoreOptions): Bootstrap {
 
 /** In etcdutl's words. It takes no log directory that exists; but a volume for the log is there before anything is in it. */
 function checkEmpty(options: RestoreOptions): void {
-  const { dataDir, walDir } = options;
-  if (!isEmpty(dataDir, (name) => PASSED_OVER.has(name))) {
+  const { dataDir, walDir, allowOtherFiles = false } = options;
+  if (!isEmpty(dataDir, (name) => (allowOtherFiles ? name !== 'member' : PASSED_OVER.has(name)))) {
     throw new Error(`data-dir "${dataDir}" not empty or could not be read`);
   }
   if (walDir === '') return;
   const hasOurs = isBegun(options);
-  const isFree = isEmpty(walDir, (name) => name === LOST_FOUND || (hasOurs && LOG_FILE.test(name)));
+  const isUnrelated = (name: string): boolean => (allowOtherFiles ? !name.endsWith('.wal') : name === LOST_FOUND);
+  const isFree = isEmpty(walDir, (name) => isUnrelated(name) || (hasOurs && LOG_FILE.test(name)));
   if (!isFree) throw new Error(`wal-dir "${walDir}" exists`);
 }
 
@@ -160,9 +169,11 @@ function isEmpty(dir: string, isPassedOver: (name: string) => boolean): boolean 
 }
 
 /** Whether a restore was interrupted that had begun to write the log there. */
-function isBegun({ dataDir, walDir }: RestoreOptions): boolean {
+function isBegun({ dataDir, walDir }: Directories): boolean {
   // Once its part of the data has gone to its place, the log is in use.
   if (walDir === '' || !existsSync(join(dataDir, UNFINISHED, 'member'))) return false;
+  // Data that was put there since may have brought its own WAL.
+  if (existsSync(join(dataDir, 'member'))) return false;
   try {
     return readFileSync(join(dataDir, UNFINISHED, LOG_BEGUN), 'utf8') === resolve(walDir);
   } catch {

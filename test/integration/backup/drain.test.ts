@@ -88,6 +88,12 @@ test('a folder that hangs when all is in the backup is not waited for', async ()
   const [found] = await listBackup({ store: await openObjectStore(place.url), signal: new AbortController().signal });
   const last = found && lastMoment(found);
   if (found === undefined || last === undefined) throw new Error('nothing was written');
+  // The disk needs the entries that the planted objects name: a member refuses a backup that is ahead of it.
+  await server.restart(['--backup-to=']);
+  const client = new RawClient(server.endpoint);
+  await client.put({ key: 'a', value: 'x' });
+  client.close();
+  await server.kill();
   // Two of an hour that is over, which are to become one. To open a pipe that nobody writes into takes for ever.
   for (const index of [last.index + 1, last.index + 2]) {
     const end = { ...last, index, timeMs: last.timeMs - 7_200_000 };

@@ -1,0 +1,150 @@
+/**
+ * Keeps a sole member with --restore-from from serving a volume that is older than its backup, and from making that state the newest one in
+ * the backup.
+ *
+ * The comparison runs before the member starts. If the backup is unreachable then, it runs on the writer's first listing, before the writer
+ * has written anything.
+ */
+import { join } from 'node:path';
+import type { Generation } from '../backup/catalog.ts';
+import { findConflict, supersede, type Conflict, type LocalHistory } from '../backup/lineage.ts';
+import { redactUrl } from '../backup/redact-url.ts';
+import { messageOf } from '../base/thrown.ts';
+import type { RestoreFromConfig } from '../config/backup-config.ts';
+import type { ServerConfig } from '../config/server-config.ts';
+import type { FileSystem } from '../ports/file-system.ts';
+import type { Logger } from '../ports/logger.ts';
+import { listWithin } from './list-within.ts';
+import { soleVoterHistory } from './local-history.ts';
+import type { LocalMember } from './local-member.ts';
+import { ALL, isAutomaticRestore, readSuperseded, writeSuperseded, type MemberDir } from './restore-records.ts';
+
+/** How long a silent backup delays the start of a member that has data. */
+const LIST_TIMEOUT_MS = 10_000;
+
+export interface StaleDataCheckDeps {
+  readonly config: ServerConfig;
+  readonly files: FileSystem;
+  readonly logger: Logger;
+  readonly onFatal: (what: string, error: Error) => void;
+}
+
+type Listed = (generations: readonly Generation[]) => Promise<void>;
+
+export class StaleDataCheck {
+  readonly #deps: StaleDataCheckDeps;
+  readonly #member: MemberDir;
+  /** Work that waits for the writer's first listing. */
+  #deferred: Listed | undefined;
+  /** Once set, the writer never gets a listing. */
+  #refusal: Error | undefined;
+
+  constructor(deps: StaleDataCheckDeps) {
+    this.#deps = deps;
+    this.#member = { files: deps.files, dir: join(deps.config.dataDir, 'member') };
+  }
+
+  /** Call after the member is opened and before it starts. Rejects if its data is stale. */
+  async beforeStart(member: LocalMember): Promise<void> {
+    const { config, files, logger } = this.#deps;
+    const { restoreFrom: from } = config;
+    const local = from && soleVoterHistory(member.state, files, config.walDir);
+    if (from === undefined || local === undefined) {
+      if (readSuperseded(this.#member) === ALL) this.#deferred = (listed) => Promise.resolve(this.#supersede(listed));
+      return;
+    }
+    let generations: Generation[];
+    try {
+      generations = await listWithin(from.url, LIST_TIMEOUT_MS);
+    } catch (error) {
+      logger.warn('cannot reach the backup: starting without checking whether it is newer than the data directory', {
+        from: redactUrl(from.url),
+        error: messageOf(error),
+      });
+      if (from.keepLocalData === true) writeSuperseded(this.#member, ALL);
+      if (writesTo(config, from)) this.#deferred = this.#lateCheck(member, local, from);
+      return;
+    }
+    const refusal = await this.#compare(generations, local, from);
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** Call with each listing before the writer sees it. Rejects if the writer must not write. */
+  async onWriterListing(generations: readonly Generation[]): Promise<void> {
+    await this.#deferred?.(generations);
+    this.#deferred = undefined;
+    if (this.#refusal !== undefined) throw this.#refusal;
+  }
+
+  #lateCheck({ raft, state }: LocalMember, local: LocalHistory, from: RestoreFromConfig): Listed {
+    const firstTerm = state.hardState.term + 1;
+    return async (generations) => {
+      // After another election the cluster may have grown, and another leader may have extended the backup.
+      if (raft.term > firstTerm && readSuperseded(this.#member) !== ALL) return;
+      this.#refusal = await this.#compare(generations, local, from);
+      if (this.#refusal !== undefined) this.#deps.onFatal('the backup is newer than the data', this.#refusal);
+    };
+  }
+
+  /** Resolves to the reason why the member must not serve, if there is one. */
+  async #compare(
+    generations: readonly Generation[],
+    local: LocalHistory,
+    from: RestoreFromConfig,
+  ): Promise<Error | undefined> {
+    const { config, logger } = this.#deps;
+    const superseded = readSuperseded(this.#member);
+    if (superseded === ALL) {
+      this.#supersede(generations);
+      return undefined;
+    }
+    const conflict = await findConflict(generations, local, {
+      superseded,
+      isAutomaticRestore: isAutomaticRestore(this.#member),
+      writesHere: writesTo(config, from),
+    });
+    if (from.keepLocalData !== true) return conflict && staleDataError(conflict, config, from);
+    if (conflict === undefined) {
+      logger.warn('--restore-keep-local-data is not needed: remove it, because it would let stale data be served');
+      return undefined;
+    }
+    logger.warn('--restore-keep-local-data: starting with data that is older than the backup', {
+      generation: conflict.generation,
+      backupRevision: conflict.end.revision,
+    });
+    this.#supersede(generations);
+    return undefined;
+  }
+
+  #supersede(generations: readonly Generation[]): void {
+    writeSuperseded(this.#member, supersede(generations));
+    this.#deps.logger.info("recorded the operator's choice of this data over the backup's existing generations", {
+      generations: generations.length,
+    });
+  }
+}
+
+function staleDataError({ kind, generation, end }: Conflict, config: ServerConfig, from: RestoreFromConfig): Error {
+  const { dataDir, walDir } = config;
+  const reason = {
+    ahead: `generation ${generation} has entries that the directory lacks`,
+    continued: `the later generation ${generation} continued from it`,
+    empty: `the directory never held a key, but generation ${generation} does`,
+  }[kind];
+  const memberDir = join(dataDir, 'member');
+  const dirs = walDir.startsWith(`${memberDir}/`) ? memberDir : `${memberDir} and the WAL files in ${walDir}`;
+  return new Error(
+    `the data in ${dataDir} is older than the backup at ${redactUrl(from.url)}: ${reason} ` +
+      `(revision ${end.revision} at ${new Date(end.timeMs).toISOString()}). To restore the backup, move ${dirs} away; ` +
+      `to keep this data and give up the newer writes, start once with --restore-keep-local-data`,
+  );
+}
+
+/** Whether --backup-to names the same folder, or the same bucket and prefix, as --restore-from. */
+function writesTo({ backup }: ServerConfig, from: RestoreFromConfig): boolean {
+  const location = (text: string): string => {
+    const url = URL.parse(text);
+    return url === null ? text : `${url.protocol}//${url.host}${url.pathname.replace(/\/+$/, '')}`;
+  };
+  return backup !== undefined && location(backup.to) === location(from.url);
+}

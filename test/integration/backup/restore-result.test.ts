@@ -1,0 +1,113 @@
+/** What a restore reads when objects are damaged or missing, and what it reports. */
+import { randomBytes } from 'node:crypto';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { openObjectStore } from '../../../src/backup/open-store.ts';
+import { listBackup } from '../../../src/backup/read-chain.ts';
+import type { Target } from '../../../src/backup/target.ts';
+import { restoreBackup, type Restored } from '../../../src/cli/data/restore-backup.ts';
+import { directoryAccess } from '../../../src/embed/offline-member.ts';
+import { until } from '../../support/until.ts';
+import { hashOfDirectory } from './backup-place.ts';
+import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';
+
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+const PEER_URL = 'http://127.0.0.1:2380';
+/** Together more log than the writer allows between two snapshots. */
+const FILLER = { puts: 18, bytes: 1024 * 1024 };
+
+const cleanups: Cleanups = [];
+let member: SoleMember;
+let lastRevision: number;
+let restores = 0;
+
+beforeAll(async () => {
+  member = await SoleMember.start(cleanups);
+  await member.untilLogged('wrote a snapshot');
+  for (const value of ['a', 'b']) await member.place.untilHolds(await member.put(value));
+  for (let i = 0; i < FILLER.puts; i++) await member.put(noise(FILLER.bytes));
+  await until('a second snapshot', async () => (await member.objects('snapshot')).length === 2, 60_000);
+  await member.place.untilHolds(await member.put('c'));
+  lastRevision = await member.put('d');
+  await member.stop();
+});
+
+afterAll(async () => {
+  for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
+});
+
+function noise(bytes: number): string {
+  return randomBytes(bytes).toString('base64');
+}
+
+async function restore(target: Target): Promise<Restored & { hash: number }> {
+  const dataDir = join(member.place.dir, `result${++restores}`);
+  const restored = await restoreBackup({
+    store: await openObjectStore(member.place.url),
+    key: undefined,
+    target,
+    exact: true,
+    access: directoryAccess,
+    dataDir,
+    walDir: '',
+    name: 'n',
+    initialCluster: [{ name: 'n', peerURLs: [PEER_URL] }],
+    initialClusterToken: 'token',
+    advertisePeerURLs: [PEER_URL],
+  });
+  return { ...restored, hash: (await hashOfDirectory(dataDir)).hash };
+}
+
+/** Runs `body` with the objects altered, and repairs them. */
+async function whileAltered(
+  paths: readonly (string | undefined)[],
+  alter: (path: string) => Promise<void>,
+  body: () => Promise<void>,
+): Promise<void> {
+  const originals = await Promise.all(paths.map(async (path = '') => ({ path, bytes: await readFile(path) })));
+  try {
+    for (const { path } of originals) await alter(path);
+    await body();
+  } finally {
+    for (const { path, bytes } of originals) await writeFile(path, bytes);
+  }
+}
+
+test('falls back to the older snapshot and the log, and says so', async () => {
+  const intact = await restore({});
+  expect(intact).toMatchObject({ revision: lastRevision, warnings: [] });
+  await whileAltered([(await member.objects('snapshot'))[1]], flipBit, async () => {
+    const { warnings, ...state } = await restore({});
+    expect({ ...state, warnings: [] }).toEqual(intact);
+    expect(warnings).toEqual([expect.stringMatching(/^snapshot-\S+: damaged.*restored from \S+snapshot-\S+ instead/)]);
+  });
+});
+
+test('refuses if the fallback would end early, and names the state that remains', async () => {
+  const [snapshots, logs] = [await member.objects('snapshot'), await member.objects('log')];
+  await whileAltered([snapshots[1], logs[1]], flipBit, async () => {
+    await expect(restore({})).rejects.toThrow(/no other objects reach revision \d+: .* --at-revision=2$/);
+    expect(await restore({ revision: 2 })).toMatchObject({ revision: 2, warnings: [] });
+  });
+});
+
+test('warns of a gap before the newest log object', async () => {
+  await whileAltered([(await member.objects('log')).at(-2)], rm, async () => {
+    const { revision, warnings } = await restore({});
+    expect(revision).toBeLessThan(lastRevision);
+    expect(warnings).toEqual([expect.stringContaining(`up to revision ${lastRevision}, but a gap before them`)]);
+  });
+});
+
+test('reports the time of the state that it reached, not the requested one', async () => {
+  const store = await openObjectStore(member.place.url);
+  const [generation] = await listBackup({ store, signal: new AbortController().signal });
+  const [a = 0, b = 0] = [2, 3].map(
+    (revision) => generation?.logs.find(({ end }) => end.revision === revision)?.end.timeMs,
+  );
+  expect(b - 1).toBeGreaterThan(a);
+  expect(await restore({ timeMs: b - 1 })).toMatchObject({ revision: 2, timeMs: a });
+  expect(await restore({ revision: 3 })).toMatchObject({ revision: 3, timeMs: b });
+});

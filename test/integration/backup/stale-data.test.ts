@@ -1,0 +1,187 @@
+/** --restore-from for a member whose volume may be older than its backup. */
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterEach, expect, test, vi } from 'vitest';
+import { NO_ETCD, etcdBinDir, etcdToolPath, startEtcd } from '../../support/real-etcd.ts';
+import { RawClient } from '../../support/raw-client.ts';
+import { quorateOutput } from '../../support/run-subcommand.ts';
+import { startBucket } from './bucket.ts';
+import { SoleMember, type Cleanups } from './sole-member.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const AHEAD = /older than the backup.*has entries that the directory lacks.*--restore-keep-local-data/;
+const CONTINUED = /older than the backup.*the later generation g00000002\S+ continued from it/;
+const NO_BACKUP = ['--backup-to=', '--restore-from='];
+
+const cleanups: Cleanups = [];
+
+afterEach(async () => {
+  for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
+});
+
+/** Leaves the member stopped, with `new` on its volume and in its backup. Resolves to the rollback to `old`. */
+async function writeOldThenNew(member: SoleMember, isRestoredBetween: boolean): Promise<() => Promise<void>> {
+  await member.putAndStop('old');
+  const rollBack = await member.copyVolume();
+  if (isRestoredBetween) await member.loseVolume();
+  await member.server.restart();
+  await member.putAndStop('new');
+  return rollBack;
+}
+
+test.each([
+  { what: 'its own generation is ahead', isRestoredBetween: false, hasWalDir: true, expected: AHEAD },
+  { what: 'a later generation continued from it', isRestoredBetween: true, hasWalDir: false, expected: CONTINUED },
+])('refuses a volume if $what, until a flag overrides once', async ({ isRestoredBetween, hasWalDir, expected }) => {
+  const member = await SoleMember.start(cleanups, { hasWalDir });
+  const rollBack = await writeOldThenNew(member, isRestoredBetween);
+  await rollBack();
+  expect(await member.refusal()).toMatch(expected);
+  expect(await member.refusal()).toMatch(expected);
+
+  await member.server.restart(['--restore-keep-local-data']);
+  expect(await member.value()).toBe('old');
+  await member.server.kill();
+  await member.server.restart();
+  await member.putAndStop('chosen');
+  const rollBackToChosen = await member.copyVolume('chosen');
+  await member.loseVolume();
+  await member.server.restart();
+  expect(await member.value()).toBe('chosen');
+
+  // The override does not cover what was written after it.
+  await member.putAndStop('newer');
+  await rollBackToChosen();
+  expect(await member.refusal()).toContain('continued from it');
+});
+
+test('starts while its bucket is unreachable, and stops before stale data reaches the backup', async () => {
+  const { proxy, place } = await startBucket(cleanups);
+  const member = await SoleMember.start(cleanups, { place });
+  const { server } = member;
+  const startDuringOutage = async (): Promise<void> => {
+    proxy.handler = () => Promise.resolve({ status: 403, body: '' });
+    await server.restart();
+    expect(server.logTail()).toContain('cannot reach the backup');
+  };
+  await member.putAndStop('old');
+  const rollBack = await member.copyVolume();
+  await startDuringOutage();
+  const revision = await member.put('new');
+  proxy.handler = undefined;
+  await place.untilHolds(revision);
+  await member.stop();
+
+  await rollBack();
+  expect(await member.refusal()).toMatch(AHEAD);
+  await startDuringOutage();
+  for (const value of ['diverged', 'and', 'longer']) await member.put(value);
+  proxy.handler = undefined;
+  expect(await server.exited()).not.toBe(0);
+  await member.untilLogged('older than the backup');
+  expect(await member.refusal()).toMatch(AHEAD);
+  await member.loseVolume();
+  await server.restart();
+  expect(await member.value()).toBe('new');
+});
+
+test('honours --force-new-cluster across restarts, but not a flag that was left behind', async () => {
+  const member = await SoleMember.start(cleanups);
+  const rollBack = await writeOldThenNew(member, true);
+  await rollBack();
+  await member.server.restart([...NO_BACKUP, '--force-new-cluster']);
+  await member.server.kill();
+  await member.server.restart(['--force-new-cluster']);
+  expect(await member.value()).toBe('old');
+  await member.putAndStop('forced');
+  const rollBackToForced = await member.copyVolume('forced');
+  await member.server.restart();
+  await member.putAndStop('newer');
+  await rollBackToForced();
+  expect(await member.refusal('--force-new-cluster')).toMatch(AHEAD);
+});
+
+test.for(['quorate restore', 'etcdutl'])('honours an older state from %s across restarts', async (tool, { skip }) => {
+  skip(tool === 'etcdutl' && etcdBinDir() === undefined, NO_ETCD);
+  const member = await SoleMember.start(cleanups);
+  const { place, server } = member;
+  const file = join(place.dir, 'old.db');
+  await member.put('older');
+  const revision = await member.put('old');
+  await quorateOutput('snapshot', 'save', file, `--endpoints=${server.endpoint}`);
+  await member.putAndStop('new');
+  const bringBackOriginal = await member.copyVolume();
+  await member.loseVolume();
+  if (tool === 'etcdutl') {
+    await promisify(execFile)(etcdToolPath('etcdutl'), ['snapshot', 'restore', file, ...member.restoreFlags]);
+  } else {
+    const flags = [`--from=${place.url}`, `--at-revision=${revision}`, '--exact', ...member.restoreFlags];
+    await quorateOutput('restore', ...flags);
+  }
+  await server.restart(NO_BACKUP);
+  await server.kill();
+  for (let start = 0; start < 2; start++) {
+    await server.restart();
+    expect(await member.value()).toBe('old');
+    await member.stop();
+  }
+  await bringBackOriginal();
+  expect(await member.refusal()).toMatch(CONTINUED);
+});
+
+test('starts after a key rotation, and beside the generation of an unrelated cluster', async () => {
+  const member = await SoleMember.start(cleanups);
+  const { place, server } = member;
+  await member.putAndStop('real');
+  await member.loseVolume();
+  await server.restart();
+  await member.stop();
+  // As left by a release that kept no records.
+  for (const name of ['automatic-restore', 'supersedes-backup']) await rm(join(member.dataDir, 'member', name));
+  const keyFile = join(place.dir, 'key');
+  await writeFile(keyFile, randomBytes(32).toString('hex'));
+  await server.restart([`--backup-key-file=${keyFile}`]);
+  await member.stop();
+
+  const bringBackReal = await member.copyVolume();
+  await member.loseVolume();
+  await server.restart(['--restore-from=']);
+  await member.untilLogged('wrote a snapshot');
+  await member.putAndStop('unrelated');
+  await bringBackReal();
+  await server.restart([`--backup-key-file=${keyFile}`]);
+  expect(await member.value()).toBe('real');
+});
+
+test('refuses a volume that was bootstrapped empty without the flags', async () => {
+  const member = await SoleMember.start(cleanups);
+  await member.putAndStop('real');
+  await member.loseVolume();
+  await member.server.restart(NO_BACKUP);
+  await member.server.kill();
+  expect(await member.refusal()).toContain('the directory never held a key');
+});
+
+test("takes over etcd's directory, and refuses it once the backup has moved on", async ({ skip }) => {
+  skip(etcdBinDir() === undefined, NO_ETCD);
+  const member = await SoleMember.start(cleanups);
+  await member.server.kill();
+  await member.loseVolume();
+  await rm(join(member.place.dir, 'backup'), { recursive: true, force: true });
+  const etcd = await startEtcd({ dataDir: member.dataDir });
+  cleanups.push(() => etcd.stop());
+  const client = new RawClient(etcd.endpoint);
+  await client.put({ key: 'k', value: 'of etcd' });
+  client.close();
+  await etcd.kill();
+  const rollBack = await member.copyVolume();
+  await member.server.restart();
+  expect(await member.value()).toBe('of etcd');
+  await member.putAndStop('new');
+  await rollBack();
+  expect(await member.refusal()).toContain('older than the backup');
+});
