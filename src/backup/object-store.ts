@@ -26,7 +26,7 @@ export interface ObjectStore {
    */
   read(name: string, options: StoreCall): AsyncIterable<Uint8Array>;
   /** Every whole object whose name begins with the prefix, in the order of their names (ASCII); nothing where there is none. */
-  list(prefix: string, options: StoreCall): AsyncIterable<StoredObject>;
+  list(prefix: string, options: ListCall): AsyncIterable<StoredObject>;
   /** Removes the object; nothing happens when there is none. */
   remove(name: string, options: StoreCall): Promise<void>;
   /** Whether the location exists: a folder even if it is empty, a prefix in a bucket only through its objects. */
@@ -39,6 +39,11 @@ export interface ObjectStore {
 
 export interface StoreCall {
   readonly signal: AbortSignal;
+}
+
+export interface ListCall extends StoreCall {
+  /** Called for each response of a store that yields nothing until its listing is complete. Lets the caller restart an idle timeout. */
+  readonly onProgress?: (() => void) | undefined;
 }
 
 export interface StoredObject {

@@ -12,9 +12,9 @@ import {
   ListObjectVersionsCommand,
   type ListObjectVersionsRequest,
 } from '@aws-sdk/client-s3';
-import type { StoredObject } from '../object-store.ts';
+import type { ListCall, StoredObject } from '../object-store.ts';
 import { PROBE_NAME } from './conditional-writes.ts';
-import { S3Error, type S3Requests } from './requests.ts';
+import { S3Error, type Run, type S3Requests } from './requests.ts';
 
 /** A page has up to 1,000 entries, and may have none. */
 const PAGES_MAX = 5000;
@@ -23,12 +23,8 @@ const CONCURRENT_DIRECTORIES = 8;
 const VERSIONS_UNAVAILABLE: ReadonlySet<number | undefined> = new Set([400, 403, 404, 405, 501]);
 
 /** Yields nothing until the listing is complete: some stores return keys out of order or more than once. */
-export async function* listObjects(
-  requests: S3Requests,
-  prefix: string,
-  signal: AbortSignal,
-): AsyncGenerator<StoredObject> {
-  const sizes = await new Listing(requests, prefix, signal).read();
+export async function* listObjects(requests: S3Requests, prefix: string, call: ListCall): AsyncGenerator<StoredObject> {
+  const sizes = await new Listing(requests, prefix, call).read();
   for (const key of [...sizes.keys()].sort()) {
     const name = key.slice(requests.settings.prefix.length);
     if (name !== PROBE_NAME) yield { name, bytes: sizes.get(key) ?? 0 };
@@ -40,18 +36,18 @@ class Listing {
   /** Relative to the backup. */
   readonly #prefix: string;
   readonly #scope: { readonly Bucket: string; readonly Prefix: string };
-  readonly #signal: AbortSignal;
+  readonly #call: ListCall;
   /** Sizes of the objects found so far, by full key. */
   readonly #sizes = new Map<string, number>();
   /** The Server header of the latest ListObjectsV2 response. */
   #server = '';
 
-  constructor(requests: S3Requests, prefix: string, signal: AbortSignal) {
+  constructor(requests: S3Requests, prefix: string, call: ListCall) {
     const { Bucket, Key: Prefix } = requests.target(prefix);
     this.#requests = requests;
     this.#prefix = prefix;
     this.#scope = { Bucket, Prefix };
-    this.#signal = signal;
+    this.#call = call;
   }
 
   async read(): Promise<ReadonlyMap<string, number>> {
@@ -74,9 +70,7 @@ class Listing {
         },
         { step: 'deserialize' },
       );
-      const response = await this.#requests.ask(this.#prefix, { signal: this.#signal }, (client, options) =>
-        client.send(command, options),
-      );
+      const response = await this.#send((client, options) => client.send(command, options));
       for (const { Key, Size } of response.Contents ?? []) this.#add(Key, Size);
       directories.push(...(response.CommonPrefixes ?? []).flatMap(({ Prefix }) => Prefix ?? []));
       if (response.IsTruncated !== true) return directories;
@@ -114,9 +108,7 @@ class Listing {
     let request: ListObjectVersionsRequest = { ...this.#scope, ...start };
     for (let page = 1; ; page++) {
       const command = new ListObjectVersionsCommand(request);
-      const response = await this.#requests.ask(this.#prefix, { signal: this.#signal }, (client, options) =>
-        client.send(command, options),
-      );
+      const response = await this.#send((client, options) => client.send(command, options));
       const { Versions, DeleteMarkers, NextKeyMarker: KeyMarker, NextVersionIdMarker } = response;
       for (const { Key, Size, IsLatest } of Versions ?? []) if (IsLatest === true) this.#add(Key, Size);
       // A store that ignores `?versions` responds with an ordinary listing.
@@ -135,10 +127,14 @@ class Listing {
     if (directories.length === 0) return false;
     if (Key === undefined || !Key.includes('/', this.#scope.Prefix.length)) return true;
     const command = new HeadObjectCommand({ Bucket: this.#scope.Bucket, Key });
-    const { VersionId = 'null' } = await this.#requests.ask(this.#prefix, { signal: this.#signal }, (client, options) =>
-      client.send(command, options),
-    );
+    const { VersionId = 'null' } = await this.#send((client, options) => client.send(command, options));
     return VersionId !== 'null';
+  }
+
+  async #send<T>(run: Run<T>): Promise<T> {
+    const response = await this.#requests.ask(this.#prefix, { signal: this.#call.signal }, run);
+    this.#call.onProgress?.();
+    return response;
   }
 
   #add(key = '', bytes = 0): void {

@@ -1,6 +1,6 @@
 /** A prefix of an S3 bucket that keeps backups, at Amazon or on any server that speaks S3: `s3://bucket/prefix`. */
 import { DeleteObjectCommand } from '@aws-sdk/client-s3';
-import type { ObjectStore, StoreCall, StoredObject } from '../object-store.ts';
+import type { ListCall, ObjectStore, StoreCall, StoredObject } from '../object-store.ts';
 import type { OpenStore } from '../object-store.ts';
 import { openClient } from './client.ts';
 import { requireConditionalWrites } from './conditional-writes.ts';
@@ -44,8 +44,8 @@ class S3Store implements ObjectStore {
     return download(this.#requests, name, signal);
   }
 
-  list(prefix: string, { signal }: StoreCall): AsyncIterable<StoredObject> {
-    return listObjects(this.#requests, prefix, signal);
+  list(prefix: string, call: ListCall): AsyncIterable<StoredObject> {
+    return listObjects(this.#requests, prefix, call);
   }
 
   async remove(name: string, { signal }: StoreCall): Promise<void> {
@@ -59,8 +59,8 @@ class S3Store implements ObjectStore {
     }
   }
 
-  async exists({ signal }: StoreCall): Promise<boolean> {
-    const first = await listObjects(this.#requests, '', signal).next();
+  async exists(call: StoreCall): Promise<boolean> {
+    const first = await listObjects(this.#requests, '', call).next();
     return first.done !== true;
   }
 

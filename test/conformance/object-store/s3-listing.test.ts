@@ -3,7 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import { openObjectStore } from '../../../src/backup/open-store.ts';
 import { S3Proxy, type Answer } from '../../support/s3-proxy.ts';
 import { newS3Url } from '../../support/s3-server.ts';
-import { namesOf } from './objects.ts';
+import { call } from './objects.ts';
 
 const PAGE = 10;
 
@@ -85,6 +85,7 @@ function versionsPage(all: readonly Entry[], query: URLSearchParams): Answer {
 }
 
 let mock: S3Proxy;
+let progressReports = 0;
 afterEach(() => mock.stop());
 
 async function listed(behaviour: Behaviour, backup: readonly Entry[] = BACKUP): Promise<string[]> {
@@ -104,7 +105,10 @@ async function listed(behaviour: Behaviour, backup: readonly Entry[] = BACKUP): 
   };
   const store = await openObjectStore(url);
   try {
-    return await namesOf(store);
+    const names: string[] = [];
+    progressReports = 0;
+    for await (const { name } of store.list('', { ...call, onProgress: () => progressReports++ })) names.push(name);
+    return names;
   } finally {
     await store.close();
   }
@@ -112,6 +116,7 @@ async function listed(behaviour: Behaviour, backup: readonly Entry[] = BACKUP): 
 
 test.each(['SeaweedFS 30GB 4.18', 'nginx'])('objects behind pages of delete markers are found (%s)', async (server) => {
   expect(await listed({ server, dropsTails: true })).toEqual(LIVE);
+  expect(progressReports).toBe(mock.seen.length);
 });
 
 test('a correct store is not made to list its delete markers', async () => {
