@@ -1,6 +1,7 @@
 /** `quorate backups` and `quorate restore`: the backup that servers write with --backup-to. */
 import type { CommandModule, Options } from 'yargs';
-import { readBackupKey, type BackupKey } from '../../backup/key.ts';
+import type { Generation } from '../../backup/catalog.ts';
+import { keyId, readBackupKey, type BackupKey } from '../../backup/key.ts';
 import type { ObjectStore } from '../../backup/object-store.ts';
 import { openObjectStore } from '../../backup/open-store.ts';
 import { redactUrl } from '../../backup/redact-url.ts';
@@ -9,13 +10,15 @@ import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
 import { parseTimeMs } from './parse-time.ts';
-import type { BackedUpState, Restored } from './restore-backup.ts';
+import type { BackedUpState, RestoreBackupOptions, Restored } from './restore-backup.ts';
 
 const KEY_OPTION: Options = {
   type: 'string',
   default: '',
-  describe: 'the file with the key that it is encrypted with',
+  describe: 'the file with the key; repeat it for generations with different keys, with "none" for unencrypted ones',
 };
+/** As in --restore-key-files. */
+const NO_KEY = 'none';
 
 export function backupCommands(
   output: Output,
@@ -44,7 +47,9 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
         withStore(text(args, 'url'), async (store) => {
           const { backupsText, listBackups } = await import('./list-backups.ts');
           const check = args['check'] === true;
-          const lines = await listBackups({ store, key: backupKeyOf(args), check });
+          const [key, ...otherKeys] = keysOf(args);
+          const warn = (problem: string): void => output.error(`Warning: ${problem}`);
+          const lines = await listBackups({ store, key, otherKeys, check, warn });
           if (lines.length === 0) await checkEmpty(store, text(args, 'url'), check);
           isWhole = !check || lines.every(({ state }) => state === 'ok');
           return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
@@ -97,8 +102,9 @@ function restoring(
           return withStore(text(args, 'from'), async (store) => {
             const { restoreBackup } = await import('./restore-backup.ts');
             const exact = args['exact'] === true;
-            const key = backupKeyOf(args);
-            const restored = await restoreBackup({ ...member, store, key, target, exact, access: await access() });
+            const keys = keyOptions(keysOf(args));
+            const restored = await restoreBackup({ ...member, ...keys, store, target, exact, access: await access() });
+            for (const warning of restored.warnings) output.error(`Warning: ${warning}`);
             if (target.timeMs !== undefined && target.timeMs > Date.now()) {
               const time = new Date(target.timeMs).toISOString();
               output.error(`Warning: --at-time ${time} is in the future: check the date and the time zone`);
@@ -129,9 +135,24 @@ async function withStore<T>(url: string, body: (store: ObjectStore) => Promise<T
   }
 }
 
-function backupKeyOf(args: Args): BackupKey | undefined {
-  const file = text(args, 'key-file');
-  return file === '' ? undefined : readBackupKey(file);
+/** undefined stands for no encryption. It is not implied beside a key, because an unencrypted generation can be forged. */
+function keysOf(args: Args): (BackupKey | undefined)[] {
+  const files = [args['key-file']].flat().map(String);
+  return files.map((file) => (file === '' || file === NO_KEY ? undefined : readBackupKey(file)));
+}
+
+function keyOptions(keys: readonly (BackupKey | undefined)[]): Pick<RestoreBackupOptions, 'key' | 'keyFor'> {
+  if (keys.length === 1) return { key: keys[0] };
+  const keyFor = ({ name, text: generation }: Generation): BackupKey | undefined => {
+    const at = keys.findIndex((key) => keyId(key) === name.key);
+    if (at !== -1) return keys[at];
+    throw new Error(
+      name.key === 'plain'
+        ? `${generation} is not encrypted: if you trust it, add --key-file=${NO_KEY}`
+        : `${generation} is encrypted with another key: add its --key-file`,
+    );
+  };
+  return { key: undefined, keyFor };
 }
 
 /** An option without a value is an error. It usually comes from an unset shell variable, and must not select the newest state. */

@@ -1,9 +1,11 @@
 /** `quorate backups`: which moments a backup holds, and whether its objects are whole. */
 import { messageOf } from '../../base/thrown.ts';
-import { chainFrom, type Chain, type Generation } from '../../backup/catalog.ts';
+import { chainFrom, lastMoment, newestChain, type Chain, type Generation } from '../../backup/catalog.ts';
+import { JUMP_TOLERANCE_MS } from '../../backup/clock-records.ts';
 import { keyId, type BackupKey } from '../../backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '../../backup/object-store.ts';
 import { LIST_ATTEMPTS, chainEntries, listBackup, readObject, type BackupSource } from '../../backup/read-chain.ts';
+import { timelineOf } from '../../backup/timeline.ts';
 import { humanSize } from '../human-size.ts';
 import { textTable } from '../write-out.ts';
 
@@ -18,23 +20,42 @@ export interface BackupLine {
   readonly bytes: number;
   /** What is wrong with it; `ok` after reading all of it; `not read` otherwise. */
   readonly state: string;
+  /** Jumps of the writer's clock from this snapshot up to the next one. Omitted if there are none. */
+  readonly clockJumps?: readonly ClockJump[];
+}
+
+export interface ClockJump {
+  readonly revision: number;
+  readonly from: string;
+  readonly to: string;
 }
 
 export interface ListBackupsOptions {
   readonly store: ObjectStore;
   readonly key: BackupKey | undefined;
+  /** Keys of other generations; undefined accepts an unencrypted one. */
+  readonly otherKeys?: readonly (BackupKey | undefined)[];
+  /** Called for each generation whose newest objects cannot be restored. No line shows these objects. */
+  readonly warn?: (problem: string) => void;
   /** Read every object that a restore may need. */
   readonly check: boolean;
 }
 
 /** The oldest first. */
-export async function listBackups({ store, key, check }: ListBackupsOptions): Promise<BackupLine[]> {
+export async function listBackups(options: ListBackupsOptions): Promise<BackupLine[]> {
+  const { store, key, otherKeys = [], check, warn } = options;
   const source: BackupSource = { store, key, signal: new AbortController().signal };
-  const chains = (await listBackup(source)).flatMap(chainsOf);
+  const generations = await listBackup(source);
+  for (const problem of generations.flatMap(unreachableEnd)) warn?.(problem);
+  const chains = generations.flatMap(chainsOf);
   if (!check) return chains.map((chain) => ({ ...lineOf(chain), state: 'not read' }));
   const lines: BackupLine[] = [];
   for (const chain of chains) {
-    const line = await checked(source, chain);
+    const keys = [key, ...otherKeys].filter((each) => keyId(each) === chain.generation.name.key);
+    const line =
+      keys.length === 0
+        ? { ...lineOf(chain), state: 'another key' }
+        : await checked({ ...source, key: keys[0] }, chain);
     if (line !== undefined) lines.push(line);
   }
   return lines;
@@ -58,7 +79,6 @@ async function checked(source: BackupSource, listed: Chain): Promise<BackupLine 
 }
 
 async function stateOf(source: BackupSource, chain: Chain): Promise<string | ObjectMissing> {
-  if (chain.generation.name.key !== keyId(source.key)) return 'another key';
   try {
     for await (const _chunk of readObject(source, chain.snapshot.name));
     for await (const _entries of chainEntries(source, chain));
@@ -67,6 +87,13 @@ async function stateOf(source: BackupSource, chain: Chain): Promise<string | Obj
     if (error instanceof ObjectMissing) return error;
     return messageOf(error);
   }
+}
+
+function unreachableEnd(generation: Generation): string[] {
+  const [last, chain] = [lastMoment(generation), newestChain(generation)];
+  if (last === undefined || last.index === chain?.end.index) return [];
+  const problem = chain === undefined ? 'no snapshot' : `a gap after revision ${chain.end.revision}`;
+  return [`generation ${generation.text} has log objects up to revision ${last.revision}, but ${problem}`];
 }
 
 /** Each up to the next snapshot, or its end where there is a gap before that. */
@@ -80,6 +107,7 @@ function chainsOf(generation: Generation): Chain[] {
 }
 
 function lineOf({ generation, snapshot, logs, end }: Chain): Omit<BackupLine, 'state'> {
+  const clockJumps = clockJumpsAfter(generation, snapshot);
   return {
     generation: generation.text,
     from: new Date(snapshot.end.timeMs).toISOString(),
@@ -88,12 +116,26 @@ function lineOf({ generation, snapshot, logs, end }: Chain): Omit<BackupLine, 's
     toRevision: end.revision,
     objects: 1 + logs.length,
     bytes: logs.reduce((sum, { bytes }) => sum + bytes, snapshot.bytes),
+    ...(clockJumps.length > 0 && { clockJumps }),
   };
+}
+
+function clockJumpsAfter(generation: Generation, snapshot: Chain['snapshot']): ClockJump[] {
+  const { snapshots } = generation;
+  return timelineOf(generation).segments.flatMap(({ jumpMs = 0, fromMs, stamps: [first] }) => {
+    if (first === undefined || Math.abs(jumpMs) <= JUMP_TOLERANCE_MS) return [];
+    if ((snapshots.findLast(({ end }) => end.index <= first.index) ?? snapshots[0]) !== snapshot) return [];
+    return {
+      revision: first.revision,
+      from: new Date(fromMs - jumpMs).toISOString(),
+      to: new Date(fromMs).toISOString(),
+    };
+  });
 }
 
 export async function backupsText(lines: readonly BackupLine[], format: 'json' | 'table'): Promise<string> {
   if (format === 'json') return JSON.stringify(lines);
-  if (lines.length === 0) return 'there is no backup in this place';
+  if (lines.length === 0) return 'no snapshot found: nothing can be restored';
   const head = ['GENERATION', 'FROM', 'TO', 'REVISIONS', 'OBJECTS', 'SIZE', 'STATE'];
   const rows = lines.map((line) => [
     line.generation,
@@ -104,5 +146,10 @@ export async function backupsText(lines: readonly BackupLine[], format: 'json' |
     humanSize(line.bytes),
     line.state,
   ]);
-  return textTable(head, rows);
+  const notes = lines.flatMap(({ generation, clockJumps = [] }) =>
+    clockJumps.map(
+      ({ revision, from, to }) => `${generation}: the clock jumped from ${from} to ${to} at revision ${revision}`,
+    ),
+  );
+  return [await textTable(head, rows), ...notes].join('\n');
 }
