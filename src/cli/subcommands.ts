@@ -31,6 +31,19 @@ const HEALTH: Subcommand = {
   },
 };
 
+const KEEP_HISTORY: Subcommand = {
+  name: 'keep-history',
+  description: "keep a member's history, and reject peers whose history conflicts with it",
+  options: {
+    'data-dir': { type: 'string', demandOption: true, requiresArg: true, describe: "the member's data directory" },
+  },
+  run: async (output, { 'data-dir': dataDir }) => {
+    const { keepHistoryIn } = await import('./keep-history.ts');
+    output.out(keepHistoryIn(String(dataDir)));
+    return 0;
+  },
+};
+
 /** etcd's other modes, which stay etcd's: they work in front of quorate as they do in front of etcd. */
 const OUT_OF_SCOPE = [
   { name: 'gateway', description: "etcd's TCP gateway" },
@@ -39,6 +52,7 @@ const OUT_OF_SCOPE = [
 
 export const SUBCOMMANDS: readonly Subcommand[] = [
   HEALTH,
+  KEEP_HISTORY,
   ...OUT_OF_SCOPE.map(({ name, description }): Subcommand => ({
     name,
     description: `(not here) ${description}`,

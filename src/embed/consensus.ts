@@ -2,6 +2,7 @@
 import { SeededRandom } from '../base/random.ts';
 import type { Raft } from '../raft/raft.ts';
 import { NONE } from '../raft/types.ts';
+import { LeaderlessLog } from '../server/duties/leaderless-log.ts';
 import { ApplyLoop } from '../server/state/apply-loop.ts';
 import { LogKeeper } from '../server/log/log-keeper.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
@@ -15,6 +16,7 @@ import type { MemberParts } from './member-parts.ts';
 import { logMemoryBytes, type MemberState } from './member-state.ts';
 import { Membership } from './membership.ts';
 import { logKeeperOptions, newRaft, requestMs } from './raft-settings.ts';
+import { RejoiningWatch } from './rejoining-watch.ts';
 
 export interface Consensus {
   readonly transport: PeerTransport;
@@ -26,6 +28,8 @@ export interface Consensus {
   readonly applyLoop: ApplyLoop;
   readonly membership: Membership;
   readonly logKeeper: LogKeeper;
+  readonly rejoining: RejoiningWatch;
+  readonly leaderless: LeaderlessLog;
 }
 
 /** Nothing of it runs yet. */
@@ -36,7 +40,11 @@ export function makeConsensus(parts: MemberParts, state: MemberState): Consensus
   const transport = network.transport({ id: memberId, clusterId, peerURLs });
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
-  const raft = newRaft(config, state, newRandom(parts, state), logger);
+  const raft = newRaft(config, state, newRandom(parts, state), logger, (term) => rejoining.recordRollback(term));
+  const shared = { raft, transport, clock, logger: logger.child('embed/consensus.ts') };
+  const directory = { files: platform.files, dataDir: config.dataDir };
+  const rejoining = new RejoiningWatch({ ...shared, ...directory, cluster: state.cluster, calls }, state.rejoining);
+  const leaderless = new LeaderlessLog({ ...shared, electionMs: config.electionMs });
   if (comparedBefore({ ...config, files: platform.files }) === 'lacking') {
     raft.neverLead();
     logger.error(LACKING, { member: memberId.toString(16) });
@@ -58,7 +66,19 @@ export function makeConsensus(parts: MemberParts, state: MemberState): Consensus
   const membership = makeMembership(parts, state, transport, node);
   const options = logKeeperOptions(config, logMemoryBytes(platform));
   const logKeeper = new LogKeeper(options, { raft, log, logger, onLogError }, applied.index);
-  return { transport, calls, requestIds, raft, proposals, node, applyLoop, membership, logKeeper };
+  return {
+    transport,
+    calls,
+    requestIds,
+    raft,
+    proposals,
+    node,
+    applyLoop,
+    membership,
+    logKeeper,
+    rejoining,
+    leaderless,
+  };
 }
 
 /** Members that start at the same moment must not do the same at the same moments. */

@@ -17,8 +17,8 @@ export interface EntryHandlerParts extends PeerExchangeParts {
 }
 
 export function makeEntryHandler(made: EntryHandlerParts): EntryHandler {
-  const { parts, state, consensus, services, database, rejoining } = made;
-  const { node, membership } = consensus;
+  const { parts, state, consensus, services, database } = made;
+  const { node, membership, rejoining } = consensus;
   const { core } = services.server;
   const { flusher } = database;
   const logger = parts.logger.child('server/state/apply-loop.ts');

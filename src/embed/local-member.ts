@@ -31,7 +31,6 @@ import { openMemberState, type MemberState } from './member-state.ts';
 import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
 import { publish } from './publish.ts';
 import { electionTicks } from './raft-settings.ts';
-import { RejoiningWatch, removeRejoiningMark } from './rejoining-mark.ts';
 import { makeServices, type Services } from './services.ts';
 
 /** Tells that the log waits for room on its disk. Nobody listens while the member is being opened, because it cannot lead yet. */
@@ -80,15 +79,11 @@ export class LocalMember {
   }
 
   private constructor(parts: MemberParts, auth: AuthPlatform, state: MemberState) {
-    const { config, platform } = parts;
     const consensus = makeConsensus(parts, state);
     const services = makeServices(parts, auth, state, consensus);
     const database = makeDatabase(parts, state, consensus, services);
     const version = new FollowedVersion(state.cluster, parts, consensus.logKeeper);
-    const rejoining = new RejoiningWatch(consensus.raft, state.rejoining !== undefined, () =>
-      removeRejoiningMark(platform.files, config.dataDir),
-    );
-    const made = { parts, state, consensus, services, database, version, rejoining };
+    const made = { parts, state, consensus, services, database, version };
     this.#exchange = makePeerExchange(made);
     this.#entryHandler = makeEntryHandler({ ...made, stopping: this.#stopping.signal });
     this.#failover = new StallFailover({
@@ -168,6 +163,7 @@ export class LocalMember {
       await duties.corruption.initialCheck();
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
+    this.#consensus.leaderless.start();
     if (awaited !== undefined) takeOver.begin(awaited);
     // Committed entries of the last run come first: among them, on the first start, who the voters are.
     await new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
@@ -221,6 +217,7 @@ export class LocalMember {
     this.#failover.stop();
     await this.backup?.stop();
     membership.stop();
+    this.#consensus.leaderless.stop();
     snapshotDispatch.stop();
     logFeed.stop();
     watchDriver.stop();

@@ -21,6 +21,7 @@ import { keepEtcdOut } from './etcd-aside.ts';
 import { mayForce, noteForced } from './forced-start.ts';
 import { checkIdentity, hasEtcdData } from './foreign-data.ts';
 import { listedFounders, type FindFounders } from './founders.ts';
+import { refuseDiverged } from './history-conflict.ts';
 import { importHere, type ImportDatabase } from './import-database.ts';
 import { openLogAtSnapshot } from './awaited-snapshot.ts';
 import {
@@ -141,6 +142,7 @@ async function lockWhenFree(
 async function openLocked(parts: StateParts, opening: Opening): Promise<MemberState> {
   const { databaseDir, lock } = opening;
   const { config, platform, clock, logger, walMetrics, network } = parts;
+  refuseDiverged({ files: platform.files, dataDir: config.dataDir });
   const backend = await openDatabase(parts, databaseDir);
   opening.close = () => backend.close();
   const walProgress = new WriteProgress();

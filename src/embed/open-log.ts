@@ -1,26 +1,23 @@
 /** The log of a member: opened again, or begun by founding a cluster or by joining one. */
-import { messageOf } from '../base/thrown.ts';
 import type { ServerConfig } from '../config/server-config.ts';
-import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import type { ConfState, Entry, HardState, SnapshotMetadata } from '../gen/raftpb.ts';
-import { memberId } from '../membership/ids.ts';
 import type { Member } from '../membership/member.ts';
-import { INITIAL_CLUSTER_VERSION, canJoin } from '../membership/versions.ts';
 import { sha1 } from '../platform/sha1.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LogPosition } from '../raft/types.ts';
-import type { RejoiningOptions } from '../raft/types.ts';
-import { bootstrap, type Bootstrap, type InitialMember } from '../server/log/bootstrap.ts';
+import { bootstrap, type Bootstrap } from '../server/log/bootstrap.ts';
 import type { DurableLog } from '../server/log/durable-log.ts';
 import { EarlierLife } from '../server/peers/earlier-life.ts';
-import { otherOfTwo } from '../server/peers/known-members.ts';
 import { forceNewCluster } from '../server/log/forced-cluster.ts';
-import type { PeerCalls, PeerMembers, PeerNetwork } from '../server/peers/peer-transport.ts';
+import type { PeerCalls, PeerNetwork } from '../server/peers/peer-transport.ts';
+import { keepHistory } from '../storage/history-marks.ts';
 import { createWal, openWal, walExists } from '../storage/wal/open.ts';
 import { forgetComparison } from './compared-data.ts';
 import type { Founders, FindFounders } from './founders.ts';
+import { prepareJoin } from './join-cluster.ts';
 import { lostDatabase } from './lost-database.ts';
 import { markRejoining, rejoiningMark, removeRejoiningMark } from './rejoining-mark.ts';
+import { isAutomaticRestore } from './restore-records.ts';
 import type { AppliedState } from './applied-state.ts';
 import { listSegments, readWal } from '../storage/wal/recovery.ts';
 import type { WalOptions } from '../storage/wal/wal-options.ts';
@@ -62,10 +59,15 @@ export async function openLog(
   const opened = reopenLog(options, config, appliedIndex, catchupEntries);
   const { log, hardState, entries } = opened;
   if (first !== undefined) return writeFirst(log, first);
+  const directory = { files: options.fs, dataDir: config.dataDir };
+  // The log shows a restore only until its first segment is deleted. --restore-from is not an operator's decision.
+  if (opened.isRestored && !isAutomaticRestore({ files: options.fs, dir: `${config.dataDir}/member` }))
+    keepHistory(directory);
   const isBlank = appliedIndex === 0 && entries.length === 0 && hardState.term === 0;
   if (!isBlank && config.forceNewCluster && (await mayForce(opened.memberId, entries))) {
     removeRejoiningMark(options.fs, config.dataDir);
     forgetComparison(options.fs, config.dataDir);
+    keepHistory(directory);
     return forced(opened, config, applied);
   }
   return opened;
@@ -217,18 +219,11 @@ async function joinCluster(
   founders: Founders,
   calls: PeerCalls,
 ): Promise<OpenedLog> {
-  const found = await findCluster(config, founders, calls);
-  const { clusterId, members, self } = found;
-  await checkVersions(
-    members.filter(({ id }) => id !== self.id),
-    calls,
-  );
-  const learners = members.filter(({ isLearner }) => isLearner).length;
-  if (learners > config.learnersMax) throw new Error(`too many learner members in cluster: ${learners}`);
-  const rejoining = await lostLog(self, found, founders, urlsOfOthers(config, founders), calls);
+  const { clock, logger } = options;
+  const { clusterId, members, self, rejoining } = await prepareJoin(config, founders, { calls, clock, logger });
   removeRejoiningMark(options.fs, config.dataDir);
   if (rejoining.isCertain) {
-    options.logger.warn('the cluster knows this member with data: it does not vote until it has caught up', {
+    logger.warn('the cluster knows this member with data: it does not vote until it has caught up', {
       member: self.id.toString(16),
     });
   }
@@ -244,97 +239,4 @@ async function joinCluster(
     entries: [],
     contacts: members,
   };
-}
-
-/**
- * Whether this member had a log under its id. Founders have had one. Others tell where clients reach them when they first run, which
- * a member that is behind may not have heard of; nor of who votes by now. So all are asked.
- */
-async function lostLog(
-  self: Member,
-  found: PeerMembers,
-  { token }: Founders,
-  others: readonly string[],
-  calls: PeerCalls,
-): Promise<RejoiningOptions> {
-  const asked = await Promise.all(others.map((url) => calls.members([url]).catch(() => undefined)));
-  const answers = [found, ...asked.filter((answer) => answer !== undefined)];
-  const isCertain =
-    self.id === memberId(sha1, self.peerURLs, token) ||
-    answers.flatMap(({ members }) => members).some(({ id, clientURLs }) => id === self.id && clientURLs.length > 0);
-  return { isCertain, isLearner: self.isLearner, otherOfTwo: otherOfTwo(self.id, answers) };
-}
-
-/**
- * Asks one member after the other: one that is behind knows older members, and may stay behind until this one has joined and
- * there is a quorum again.
- */
-async function findCluster(
-  config: ServerConfig,
-  founders: Founders,
-  calls: PeerCalls,
-): Promise<PeerMembers & { readonly self: Member }> {
-  const others = urlsOfOthers(config, founders);
-  if (others.length === 0) throw new Error('--initial-cluster-state=existing: --initial-cluster names no other member');
-  let mismatch: unknown;
-  let silence: unknown;
-  for (const url of others) {
-    const found = await calls.members([url]).catch((error: unknown) => void (silence ??= error));
-    if (found === undefined) continue;
-    if (found.members.length === 0) {
-      silence ??= new Error(`${url} has not heard of any member yet`);
-      continue;
-    }
-    try {
-      return { ...found, self: matchMembers(founders.members, found.members, config.name) };
-    } catch (error) {
-      mismatch ??= error;
-    }
-  }
-  if (mismatch !== undefined) throw mismatch;
-  throw new Error(`cannot fetch cluster info from peer urls: ${messageOf(silence)}`);
-}
-
-/** This member among those of the cluster. Throws if --initial-cluster says anything but what the cluster says. */
-function matchMembers(initial: readonly InitialMember[], members: readonly Member[], name: string): Member {
-  if (initial.length !== members.length) {
-    throw new Error(
-      `error validating peerURLs: member count is unequal: --initial-cluster has ${initial.length}, ` +
-        `the cluster ${members.length}`,
-    );
-  }
-  let self: Member | undefined;
-  for (const member of members) {
-    const known = [...member.peerURLs].sort().join();
-    const found = initial.find(({ peerURLs }) => [...peerURLs].sort().join() === known);
-    if (found === undefined) {
-      const id = member.id.toString(16);
-      throw new Error(`error validating peerURLs: PeerURLs: no match found for existing member (${id}, [${known}])`);
-    }
-    if (found.name === name) self = member;
-  }
-  if (self === undefined) throw new Error(`member ${name} is not in the initial cluster`);
-  return self;
-}
-
-/** Throws where this member could not deal with what the cluster does. */
-async function checkVersions(others: readonly Member[], calls: PeerCalls): Promise<void> {
-  const versions = await Promise.all(
-    others.map(({ peerURLs }) =>
-      calls.versions(peerURLs).then(
-        // A cluster that has not agreed on a version yet takes whoever comes: it may need this member to do so.
-        ({ cluster }) => cluster ?? INITIAL_CLUSTER_VERSION,
-        () => undefined,
-      ),
-    ),
-  );
-  if (canJoin(versions, ETCD_COMPAT_VERSION)) return;
-  const found = versions.map((version) => version ?? 'unknown').join(', ');
-  throw new Error(
-    `incompatible with current running cluster: its members say ${found}, this one is ${ETCD_COMPAT_VERSION}`,
-  );
-}
-
-function urlsOfOthers({ name }: ServerConfig, { members }: Founders): string[] {
-  return members.filter((member) => member.name !== name).flatMap(({ peerURLs }) => [...peerURLs]);
 }

@@ -3,6 +3,7 @@ import { must } from '../base/assert.ts';
 import { diskStalled } from '../base/etcd-error.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { RaftNodePartners } from '../server/log/raft-node.ts';
+import { HistoryGuard } from '../server/peers/history-guard.ts';
 import { LogFeed } from '../server/peers/log-feed.ts';
 import { PeerService, type PeerServiceParts } from '../server/peers/peer-service.ts';
 import { SnapshotDispatch } from '../server/peers/snapshot-dispatch.ts';
@@ -12,11 +13,11 @@ import { DatabaseImages } from './database-images.ts';
 import { firstContact } from './first-contacts.ts';
 import type { FollowedVersion } from './followed-version.ts';
 import { checkIdentity } from './foreign-data.ts';
+import { handleConflict } from './history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from './incoming-snapshot.ts';
 import type { MemberParts } from './member-parts.ts';
 import { importMeans, type MemberState } from './member-state.ts';
 import { ProposalTimeouts } from './proposal-timeouts.ts';
-import type { RejoiningWatch } from './rejoining-mark.ts';
 import type { Services } from './services.ts';
 import { reloadStateMachines } from './state-machines.ts';
 import { TakeOver } from './take-over.ts';
@@ -37,7 +38,6 @@ export interface PeerExchangeParts {
   readonly services: Services;
   readonly database: Database;
   readonly version: FollowedVersion;
-  readonly rejoining: RejoiningWatch;
 }
 
 export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
@@ -96,6 +96,8 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
     cluster: clusterApi,
     leases: leaseApi,
     firstContact: contact,
+    historyGuard: makeHistoryGuard(made),
+    onMessage: (from) => consensus.rejoining.heardFrom(from),
     imageForm: backend.imageForm,
     ...snapshotStore(made, takeOver),
     onRemoved: () => membership.leave(),
@@ -103,9 +105,32 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
   return { service, partners, logFeed, snapshotDispatch, takeOver };
 }
 
+function makeHistoryGuard({ parts, state, consensus }: PeerExchangeParts): HistoryGuard {
+  const { config, platform, clock, onFatal } = parts;
+  const { memberId, clusterId, cluster, hardState } = state;
+  const { raft, node, transport, calls } = consensus;
+  const logger = parts.logger.child('server/peers/history-guard.ts');
+  return new HistoryGuard({
+    memberId,
+    clusterId,
+    cluster,
+    node,
+    transport,
+    calls,
+    isReplaying: () => raft.appliedIndex < hardState.commit && !raft.awaitsSnapshot,
+    isCatchingUp: () => raft.isRejoining || raft.awaitsSnapshot,
+    onConflict: (conflict) => {
+      const error = handleConflict({ files: platform.files, dataDir: config.dataDir }, conflict, logger);
+      if (error !== undefined) onFatal('stopping: this member has diverged from its cluster', error);
+    },
+    clock,
+    logger,
+  });
+}
+
 /** What the peer service does with a snapshot from the leader. */
 function snapshotStore(
-  { parts, state, consensus, services, rejoining }: PeerExchangeParts,
+  { parts, state, consensus, services }: PeerExchangeParts,
   takeOver: TakeOver,
 ): Pick<PeerServiceParts, 'storeSnapshot' | 'onSnapshotTaken'> {
   const { files } = parts.platform;
@@ -124,7 +149,7 @@ function snapshotStore(
     },
     onSnapshotTaken: (metadata) => {
       consensus.membership.meet(incomingMembers({ files, dir: databaseDir, open }, metadata));
-      rejoining.look();
+      consensus.rejoining.look();
       takeOver.begin(metadata);
     },
   };

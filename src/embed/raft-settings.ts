@@ -24,7 +24,13 @@ export function requestMs(config: ServerConfig): number {
 }
 
 /** The Raft core over what the log and the database hold. */
-export function newRaft(config: ServerConfig, state: MemberState, random: SeededRandom, logger: RootLogger): Raft {
+export function newRaft(
+  config: ServerConfig,
+  state: MemberState,
+  random: SeededRandom,
+  logger: RootLogger,
+  onRollback: (term: number) => void,
+): Raft {
   const { memberId, hardState, logStart, isRestored, rejoining, entries, applied, awaited } = state;
   return new Raft({
     id: memberId,
@@ -47,6 +53,7 @@ export function newRaft(config: ServerConfig, state: MemberState, random: Seeded
       awaitsSnapshot: awaited !== undefined,
     },
     rejoining,
+    onRollback,
     logger: logger.child('raft/raft.ts'),
   });
 }

@@ -4,7 +4,6 @@
 import { dirname, join } from 'node:path';
 import { utf8Encode } from '../base/utf8.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import type { Raft } from '../raft/raft.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import { readWhole, writeWhole } from './whole-files.ts';
 
@@ -17,6 +16,7 @@ const VOTER = 'voter';
 const OTHER_OF_TWO = 'voter beside ';
 /** Before one of these where the loss is not certain. */
 const NEW = 'new ';
+const ROLLED_BACK = /^rolled back in term (\d+)$/;
 
 /** Durable when it returns: before there is a log. */
 export function markRejoining(files: FileSystem, dataDir: string, rejoining: RejoiningOptions): void {
@@ -25,11 +25,19 @@ export function markRejoining(files: FileSystem, dataDir: string, rejoining: Rej
   writeWhole(files, pathIn(dataDir), utf8Encode(isCertain ? text : `${NEW}${text}`));
 }
 
+/** Durable when it returns. Earlier releases read this text as a voter that has lost its log, which is safe. */
+export function markRolledBack(files: FileSystem, dataDir: string, term: number): void {
+  writeWhole(files, pathIn(dataDir), utf8Encode(`rolled back in term ${term}`));
+}
+
 /** Earlier releases wrote how many vote, not who the other one of two is: then this member votes for nobody. */
 export function rejoiningMark(files: FileSystem, dataDir: string): RejoiningOptions | undefined {
   const path = pathIn(dataDir);
   if (!files.exists(path)) return undefined;
   const content = Buffer.from(readWhole(files, path)).toString();
+  const [, term] = ROLLED_BACK.exec(content) ?? [];
+  if (term !== undefined)
+    return { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: Number(term) };
   const isCertain = !content.startsWith(NEW);
   const text = isCertain ? content : content.slice(NEW.length);
   const otherOfTwo = text.startsWith(OTHER_OF_TWO) ? BigInt(`0x${text.slice(OTHER_OF_TWO.length)}`) : undefined;
@@ -46,24 +54,4 @@ export function removeRejoiningMark(files: FileSystem, dataDir: string): void {
   if (!files.exists(path)) return;
   files.remove(path);
   files.syncDir(dirname(path));
-}
-
-/** Removes the mark once the log that was lost is back and on disk. */
-export class RejoiningWatch {
-  readonly #raft: Raft;
-  readonly #remove: () => void;
-  #isMarked: boolean;
-
-  constructor(raft: Raft, isMarked: boolean, remove: () => void) {
-    this.#raft = raft;
-    this.#isMarked = isMarked;
-    this.#remove = remove;
-  }
-
-  /** After something was applied, or a snapshot stored. */
-  look(): void {
-    if (!this.#isMarked || this.#raft.isRejoining) return;
-    this.#isMarked = false;
-    this.#remove();
-  }
 }

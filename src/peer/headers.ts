@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from '
 import type { MemberProgress } from '../server/peers/peer-transport.ts';
 
 /** The oldest cluster this protocol works in. */
-const MIN_CLUSTER_VERSION = '3.0.0';
+export const MIN_CLUSTER_VERSION = '3.0.0';
 /** What a member is that does not say. */
 const UNSTATED_VERSION = '2.0.0';
 

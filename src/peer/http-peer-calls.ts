@@ -1,4 +1,5 @@
 /** Requests to other members' peer ports (etcd-behaviour §5.4). */
+import type { OutgoingHttpHeaders } from 'node:http';
 import { messageOf } from '../base/thrown.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import { EMPTY } from '../base/bytes.ts';
@@ -15,8 +16,16 @@ import type { Member } from '../membership/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import { PeerCallError, type PeerCalls, type PeerMembers, type PeerVersions } from '../server/peers/peer-transport.ts';
 import { Connections, Dialer, type Answer } from './dialer.ts';
-import { APPLY_TIMEOUT, LEASE_NOT_FOUND, LEARNER_NOT_READY, MEMBER_NOT_FOUND, NOT_A_LEARNER } from './error-texts.ts';
-import { headerText, hexId, parseHexId, parseProgress } from './headers.ts';
+import {
+  APPLY_TIMEOUT,
+  LEASE_NOT_FOUND,
+  LEARNER_NOT_READY,
+  MEMBER_NOT_FOUND,
+  NOT_A_LEARNER,
+  SENDER_NOT_FOUND,
+  TO_MISMATCH,
+} from './error-texts.ts';
+import { MIN_CLUSTER_VERSION, headerText, hexId, parseHexId, parseProgress, requestHeaders } from './headers.ts';
 import { parseHashKv, parseMembers, parseVersions } from './member-json.ts';
 import type { NameLookup } from './name-lookup.ts';
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
@@ -43,7 +52,7 @@ const CONNECTIONS_PER_MEMBER_MAX = 8;
 interface Call<T> {
   readonly method: 'GET' | 'POST';
   readonly path: string;
-  readonly headers?: Record<string, string>;
+  readonly headers?: OutgoingHttpHeaders;
   readonly body?: Uint8Array;
   readonly answerMs?: number;
   /** Makes sense of an answer. An EtcdError it throws is the outcome; after another error the next URL is tried. */
@@ -74,6 +83,25 @@ export class HttpPeerCalls implements PeerCalls {
         if (clusterId === undefined) throw new Error('the answer names no cluster');
         const progress = parseProgress(answer.headers);
         return { clusterId, members: parseMembers(bodyOf(answer)), progress };
+      },
+    });
+  }
+
+  /**
+   * etcd lists its removed members nowhere, but its stream endpoint looks the sender up before it checks the addressee.
+   * A request that is addressed to no member therefore opens no stream, and its refusal is the result.
+   */
+  knowsMember(urls: readonly string[], id: bigint): Promise<boolean> {
+    const sender = { id, clusterId: this.#options.clusterId ?? 0n, serverVersion: MIN_CLUSTER_VERSION, urls: [] };
+    return this.#call(urls, {
+      method: 'GET',
+      path: `/raft/stream/message/${hexId(id)}`,
+      headers: { ...requestHeaders(sender), 'X-Raft-To': hexId(0n) },
+      read: (answer) => {
+        const text = textOf(answer);
+        if (answer.status === 410 || text === TO_MISMATCH) return true;
+        if (text === SENDER_NOT_FOUND) return false;
+        throw new Error(`it answered ${answer.status} ${text}`);
       },
     });
   }

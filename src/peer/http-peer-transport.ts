@@ -171,6 +171,10 @@ export class HttpPeerTransport implements PeerTransport, PeerDirectory {
     return this.#peers.get(id)?.roundTrip;
   }
 
+  problemWith(id: bigint): string | undefined {
+    return this.#peers.get(id)?.problem;
+  }
+
   isPeer(id: bigint): boolean {
     return this.#peers.has(id);
   }

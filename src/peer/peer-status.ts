@@ -10,6 +10,8 @@ export class PeerStatus {
   readonly #id: string;
   readonly #signs = new Set<SignOfLife>();
   #since: number | undefined;
+  /** Why the message stream is down; undefined while it is up. Heartbeats and votes arrive on that stream. */
+  #problem: string | undefined = 'connecting';
   /** A peer that stays away is logged once, not at each attempt. */
   #isReported = false;
 
@@ -24,7 +26,12 @@ export class PeerStatus {
     return this.#since;
   }
 
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
   seen(sign: SignOfLife): void {
+    if (sign === 'message') this.#problem = undefined;
     this.#signs.add(sign);
     this.#isReported = false;
     if (this.#since !== undefined) return;
@@ -35,6 +42,7 @@ export class PeerStatus {
 
   /** `isSilent` is false when the peer answered, if only to refuse a stream: posts may still reach it. */
   lost(sign: SignOfLife, reason: string, isSilent = true): void {
+    if (sign === 'message') this.#problem = reason;
     this.#signs.delete(sign);
     // A post that once worked says nothing about a peer that has fallen silent since.
     if (isSilent) this.#signs.delete('pipeline');

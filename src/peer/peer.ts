@@ -46,6 +46,10 @@ export class Peer {
     return this.#status.activeSince;
   }
 
+  get problem(): string | undefined {
+    return this.#status.problem;
+  }
+
   get roundTrip(): RoundTrip {
     return this.#prober.roundTrip;
   }

@@ -6,6 +6,7 @@ import { LimitedLogger } from '../server/limited-logger.ts';
 import { BodyReader } from './body-reader.ts';
 import { checked } from './codec/checksum.ts';
 import { MESSAGE_BYTES_MAX } from './codec/stream-codec.ts';
+import { SENDER_NOT_FOUND, TO_MISMATCH } from './error-texts.ts';
 import { headerText, hexId, isMember, parseHexId, refusal } from './headers.ts';
 import { HttpFailure, answer, answerError, answerRemovedSender, hasMethod } from './http-answer.ts';
 import type { PeerContext } from './peer-context.ts';
@@ -65,11 +66,13 @@ export class RaftEndpoints {
     const from = parseHexId(id);
     if (from === undefined) return answerError(response, 404, 'invalid from');
     if (handler.isRemoved(from)) return answerError(response, 410, 'removed member');
+    const isForUs = request.headers['x-raft-to'] === hexId(self.id);
     if (!this.#directory.isPeer(from)) {
       this.#addRemote(from, request);
-      return answerError(response, 404, 'error sender not found');
+      if (isForUs) handler.reportUnknownPeer?.(from);
+      return answerError(response, 404, SENDER_NOT_FOUND);
     }
-    if (request.headers['x-raft-to'] !== hexId(self.id)) return answerError(response, 412, 'to field mismatch');
+    if (!isForUs) return answerError(response, 412, TO_MISMATCH);
     this.#directory.attach(from, kind, response);
   }
 
@@ -196,7 +199,7 @@ export class RaftEndpoints {
     }
     if (message.to !== self.id) {
       // Not 403, which etcd up to 3.5 reads as the end of its membership.
-      answerError(response, 412, 'to field mismatch');
+      answerError(response, 412, TO_MISMATCH);
       return false;
     }
     return true;

@@ -18,6 +18,7 @@ export function onAppend(state: RaftState, message: Message): void {
 function accept(state: RaftState, leader: bigint, index: number): void {
   const response = newMessage(MessageType.MsgAppResp, leader);
   response.index = index;
+  state.acknowledged.mayHaveSent = true;
   state.send(response);
 }
 
@@ -36,7 +37,11 @@ function reject(state: RaftState, message: Message): void {
 }
 
 export function onHeartbeat(state: RaftState, message: Message): void {
-  state.log.commitTo(message.commit);
+  const { log, acknowledged } = state;
+  acknowledged.index = Math.max(acknowledged.index, message.commit);
+  // A heartbeat names no term for its index, and a log that was rolled back may hold another entry there. A log that ends in
+  // the leader's term matches the leader's. Any other log is behind, and learns the commit index with the next entries.
+  if (log.lastTerm === state.term) log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   response.context = message.context;
   state.send(response);

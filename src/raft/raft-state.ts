@@ -9,6 +9,7 @@ import {
   type SnapshotMetadata,
 } from '../gen/raftpb.ts';
 import { silentLogger, type Logger } from '../ports/logger.ts';
+import type { Acknowledged } from './acknowledged.ts';
 import { confStateOf, configurationFrom, type Configuration } from './configuration.ts';
 import { Durability } from './durability.ts';
 import { isForwardedRequest } from './messages.ts';
@@ -76,6 +77,8 @@ export class RaftState {
   rejoining: Rejoining | undefined;
   /** Until this member has the leader's log, where it may have had one before. */
   newcomer: RejoiningOptions | undefined;
+  readonly onRollback: RaftOptions['onRollback'];
+  acknowledged: Acknowledged = { mayHaveSent: true, index: 0 };
 
   /** Leader: see Raft.holdsCommits. */
   holdsCommits = false;
@@ -115,6 +118,7 @@ export class RaftState {
     const { rejoining } = options;
     if (rejoining?.isCertain === true) this.rejoining = new Rejoining(rejoining);
     else this.newcomer = rejoining;
+    this.onRollback = options.onRollback;
     this.drawElectionTimeout();
   }
 
@@ -218,6 +222,7 @@ export class RaftState {
     if (term !== this.term) {
       this.term = term;
       this.vote = NONE;
+      this.acknowledged = { mayHaveSent: false, index: 0 };
     }
     this.role = role;
     this.leader = NONE;

@@ -37,6 +37,7 @@ import {
   type RaftOptions,
   type RaftStatus,
   type Ready,
+  type RejoiningRole,
   type Role,
   type SoftState,
 } from './types.ts';
@@ -94,6 +95,17 @@ export class Raft {
   get isRejoining(): boolean {
     const { rejoining, newcomer, log } = this.#state;
     return rejoining !== undefined || newcomer !== undefined || log.durable < this.#rejoinedIndex;
+  }
+
+  /** Reports the role that the peers know this member in; see RaftOptions.onRollback. */
+  setRejoiningRole(role: RejoiningRole): void {
+    this.#state.rejoining?.setRole(role);
+  }
+
+  /** Unlike `leader`, this also turns false on a member that cannot campaign and so never forgets its last leader. */
+  get hearsLeader(): boolean {
+    const { leader, electionElapsed, limits } = this.#state;
+    return leader !== NONE && electionElapsed < 2 * limits.electionTicks;
   }
 
   /** Of the last entry that is durable. */

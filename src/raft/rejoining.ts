@@ -12,24 +12,26 @@
  *
  * All of this is done with messages that etcd's members understand.
  *
- * A member that joins has lost a log, too, if it had begun to fill one before the others had heard of that. Only the leader knows then,
- * and tells with its first heartbeat. Until that comes, the member is as new as it seems, and votes.
+ * Two kinds of loss show only when a leader counts on entries that the member lacks (acknowledged.ts). The rules above apply from then on:
+ *
+ * - A joining member whose peers confirmed that it never served may still have acknowledged entries before it lost its disk.
+ * - A member's disk was rolled back to an older copy. It keeps the older log, which is a valid earlier state.
  */
 import { MessageType, type Message } from '../gen/raftpb.ts';
 import type { Logger } from '../ports/logger.ts';
+import { countsOnWhatIsLost, type AcknowledgedState } from './acknowledged.ts';
 import { addsVoter } from './conf-change.ts';
 import { newMessage } from './messages.ts';
-import { NONE, type RejoiningOptions } from './types.ts';
+import { NONE, type RejoiningOptions, type RejoiningRole } from './types.ts';
 
 /** What it reads and changes of Raft's state. */
-interface RejoiningState {
+interface RejoiningState extends AcknowledgedState {
   readonly id: bigint;
   readonly term: number;
   vote: bigint;
   leader: bigint;
   readonly limits: { readonly electionTicks: number };
   readonly logger: Logger;
-  readonly log: { readonly lastTerm: number; readonly lastIndex: number };
   becomeFollower(term: number, leader: bigint): void;
   send(message: Message): void;
 }
@@ -37,11 +39,14 @@ interface RejoiningState {
 interface Suspicion {
   rejoining: Rejoining | undefined;
   newcomer: RejoiningOptions | undefined;
+  readonly onRollback: ((term: number) => void) | undefined;
 }
 
 export class Rejoining {
-  readonly #otherOfTwo: bigint | undefined;
-  readonly #isLearner: boolean;
+  #otherOfTwo: bigint | undefined;
+  #isLearner = false;
+  /** See RejoiningOptions.rollbackTerm; 0 for a member that started empty. */
+  readonly #rollbackTerm: number;
   /** A learner is not asked for votes, and counted for nothing: any leader will do that came after the first one it met. */
   #termMin = Infinity;
   /** The first one in which it may vote; undefined until somebody has asked. */
@@ -49,7 +54,12 @@ export class Rejoining {
   /** Ticks in which no other leader is sent away, for an election to end. */
   #patienceTicks = 0;
 
-  constructor({ isLearner, otherOfTwo }: Pick<RejoiningOptions, 'isLearner' | 'otherOfTwo'>) {
+  constructor(options: RejoiningRole & Pick<RejoiningOptions, 'rollbackTerm'>) {
+    this.#rollbackTerm = options.rollbackTerm ?? 0;
+    this.setRole(options);
+  }
+
+  setRole({ isLearner, otherOfTwo }: RejoiningRole): void {
     this.#isLearner = isLearner;
     this.#otherOfTwo = isLearner ? undefined : otherOfTwo;
   }
@@ -79,6 +89,7 @@ export class Rejoining {
 
   /** Whether the leader of this term may be followed. */
   mayFollow(state: RejoiningState, term: number): boolean {
+    if (term <= this.#rollbackTerm) return false;
     return (term === state.term && state.vote !== NONE) || (this.#isLearner && term >= this.#termMin);
   }
 
@@ -109,20 +120,15 @@ export function hasCaughtUp({ log, term }: Pick<RejoiningState, 'log' | 'term'>)
   return log.lastTerm === term;
 }
 
-/** A newcomer that the leader knows to have had a log is none. */
+/** Starts rejoining if the leader's message shows that this member has lost entries that it acknowledged. */
 export function noticeLoss(state: RejoiningState & Suspicion, message: Message): void {
-  if (state.newcomer === undefined || !countsOnWhatIsLost(state, message)) return;
-  state.newcomer.onCertain?.();
-  state.rejoining = new Rejoining(state.newcomer);
+  if (state.rejoining !== undefined || !countsOnWhatIsLost(state, message)) return;
+  const { newcomer, term } = state;
+  if (newcomer === undefined) state.onRollback?.(term);
+  else newcomer.onCertain?.();
+  // A voter among more than two is the role that permits least, so it is safe until the peers have reported the real one.
+  state.rejoining = new Rejoining(newcomer ?? { isLearner: false, otherOfTwo: undefined, rollbackTerm: term });
   state.newcomer = undefined;
-}
-
-/**
- * Not every vote request is new: one that was sent before this member lost its log can reach it after its restart. What the leader
- * of that old term counts on shows in its heartbeats, which name no commit index above what this member has acknowledged.
- */
-function countsOnWhatIsLost({ log }: RejoiningState, { type, commit }: Message): boolean {
-  return type === MessageType.MsgHeartbeat && commit > log.lastIndex;
 }
 
 const PATIENCE_ELECTIONS = 3;

@@ -18,10 +18,10 @@ export type {
 /** No member: no leader is known, no vote was given, no transfer is under way. */
 export const NONE = 0n;
 
-/** A learner is a follower that no configuration counts as a voter. */
 /** `slow`: does not accept a leadership transfer. `stalled`: does not campaign at all. */
 export type DiskHealth = 'healthy' | 'slow' | 'stalled';
 
+/** A learner is a follower that no configuration counts as a voter. */
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
 /** Identifies one entry of one log: two logs that hold it agree on everything before it (log matching). */
@@ -54,6 +54,9 @@ export interface InitialState {
   readonly awaitsSnapshot?: boolean | undefined;
 }
 
+/** A member's place in the current configuration, as its peers report it. Its own data cannot say: it is gone or outdated. */
+export type RejoiningRole = Pick<RejoiningOptions, 'isLearner' | 'otherOfTwo'>;
+
 /** A member that lost its log and comes back under its old id: see rejoining.ts. */
 export interface RejoiningOptions {
   /** False where nobody has told of that log: then it had one only if a leader counts on it. */
@@ -61,6 +64,8 @@ export interface RejoiningOptions {
   readonly isLearner: boolean;
   /** Where two members vote: the other one. */
   readonly otherOfTwo: bigint | undefined;
+  /** Set after a rollback: the log may still hold entries and votes of this term and earlier ones, so their leaders do not count. */
+  readonly rollbackTerm?: number | undefined;
   /** Where it was not certain and a leader turns out to count on that log. It has to be known after a restart, too, before anybody is told. */
   readonly onCertain?: (() => void) | undefined;
 }
@@ -94,6 +99,11 @@ export interface RaftOptions {
   readonly initial: InitialState;
   /** Set when this member has lost the log that it had under this id, or may have; see rejoining.ts. */
   readonly rejoining?: RejoiningOptions | undefined;
+  /**
+   * The leader of `term` has revealed that this member's disk was rolled back. The callback must record that durably before it
+   * returns, and the caller must later report the member's role with setRejoiningRole().
+   */
+  readonly onRollback?: ((term: number) => void) | undefined;
   readonly logger?: Logger | undefined;
 }
 

@@ -1,5 +1,6 @@
 /** What of a cluster's data gets lost in a run, what befalls those who begin without, and clusters that begin with a snapshot. */
 import { SeededRandom } from '../../src/base/random.ts';
+import { amidIncidents } from './incident-plans.ts';
 import type { Fault, Knobs, Plan } from './plan.ts';
 
 const LOSSES_SEED = 7_000_003;
@@ -9,11 +10,11 @@ const RESTORED_SEED = 9_000_011;
 export function amidLosses(plan: Plan): Plan {
   const { seed, knobs } = plan;
   const restored = restoredOf(seed, knobs);
-  return {
+  return amidIncidents({
     ...plan,
     knobs: restored === undefined ? knobs : { ...knobs, restored },
     faults: [...plan.faults, ...lossesOf(seed, knobs)].sort((a, b) => a.atMs - b.atMs),
-  };
+  });
 }
 
 function lossesOf(seed: number, { horizonMs, members }: Knobs): Fault[] {

@@ -202,6 +202,12 @@ export type Fault = FaultBase &
      * say so. Not where that is the end of the data.
      */
     | { readonly kind: 'loseDisk'; readonly downMs: number; readonly asFounder?: boolean }
+    /** The only initial member returns with an empty disk and its first flags. The others are down for a while, or (0) stay up. */
+    | { readonly kind: 'bootstrapAgain'; readonly downMs: number; readonly othersDownMs: number }
+    /** The next member that joins loses its disk `afterMs` after it first served, and meets only members that missed that. */
+    | { readonly kind: 'emptyJoiner'; readonly afterMs: number; readonly downMs: number }
+    /** The disk is copied now, and replaced by the copy `afterMs` later, or as soon after as a leader can detect that. */
+    | { readonly kind: 'rollBackDisk'; readonly afterMs: number; readonly downMs: number }
     /** The database is gone, the log is not; likewise. */
     | { readonly kind: 'loseDatabase'; readonly downMs: number }
     /** Of the next machine that starts without data: at the operation on its disk that comes so many from then. */

@@ -1,4 +1,5 @@
 /** Mistakes that are put into the source itself as it is loaded: each is what somebody could have written. */
+import { DATA_LOSS_MUTATIONS } from './data-loss-mutations.ts';
 import { LARGE_WRITE_MUTATIONS } from './large-write-mutations.ts';
 import { SNAPSHOT_MUTATIONS } from './snapshot-mutations.ts';
 
@@ -261,6 +262,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: '    return this.#sinceProbeMs;',
     after: '    return commitMs;',
   }),
+  ...DATA_LOSS_MUTATIONS,
   ...LARGE_WRITE_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
 ];

@@ -216,6 +216,25 @@ export class MemoryFileSystem implements FileSystem {
     this.#dirs.set('/', new Directory());
   }
 
+  /** Copies the disk as a killed process would leave it. The returned function puts the copy in its place, once. */
+  copy(): () => void {
+    const dirs = [...this.#dirs].map(([path, { names }]) => {
+      const dir = new Directory();
+      for (const [name, { bytes, size }] of names) {
+        const inode = new Inode();
+        inode.write(bytes.subarray(0, size), 0);
+        inode.sync();
+        dir.change({ name, inode });
+      }
+      dir.sync();
+      return [path, dir] as const;
+    });
+    return () => {
+      this.wipe();
+      for (const [path, dir] of dirs) this.#dirs.set(path, dir);
+    };
+  }
+
   /** The bytes of a file as a process sees them. */
   bytesOf(path: string): Uint8Array {
     const at = normal(path);

@@ -1,14 +1,13 @@
 /**
- * Whether this member was in the cluster before and has lost what it had, although it is started as one that founds it. Such a
- * one has forgotten for whom it voted and what it acknowledged: with its help a leader could be elected that lacks an
- * acknowledged write.
+ * Decides whether a member that starts without data has run before. Such a member has forgotten its vote and the entries it
+ * acknowledged. If it voted again, a candidate without a committed entry could win.
  *
- * Others know its clients' URLs since it first served. One that lags behind may not have heard of them, so all are asked, and as
- * many have to say no as leave no quorum that could have heard. Where nobody has served yet, and no log has an entry of any leader, the
- * cluster is new: it must not wait for founders that are still to be started.
+ * Peers know a member's client URLs once it has served. A lagging peer may not, so the member counts as new only when every
+ * possible quorum contains a peer that has never seen it serve. An initial member also counts as new while no member has served
+ * and no log has an entry of a leader: a new cluster must not wait for initial members that are still to be started.
  *
- * It may have acknowledged entries before it first served. So as many of the others have to hold what any of them held when they were first
- * asked: then nobody can be elected who lacks it.
+ * The member may have acknowledged entries before it first served. So the same number of peers must hold the longest log
+ * that any of them had when enough first responded. After that, no candidate without those entries can win.
  */
 import type { Member } from '../../membership/member.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -25,6 +24,8 @@ export interface EarlierLifeParts {
   readonly memberId: bigint;
   readonly calls: PeerCalls;
   readonly clock: Clock;
+  /** Set for a member that joins a running cluster: the list in which it found itself. */
+  readonly joinedMembers?: readonly Member[] | undefined;
 }
 
 /** Nobody waits for longer, for a machine that is switched off for instance: what the others say has to do. */
@@ -34,6 +35,10 @@ export class EarlierLife {
   readonly #parts: EarlierLifeParts;
   /** The furthest log when enough of them answered first. */
   #furthest: MemberProgress | undefined;
+  /** What the peers responded in the last look(). */
+  responses: readonly KnownMembers[] = [];
+  /** The voters that did not respond in the last look(), or were behind. */
+  awaited: readonly Member[] = [];
 
   constructor(parts: EarlierLifeParts) {
     this.#parts = parts;
@@ -66,19 +71,33 @@ export class EarlierLife {
   }
 
   #conclusion(answers: ReadonlyMap<bigint, KnownMembers>): Finding {
-    const { memberId } = this.#parts;
+    const { memberId, joinedMembers } = this.#parts;
     const all = [...answers.values()];
-    if (all.length === 0) return NOBODY;
+    this.responses = all;
+    if (all.length === 0 && joinedMembers === undefined) return NOBODY;
     const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
     if (served.some(({ id }) => id === memberId)) return 'known';
     const hasBeenLed = all.some(({ progress }) => (progress?.logTerm ?? 0) > FOUNDING_TERM);
-    if (!hasBeenLed && served.length === 0) return 'none';
-    // One that was removed would be waited for in vain.
-    const lists = newest(all).map(({ members }) => votersAmong(members));
+    if (!hasBeenLed && served.length === 0 && joinedMembers === undefined) return 'none';
+    const lists = this.#voterLists(all);
+    const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
+    others.delete(memberId);
+    this.awaited = [...others.values()].filter(({ id }) => !answers.has(id));
     if (!lists.every((voters) => areEnough(voters, ({ id }) => answers.has(id)))) return NOBODY;
     this.#furthest ??= furthestOf(all);
     const whole = new Set([...answers].filter(([, answer]) => isAsFar(answer, this.#furthest)).map(([id]) => id));
+    this.awaited = [...others.values()].filter(({ id }) => !whole.has(id));
     return lists.every((voters) => isEven(voters) || areEnough(voters, ({ id }) => whole.has(id))) ? 'none' : whole;
+  }
+
+  /** Only the newest lists count: a voter that was removed would be waited for in vain. */
+  #voterLists(answers: readonly KnownMembers[]): readonly (readonly Member[])[] {
+    const { memberId, joinedMembers } = this.#parts;
+    if (joinedMembers === undefined) return newest(answers).map(({ members }) => votersAmong(members));
+    const current = newest(answers.filter(({ members }) => members.some(({ id }) => id === memberId)));
+    const lists = current.length > 0 ? current.map(({ members }) => members) : [joinedMembers];
+    // A learner counts as a voter: the peers that respond may have missed its promotion.
+    return lists.map((members) => members.filter(({ id, isLearner }) => !isLearner || id === memberId));
   }
 }
 

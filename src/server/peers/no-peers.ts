@@ -15,6 +15,7 @@ const transport: PeerTransport = {
   activeSince: () => undefined,
   remoteUrls: () => undefined,
   roundTrip: () => undefined,
+  problemWith: () => undefined,
 };
 
 function nobody(): Promise<never> {
@@ -23,6 +24,7 @@ function nobody(): Promise<never> {
 
 const calls: PeerCalls = {
   members: nobody,
+  knowsMember: nobody,
   versions: nobody,
   hashKv: nobody,
   promoteMember: nobody,

@@ -15,6 +15,7 @@ import type { ClusterApi } from '../api/cluster-api.ts';
 import type { Server } from '../core.ts';
 import { hashKv } from '../state/distant-work.ts';
 import type { FirstContact } from './first-contact.ts';
+import type { HistoryGuard } from './history-guard.ts';
 import type { LeaseApi } from '../api/lease-api.ts';
 import type { MemberProgress, PeerHandler, PeerVersions } from './peer-transport.ts';
 
@@ -47,6 +48,9 @@ export interface PeerServiceParts {
   >;
   /** Looks at members before they are listened to, where that is necessary. */
   readonly firstContact?: FirstContact | undefined;
+  readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
+  /** Called with the sender of each Raft message that the guard admits. */
+  readonly onMessage: (from: bigint) => void;
   readonly cluster: ClusterApi;
   readonly leases: LeaseApi;
   /** Of the images of databases that this member can open. */
@@ -74,7 +78,9 @@ export class PeerService implements PeerHandler {
   process(message: Message): void {
     // A snapshot comes with its database, or is of no use.
     if (message.type === MessageType.MsgSnap) return;
-    const { server, firstContact } = this.#parts;
+    const { server, firstContact, historyGuard, onMessage } = this.#parts;
+    if (!historyGuard.admits(message)) return;
+    onMessage(message.from);
     if (firstContact === undefined) server.node.step(message);
     else firstContact.take(message);
   }
@@ -91,6 +97,10 @@ export class PeerService implements PeerHandler {
     this.#parts.server.node.reportGone(id);
   }
 
+  reportUnknownPeer(id: bigint): void {
+    this.#parts.historyGuard.dialedBy(id);
+  }
+
   reportSnapshot(id: bigint, ok: boolean): void {
     this.#parts.server.node.reportSnapshot(id, ok);
   }
@@ -99,6 +109,7 @@ export class PeerService implements PeerHandler {
     const { node, memberId } = this.#parts.server;
     const metadata = message.snapshot?.metadata;
     if (metadata?.confState === undefined) throw new Error('the snapshot says nothing of the members');
+    if (!this.#parts.historyGuard.admits(message)) throw new Error('the sender may have a conflicting history');
     this.#checkTerm(message);
     if (node.holds(metadata.index, metadata.term)) {
       // Raft tells the leader so.

@@ -53,6 +53,8 @@ export interface PeerTransport {
   /** The clock's monotonic time since when this peer is heard from without a break; undefined while it is not. */
   activeSince(id: bigint): number | undefined;
   roundTrip(id: bigint): RoundTrip | undefined;
+  /** Why a connection to this peer is down, for the log; undefined if none is. */
+  problemWith(id: bigint): string | undefined;
   /** Where a member says that it is which this one has not heard of, and which has sent something. */
   remoteUrls(id: bigint): readonly string[] | undefined;
 }
@@ -102,6 +104,8 @@ export interface PeerHandler {
   reportUnreachable(id: bigint): void;
   /** A connection to `id` that stood has ended, and nobody listens at any of its addresses: its process has ended. */
   reportGone(id: bigint): void;
+  /** A member that is no peer here asked for a stream that is addressed to this member. remoteUrls() has its address. */
+  reportUnknownPeer?(id: bigint): void;
   /** How sending a MsgSnap to `id` went. */
   reportSnapshot(id: bigint, ok: boolean): void;
   /**
@@ -134,6 +138,8 @@ export interface PeerHandler {
  */
 export interface PeerCalls {
   members(urls: readonly string[]): Promise<PeerMembers>;
+  /** Whether the member at `urls` knows `id` as one of its peers, or as a removed member. */
+  knowsMember(urls: readonly string[], id: bigint): Promise<boolean>;
   versions(urls: readonly string[]): Promise<PeerVersions>;
   /** Rejects with FutureRev or Compacted where the member says so. */
   hashKv(urls: readonly string[], revision: number): Promise<HashKVResponse>;

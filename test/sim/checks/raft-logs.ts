@@ -133,11 +133,13 @@ export class RaftLogs {
     const others = voters.filter((id) => id !== lost);
     const isOneOfTwoAndBehind = (id: bigint): boolean => {
       const known = this.#appliedBy(id);
-      return Math.min(voters.length, this.#cluster.votersAt(known).length) === 2 && this.#changesAfter(known) > 0;
+      return Math.min(voters.length, this.#cluster.votersAt(known).length) <= 2 && this.#changesAfter(known) > 0;
     };
     if (others.some(isOneOfTwoAndBehind)) return false;
     const quorum = Math.floor(voters.length / 2) + 1;
     const votes = isLearner ? quorum : voters.length === 2 ? 1 : quorum;
+    // A voter that has yet to start waits for a quorum of voters with data, so it cannot help to elect a leader for this one.
+    if (others.filter((id) => this.#diskOfMember.has(id)).length < votes) return false;
     const holders = others.filter((id) => this.#diskOfMember.get(id)?.holds(index, term) === true);
     return others.length > 0 && others.length - holders.length < votes;
   }

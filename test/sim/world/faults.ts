@@ -45,6 +45,10 @@ function inflict(world: SimWorld, node: SimNode, clients: readonly SimClient[], 
       if (process === undefined || !world.survivesLossOf(node, fault.asFounder)) return;
       marks.hit('diskLost');
       return node.loseDisk(fault.downMs, fault.asFounder);
+    case 'bootstrapAgain':
+    case 'emptyJoiner':
+    case 'rollBackDisk':
+      return world.incidents.begin(node, fault);
     case 'loseDatabase':
       if (process === undefined || !world.survivesLossOf(node)) return;
       marks.hit('databaseLost');

@@ -89,6 +89,15 @@ export class SimDatabase {
     for (const stored of this.#stored.values()) this.#crash(stored, powerLoss);
   }
 
+  /** Goes with MemoryFileSystem.copy(). */
+  copy(): () => void {
+    const copies = [...this.#stored].map(([number, { content }]) => [number, content.afterCrash()] as const);
+    return () => {
+      for (const [number, content] of copies)
+        this.#stored.set(number, { content, older: undefined, pending: undefined });
+    };
+  }
+
   #crash(stored: Stored, powerLoss: boolean): void {
     const { pending, older } = stored;
     stored.pending = undefined;

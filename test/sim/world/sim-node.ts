@@ -86,6 +86,13 @@ export class SimNode {
   #wasEmptied = false;
   /** Something was lost, and it does not serve yet with all of it again. */
   #isImpaired = false;
+  /** How often its disk or database was lost or rolled back. */
+  losses = 0;
+  /**
+   * Set while it has a history of its own, which no client sees and no check follows. `recorded`: it has stopped because of the
+   * conflict, and must refuse to start.
+   */
+  divergence: 'unnoticed' | 'recorded' | undefined;
 
   constructor(host: NodeHost, name: string, seed: number, knobs: Knobs) {
     const { scheduler, marks } = host;
@@ -112,7 +119,7 @@ export class SimNode {
   /** The process, if it serves clients. */
   get serving(): SimProcess | undefined {
     const process = this.#process;
-    return process?.alive === true && process.isServing ? process : undefined;
+    return process?.alive === true && process.isServing && this.divergence === undefined ? process : undefined;
   }
 
   start(): void {
@@ -206,16 +213,28 @@ export class SimNode {
 
   loseDisk(downMs: number, asFounder = false): void {
     this.#isImpaired = true;
+    this.losses++;
     // Who has joined since has the flags of a member that joins: those of today, or it is refused.
     this.#wasEmptied = !asFounder || this.#config?.initialClusterState === 'existing';
     this.#hasServed = false;
     this.crash(false, downMs);
     this.disk.files.wipe();
+    this.divergence = undefined;
+    this.#host.lostLog(this);
+  }
+
+  /** `restore` replaces the disk with an older copy. */
+  rollBack(downMs: number, restore: () => void): void {
+    this.#isImpaired = true;
+    this.losses++;
+    this.crash(false, downMs);
+    restore();
     this.#host.lostLog(this);
   }
 
   loseDatabase(downMs: number): void {
     this.#isImpaired = true;
+    this.losses++;
     this.crash(false, downMs);
     const { files } = this.disk;
     // Its errors are for the member, not for whoever removes the files.
@@ -460,6 +479,13 @@ export class SimProcess {
     trace.line(scheduler.nowMs, `${this.name} ends itself: ${what}: ${text}`);
     this.#exited = true;
     this.isServing = false;
+    if (this.node.divergence !== undefined && text.includes('conflicts with another member')) {
+      // A supervisor restarts it first. Its operator acts on the refusal.
+      this.lacksData = this.#member === undefined;
+      if (this.lacksData) this.#host.marks.hit('divergedRefused');
+      else if (!this.hadFault) this.node.divergence = 'recorded';
+      return;
+    }
     // Its operator does as he is told: an empty directory, and another start.
     this.lacksData =
       this.node.isImpaired && /^the database in \/data is gone, |has already been bootstrapped/.test(text);

@@ -43,6 +43,8 @@ export interface PeersHost {
   readonly mutation: Mutation | undefined;
   /** A snapshot begins to arrive there. */
   snapshotArrives(node: SimNode): void;
+  /** False where the message would cause a loss that no member could detect. */
+  mayReach(node: SimNode, message: Message): boolean;
   /** A message leaves the process. */
   sent(process: SimProcess, message: Message): void;
 }
@@ -87,17 +89,24 @@ export class SimPeers implements PeerNetwork, PeerTransport {
   calls(): PeerCalls {
     const first = <T>(urls: readonly string[], ask: Ask<T>): Promise<T> =>
       this.#whileAlive(this.#firstAnswer(urls, ask));
+    // The model does not follow the data of a diverged member, so that member says nothing about them.
+    const ofData = <T>(urls: readonly string[], ask: Ask<T>): Promise<T> =>
+      first(urls, (handler, process) =>
+        process.node.divergence === undefined ? ask(handler, process) : Promise.reject(new PeerCallError('diverged')),
+      );
     return {
       members: (urls) =>
         first(urls, async (handler, { member }) => {
           if (member === undefined) throw new PeerCallError('nobody there');
           return { clusterId: member.state.clusterId, members: handler.members(), progress: handler.progress() };
         }),
+      knowsMember: (urls, id) =>
+        first(urls, async (handler, { peers }) => handler.isRemoved(id) || peers.#peers.has(id)),
       versions: (urls) => first(urls, async (handler) => handler.versions()),
-      hashKv: (urls, revision) => first(urls, (handler) => handler.hashKv(revision)),
-      promoteMember: (urls, id) => first(urls, (handler) => handler.promoteMember(id, undefined)),
-      renewLease: (urls, id) => first(urls, async (handler) => (await handler.renewLease({ ID: id })).TTL),
-      leaseTimeToLive: (urls, request) => first(urls, (handler) => handler.leaseTimeToLive(request)),
+      hashKv: (urls, revision) => ofData(urls, (handler) => handler.hashKv(revision)),
+      promoteMember: (urls, id) => ofData(urls, (handler) => handler.promoteMember(id, undefined)),
+      renewLease: (urls, id) => ofData(urls, async (handler) => (await handler.renewLease({ ID: id })).TTL),
+      leaseTimeToLive: (urls, request) => ofData(urls, (handler) => handler.leaseTimeToLive(request)),
       isDowngradeEnabled: (urls) => first(urls, (handler) => handler.isDowngradeEnabled()),
       close: () => {},
     };
@@ -191,6 +200,10 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     return undefined;
   }
 
+  problemWith(id: bigint): string | undefined {
+    return this.activeSince(id) === undefined ? 'unreachable' : undefined;
+  }
+
   // ----
 
   get #name(): string {
@@ -221,7 +234,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
         if (!this.#process.hasLivedUntil(leavesMs)) return;
         const handler = node.process?.peers.handler;
         if (handler === undefined || node.process === undefined) this.#noticeLoss(to);
-        else node.process.peers.#receive(handler, decodeMessage(bytes), this);
+        else if (this.#host.mayReach(node, message)) node.process.peers.#receive(handler, decodeMessage(bytes), this);
       };
       scheduler.at(atMs, 'peer message', arrive, node.machine);
     }

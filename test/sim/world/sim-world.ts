@@ -13,6 +13,7 @@ import type { MembershipChange } from '../model/reference-cluster.ts';
 import { describeEntry } from '../model/reference-member.ts';
 import type { Mutation } from '../mutations.ts';
 import type { Fault, Plan } from '../plan.ts';
+import { Incidents } from './incidents.ts';
 import { Links } from './links.ts';
 import { Marks } from './marks.ts';
 import { Roster } from './roster.ts';
@@ -42,6 +43,7 @@ export class SimWorld implements NodeHost {
   readonly leases: LeaseBook;
   readonly locks = new LockBook();
   readonly raftLogs: RaftLogs;
+  readonly incidents = new Incidents(this);
   violation: Violation | undefined;
   /** For whoever receives a snapshot next. */
   readonly snapshotFaults: Extract<Fault, { kind: 'powerLossInSnapshot' }>[] = [];
@@ -111,12 +113,13 @@ export class SimWorld implements NodeHost {
     for (const node of this.nodes) {
       node.afterEvent();
       const { process } = node;
-      if (process === undefined) continue;
+      if (process === undefined || node.divergence !== undefined) continue;
       (this.#monotonic.get(node) as Monotonic).check(process);
       this.#leaders.check(process, this.marks);
       this.raftLogs.afterEvent(process);
       if ((process.member?.jobs.running ?? 0) > 0) this.marks.hit('sliced');
     }
+    this.incidents.afterEvent();
   }
 
   /** Something was thrown that nobody caught: the end of the process that was at work. Of a dead one it does not count. */
@@ -132,6 +135,7 @@ export class SimWorld implements NodeHost {
   // ---- NodeHost
 
   entry(process: SimProcess, entry: Entry): void {
+    if (process.node.divergence !== undefined) return;
     try {
       const applied = this.log.add(entry);
       if (applied === undefined) {
@@ -174,7 +178,11 @@ export class SimWorld implements NodeHost {
   }
 
   opened(process: SimProcess): void {
+    const { divergence } = process.node;
+    if (divergence === 'recorded') this.failed(new Violation('diverged member starts', process.name));
+    if (divergence !== undefined) return;
     this.raftLogs.opened(process);
+    this.incidents.opened(process);
   }
 
   closed(process: SimProcess): void {
@@ -236,10 +244,16 @@ export class SimWorld implements NodeHost {
   }
 
   sent(process: SimProcess, message: Message): void {
-    this.raftLogs.sent(process, message);
+    if (process.node.divergence === undefined) this.raftLogs.sent(process, message);
+    else this.incidents.sentByDiverged(process, message);
+  }
+
+  mayReach(node: SimNode, message: Message): boolean {
+    return this.incidents.mayReach(node, message);
   }
 
   started(process: SimProcess): void {
+    if (process.node.divergence !== undefined) return;
     this.line(`${process.name} serves`);
     if (this.#replayed > 0) this.marks.hit('replayed');
     this.#replayed = 0;

@@ -197,7 +197,7 @@ describe('joining a cluster', () => {
         clusterId: 77n,
         members: [member(5n, '', ['http://a:2379']), member(2n, 'b'), { ...member(3n, 'c'), isLearner }],
       });
-    const left = [list(true), list(true), list(false)];
+    const left = [list(true), list(false)];
     const state = await new DataDirectory().open(
       JOINING,
       answering(() => (left.shift() ?? list(false))()),
@@ -217,7 +217,7 @@ describe('joining a cluster', () => {
       [20, 10, 2n],
       [10, 20, undefined],
     ] as const) {
-      const left = [list(false, three), list(false, three), list(true, two)];
+      const left = [list(false, three), list(true, two)];
       const state = await new DataDirectory().open(
         JOINING,
         answering(() => (left.shift() ?? list(true, two))()),
@@ -225,6 +225,19 @@ describe('joining a cluster', () => {
       expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo });
       await closeState(state);
     }
+  });
+
+  test('takes the ID of the newest list, not that of a removed member at the same URL', async () => {
+    const list = (id: bigint, appliedIndex: number) => ({
+      clusterId: 77n,
+      members: [member(id, ''), ...others],
+      progress: { logTerm: 3, appliedIndex },
+    });
+    const left = [list(4n, 10)];
+    const network = answering(() => Promise.resolve(left.shift() ?? list(5n, 12)));
+    const state = await new DataDirectory().open(JOINING, network);
+    expect(state.memberId).toBe(5n);
+    await closeState(state);
   });
 
   test('is not to vote at first where it founded the cluster', async () => {
@@ -280,8 +293,8 @@ describe('joining a cluster', () => {
   });
 
   test('is refused where there are more learners than the flags allow', async () => {
-    const learners = others.map((other) => ({ ...other, isLearner: true }));
-    const network = answering(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), ...learners] }));
+    const members = [member(5n, ''), ...others].map((each) => ({ ...each, isLearner: each.id !== 2n }));
+    const network = answering(() => Promise.resolve({ clusterId: 77n, members }));
     expect(await failure(new DataDirectory().open(JOINING, network))).toBe('too many learner members in cluster: 2');
     const allowed = await new DataDirectory().open([...JOINING, '--max-learners=2'], network);
     await closeState(allowed);

@@ -1,6 +1,11 @@
 /** What a member notes about a lost log, for its next start. */
 import { expect, test } from 'vitest';
-import { markRejoining, rejoiningMark, removeRejoiningMark } from '../../../src/embed/rejoining-mark.ts';
+import {
+  markRejoining,
+  markRolledBack,
+  rejoiningMark,
+  removeRejoiningMark,
+} from '../../../src/embed/rejoining-mark.ts';
 import { DATA_DIR, DataDirectory } from './data-directory.ts';
 
 test.each([
@@ -16,4 +21,11 @@ test.each([
   expect(rejoiningMark(files, DATA_DIR)).toMatchObject({ isCertain: true, ...who });
   removeRejoiningMark(files, DATA_DIR);
   expect(rejoiningMark(files, DATA_DIR)).toBeUndefined();
+});
+
+test('a rollback is recorded with its term, and without a role', () => {
+  const { files } = new DataDirectory();
+  markRolledBack(files, DATA_DIR, 7);
+  const expected = { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: 7 };
+  expect(rejoiningMark(files, DATA_DIR)).toEqual(expected);
 });

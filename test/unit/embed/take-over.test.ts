@@ -40,6 +40,7 @@ class Process {
       ...NO_PEERS,
       transport: (self) => ({
         ...NO_PEERS.transport(self),
+        peers: () => [2n],
         start: (handler) => (made.handler = handler),
         send: (messages) => void made.process?.sent.push(...messages),
       }),

@@ -1,0 +1,78 @@
+/** Keeps the file `member/rejoining` in step with Raft, and finds the role of a member whose disk was rolled back. */
+import type { Cluster } from '../membership/cluster.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { FileSystem } from '../ports/file-system.ts';
+import type { Logger } from '../ports/logger.ts';
+import type { Raft } from '../raft/raft.ts';
+import type { RejoiningOptions } from '../raft/types.ts';
+import { roleOf } from '../server/peers/known-members.ts';
+import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
+import { markRolledBack, removeRejoiningMark } from './rejoining-mark.ts';
+
+const RETRY_MS = 200;
+
+export interface RejoiningWatchDeps {
+  readonly raft: Raft;
+  readonly files: FileSystem;
+  readonly dataDir: string;
+  readonly cluster: Pick<Cluster, 'members'>;
+  readonly transport: Pick<PeerTransport, 'remoteUrls'>;
+  readonly calls: Pick<PeerCalls, 'members'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class RejoiningWatch {
+  readonly #deps: RejoiningWatchDeps;
+  #isMarked: boolean;
+  /** The disk was rolled back, and no peer has reported this member's role since. The role is not stored. */
+  #needsRole: boolean;
+  /** Monotonic time of the next request for the role; Infinity while one is in flight. */
+  #nextRequestMs = 0;
+
+  constructor(deps: RejoiningWatchDeps, mark: RejoiningOptions | undefined) {
+    this.#deps = deps;
+    this.#isMarked = mark !== undefined;
+    this.#needsRole = mark?.rollbackTerm !== undefined;
+  }
+
+  /** See RaftOptions.onRollback. */
+  recordRollback(term: number): void {
+    const { files, dataDir, logger, raft } = this.#deps;
+    markRolledBack(files, dataDir, term);
+    this.#isMarked = true;
+    this.#needsRole = true;
+    logger.warn(
+      'the data directory was rolled back and lacks entries that this member acknowledged: it does not vote until it has caught up',
+      { member: raft.id.toString(16), term, lastIndex: raft.lastIndex },
+    );
+  }
+
+  /** Call for each Raft message: its sender may be the only current member that this one can ask. */
+  heardFrom(id: bigint): void {
+    if (this.#needsRole && this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(id);
+  }
+
+  /** Removes the mark once the lost log is back and durable. Call after entries were applied or a snapshot was stored. */
+  look(): void {
+    const { raft, files, dataDir } = this.#deps;
+    if (!this.#isMarked || raft.isRejoining) return;
+    this.#isMarked = false;
+    this.#needsRole = false;
+    removeRejoiningMark(files, dataDir);
+  }
+
+  async #requestRole(sender: bigint): Promise<void> {
+    const { raft, cluster, transport, calls, clock } = this.#deps;
+    this.#nextRequestMs = Infinity;
+    const known = cluster.members().filter(({ id }) => id !== raft.id);
+    const urls = [...known.map(({ peerURLs }) => peerURLs), transport.remoteUrls(sender) ?? []];
+    const outcomes = await Promise.all(urls.map((each) => calls.members(each).catch(() => undefined)));
+    this.#nextRequestMs = clock.monotonicMs() + RETRY_MS;
+    const responses = outcomes.filter((response) => response !== undefined);
+    const self = responses.flatMap(({ members }) => members).find(({ id }) => id === raft.id);
+    if (self === undefined || !this.#needsRole) return;
+    this.#needsRole = false;
+    raft.setRejoiningRole(roleOf(self, responses));
+  }
+}

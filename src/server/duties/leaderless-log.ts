@@ -1,0 +1,68 @@
+/** Logs why a member has heard from no leader for a while. Raft itself is silent on a member that cannot campaign. */
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import { isVoter } from '../../raft/configuration.ts';
+import { quorumSize } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { PeerTransport } from '../peers/peer-transport.ts';
+
+/** In election timeouts. An ordinary election is over before the first line. */
+const FIRST_LINE_AFTER = 5;
+const NEXT_LINE_AFTER = 30;
+
+export interface LeaderlessLogDeps {
+  readonly raft: Pick<Raft, 'awaitsSnapshot' | 'configuration' | 'hearsLeader' | 'id' | 'isRejoining' | 'term'>;
+  readonly transport: Pick<PeerTransport, 'peers' | 'problemWith'>;
+  readonly electionMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class LeaderlessLog {
+  readonly #deps: LeaderlessLogDeps;
+  /** Consecutive checks, one per election timeout, that found no leader. */
+  #checks = 0;
+  #cancel: (() => void) | undefined;
+
+  constructor(deps: LeaderlessLogDeps) {
+    this.#deps = deps;
+  }
+
+  start(): void {
+    const { raft, clock, electionMs } = this.#deps;
+    this.#cancel = clock.after(electionMs, () => {
+      this.#checks = raft.hearsLeader ? 0 : this.#checks + 1;
+      if (this.#checks % NEXT_LINE_AFTER === FIRST_LINE_AFTER) this.#log();
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+
+  #log(): void {
+    const { raft, transport, electionMs, logger } = this.#deps;
+    const peers = transport.peers().map((id) => [id.toString(16), transport.problemWith(id) ?? 'connected'] as const);
+    logger.warn('this member hears from no leader', {
+      reason: this.#reason(),
+      peers: Object.fromEntries(peers),
+      term: raft.term,
+      seconds: (this.#checks * electionMs) / 1000,
+    });
+  }
+
+  #reason(): string {
+    const { raft, transport } = this.#deps;
+    const { configuration } = raft;
+    if (raft.term === 0) return 'no leader has contacted it since it started without data';
+    if (raft.isRejoining) return 'it has not caught up, and waits for the other voters to elect a leader';
+    if (raft.awaitsSnapshot) return 'it cannot campaign while it installs a snapshot';
+    if (!isVoter(configuration, raft.id)) return 'it is not a voter, and waits for the voters to elect a leader';
+    const { voters } = configuration;
+    const reachable = [...voters].filter((id) => id === raft.id || transport.problemWith(id) === undefined).length;
+    const quorum = quorumSize(voters.size);
+    if (reachable < quorum) return `it reaches ${reachable} of ${voters.size} voters, and a quorum is ${quorum}`;
+    return 'a quorum of voters is connected but elects no leader: see the logs of the other members';
+  }
+}

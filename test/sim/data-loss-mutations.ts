@@ -1,0 +1,45 @@
+/** Mistakes in what protects a cluster from a member that lost data. */
+import type { SourceMutation } from './source-mutations.ts';
+
+function mutation(name: string, file: string, before: string, after: string): SourceMutation {
+  return { name, edits: [{ file, before, after }] };
+}
+
+export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
+  mutation(
+    'a first member that bootstrapped again follows the leader of the real cluster',
+    'src/server/peers/history-guard.ts',
+    'if (this.#isKnown(from)) return this.#matchesLog(message);',
+    'if (from > 0n) return true;',
+  ),
+  mutation(
+    'a diverged member serves again after a restart',
+    'src/embed/history-conflict.ts',
+    'if (!directory.files.exists(path)) return;',
+    'if (path.length > 0) return;',
+  ),
+  mutation(
+    'a lagging member takes a new leader for one of another history',
+    'src/server/peers/history-guard.ts',
+    '(await succeeds(node.linearizable()))',
+    'true',
+  ),
+  mutation(
+    'a member that joins votes before its peers confirm that it has never run',
+    'src/embed/join-cluster.ts',
+    'const isNew = await isConfirmedNew(check, found, deps);',
+    'const isNew = true;',
+  ),
+  mutation(
+    'a member that was rolled back does not notice',
+    'src/raft/rejoining.ts',
+    'if (state.rejoining !== undefined || !countsOnWhatIsLost(state, message)) return;',
+    'if (state.newcomer === undefined || !countsOnWhatIsLost(state, message)) return;',
+  ),
+  mutation(
+    'a rollback is noticed only where the log is too short',
+    'src/raft/acknowledged.ts',
+    'return commit > (acknowledged.mayHaveSent ? log.lastIndex : 0);',
+    'return commit > log.lastIndex;\n  if (type >= 0) return false;',
+  ),
+];
