@@ -21,6 +21,8 @@ export interface ClusterOptions {
   readonly flags?: readonly string[];
   /** The first member's data is on a volume that can be filled, where one can be had. */
   readonly smallVolume?: boolean;
+  /** Members talk to each other over TLS, with certificates that they generate. */
+  readonly peerTls?: boolean | undefined;
 }
 
 /** How long a member may take until it serves: it does not while there is no leader. */
@@ -98,7 +100,9 @@ export class FaultCluster {
   async prepare(): Promise<Member> {
     const name = `m${++this.#names}`;
     const lookup = (): number | undefined => this.members.find((member) => member.name === name)?.server?.pid;
-    const address = await this.network.place(name, lookup);
+    const placed = await this.network.place(name, lookup);
+    const secured = (url: string): string => (this.options.peerTls === true ? url.replace('http:', 'https:') : url);
+    const address = { ...placed, peerUrl: secured(placed.peerUrl), listenPeerUrl: secured(placed.listenPeerUrl) };
     const dataDir = join(this.#root, name);
     const volume = this.options.smallVolume === true && this.#names === 1 ? SmallVolume.mount(dataDir) : undefined;
     return new Member(name, address, volume === undefined ? dataDir : join(dataDir, 'data'), volume);
@@ -128,6 +132,7 @@ export class FaultCluster {
         `--initial-cluster-state=${state}`,
         `--heartbeat-interval=${heartbeatMs}`,
         `--election-timeout=${electionMs}`,
+        ...(this.options.peerTls === true ? ['--peer-auto-tls'] : []),
         ...flags,
       ],
     });

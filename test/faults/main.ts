@@ -2,7 +2,7 @@
  * Faults against real clusters, round after round.
  *
  *   node test/faults/main.ts --rounds 20 --seed 1 [--round 7] [--members 3|5] [--only fault,fault] [--target quorate|etcd]
- *     [--network proxy|namespaces] [--heartbeat-interval 100] [--election-timeout 1000] [--keep-going] [--verbose]
+ *     [--network proxy|namespaces] [--peer-tls] [--heartbeat-interval 100] [--election-timeout 1000] [--keep-going] [--verbose]
  *   node test/faults/main.ts --operators --rounds 10 --seed 1 [--round 7] [--megabytes 200] [--steps 4] [--keep-going] [--verbose]
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -28,6 +28,7 @@ const { values } = parseArgs({
     only: { type: 'string' },
     target: { type: 'string', default: 'quorate' },
     network: { type: 'string', default: 'proxy' },
+    'peer-tls': { type: 'boolean', default: false },
     'heartbeat-interval': { type: 'string', default: '100' },
     'election-timeout': { type: 'string', default: '1000' },
     'keep-going': { type: 'boolean', default: false },
@@ -102,6 +103,7 @@ async function runOne(round: number, faults: ReturnType<typeof choose>): Promise
       kind,
       members,
       network: (random) => (usesNamespaces ? new NamespaceNetwork() : new ProxyNetwork(random)),
+      peerTls: values['peer-tls'],
       heartbeatMs: Number(values['heartbeat-interval']),
       electionMs: Number(values['election-timeout']),
       directory,

@@ -26,6 +26,7 @@ export interface RoundOptions {
   readonly network: (random: SeededRandom) => Network;
   readonly heartbeatMs: number;
   readonly electionMs: number;
+  readonly peerTls?: boolean | undefined;
   /** Logs, and if it fails the history. */
   readonly directory: string;
 }

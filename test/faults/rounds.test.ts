@@ -21,10 +21,14 @@ function plan(round: number, ...names: string[]): RoundPlan {
   return planRound(SEED, round, names.map(faultNamed), names.length);
 }
 
-async function run(roundPlan: RoundPlan, network: (random: SeededRandom) => Network): Promise<RoundReport> {
+async function run(
+  roundPlan: RoundPlan,
+  network: (random: SeededRandom) => Network,
+  peerTls = false,
+): Promise<RoundReport> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-faults-test-'));
   const options = { kind: 'quorate', members: 3, network, heartbeatMs: 100, electionMs: 1000, directory } as const;
-  const report = await runRound(roundPlan, options).catch((error: unknown) => {
+  const report = await runRound(roundPlan, { ...options, peerTls }).catch((error: unknown) => {
     throw new Error(`everything about it is in ${directory}`, { cause: error });
   });
   console.info(report.notes.join('\n'), JSON.stringify(report.checked));
@@ -56,6 +60,10 @@ describe('three members', { timeout: 120_000 }, () => {
     // On a busy machine there are fewer.
     expect(report.checked['compactions']).toBeGreaterThan(2);
     expect(report.checked['past']).toBeGreaterThan(10);
+  });
+
+  test('a member that is added again at its address, with peer TLS behind proxies', async () => {
+    expectWork(await run(plan(1, 'readd-member'), (random) => new ProxyNetwork(random), true));
   });
 
   const reason = namespacesMissing();

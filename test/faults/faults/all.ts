@@ -11,7 +11,7 @@ import {
   pause,
   rollingRestart,
 } from './process-faults.ts';
-import { replaceMember } from './replace-member.ts';
+import { readdMember, replaceMember } from './replace-member.ts';
 
 export const FAULTS: readonly Fault[] = [
   kill,
@@ -22,6 +22,7 @@ export const FAULTS: readonly Fault[] = [
   handOver,
   rollingRestart,
   replaceMember,
+  readdMember,
   diskFull,
   clockStep,
   isolate,

@@ -1,7 +1,9 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RpcError } from '../../support/raw-client.ts';
 import type { FaultCluster, Member } from '../cluster.ts';
-import { type Fault, others, victim } from './fault.ts';
+import { type Fault, others, type Scene, victim } from './fault.ts';
 
 const PATIENCE_MS = 30_000;
 
@@ -11,24 +13,48 @@ export const replaceMember: Fault = {
   takesMembers: true,
   async make(scene) {
     const { cluster, note } = scene;
-    const lost = await victim(scene);
-    note(`${lost.name} is gone, with its disk`);
-    await cluster.kill(lost);
-    await sleep(cluster.options.electionMs);
-    await ask(cluster, lost, (member) =>
-      member.client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: lost.id }, { timeoutMs: 5000 }),
-    );
+    const lost = await removeVictim(scene);
     await cluster.drop(lost);
     const fresh = await cluster.prepare();
-    const peerURLs = [fresh.address.peerUrl];
-    await ask(cluster, lost, (member) =>
-      member.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs }, { timeoutMs: 5000 }),
-    );
+    await add(cluster, fresh);
     cluster.members.push(fresh);
     note(`${fresh.name} joins`);
     await cluster.launch(fresh, 'existing');
   },
 };
+
+/** Likewise, but the new member has the old one's address, and starts the moment that it is added. */
+export const readdMember: Fault = {
+  name: 'readd-member',
+  takesMembers: true,
+  async make(scene) {
+    const { cluster, note } = scene;
+    const member = await removeVictim(scene);
+    await rm(join(member.dataDir, 'member'), { recursive: true });
+    await add(cluster, member);
+    note(`${member.name} joins again`);
+    await cluster.launch(member, 'existing');
+  },
+};
+
+async function removeVictim(scene: Scene): Promise<Member> {
+  const { cluster, note } = scene;
+  const lost = await victim(scene);
+  note(`${lost.name} is gone, with its disk`);
+  await cluster.kill(lost);
+  await sleep(cluster.options.electionMs);
+  await ask(cluster, lost, (member) =>
+    member.client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: lost.id }, { timeoutMs: 5000 }),
+  );
+  return lost;
+}
+
+function add(cluster: FaultCluster, added: Member): Promise<void> {
+  const peerURLs = [added.address.peerUrl];
+  return ask(cluster, added, (member) =>
+    member.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs }, { timeoutMs: 5000 }),
+  );
+}
 
 /** Asks one after the other until one has done it; that it was done already is as good. */
 async function ask(cluster: FaultCluster, lost: Member, call: (member: Member) => Promise<unknown>): Promise<void> {
