@@ -32,13 +32,13 @@ export class DamagedObject extends SealError {
   }
 }
 
-/** `onProgress`: called for each listed object. */
+/** `onProgress`: called for each listed object, and for each page of a bucket's listing. */
 export async function listBackup(
   { store, signal }: Omit<BackupSource, 'key'>,
   onProgress?: () => void,
 ): Promise<Generation[]> {
   const objects = [];
-  for await (const object of store.list('', { signal })) {
+  for await (const object of store.list('', { signal, onProgress })) {
     objects.push(object);
     onProgress?.();
   }
