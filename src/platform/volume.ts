@@ -3,7 +3,7 @@ import { statfs, statfsSync, type StatsFs } from 'node:fs';
 import type { VolumeSpace } from '../ports/volume.ts';
 
 const POLL_MS = 100;
-/** Polling ends after this many polls without a caller. A running member asks every second. */
+/** Polling ends after this many polls without a caller. A running member asks every second (VolumeGuard.refresh). */
 const UNASKED_POLLS_MAX = 50;
 
 interface Polled {

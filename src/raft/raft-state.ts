@@ -255,7 +255,9 @@ export class RaftState {
       case MessageType.MsgVote:
         return true;
       // Whose proposals are carried out has followed a leader, and must know that after a crash.
+      // A stalled member knows it from an elected leader's entry in its log, and would hold the proposal until long after its timeout.
       case MessageType.MsgProp:
+        if (this.diskHealth === 'stalled' && (this.log.termAt(this.log.durable) ?? 0) > 1) return false;
         return this.durability.term < this.term;
       default:
         return this.role === 'leader' && this.durability.term < this.term;

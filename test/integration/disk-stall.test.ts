@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, it, type ExpectStatic, type TestContext } from 'vitest';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../support/faulty-disk.ts';
-import { http } from '../support/http.ts';
+import { http, type HttpAnswer } from '../support/http.ts';
 import { sample, sampleSum, scrape } from '../support/metrics.ts';
 import { promqlUse } from '../support/promql.ts';
 import type { RawClient } from '../support/raw-client.ts';
@@ -20,6 +20,7 @@ const FREEZE_MS = 1000 * Number(process.env['FREEZE_SECONDS'] ?? 0);
 const FAILOVER_MS = 5000;
 /** Longer than the stall timeout and a leadership transfer. */
 const OBSERVE_MS = 5000;
+const IDLE_MS = 7000;
 const LEASE_SECONDS = 3;
 const UNAVAILABLE = { code: 14 };
 const STALLED = { ...UNAVAILABLE, message: 'etcdserver: the disk of this member is stalled, use another endpoint' };
@@ -81,23 +82,55 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     },
   );
 
+  it('of five members, the leader’s database and a follower’s WAL hang: a healthy one leads', async (context) => {
+    const { cluster, disks } = await start(context, 5);
+    const leader = await cluster.leader();
+    const [follower, ...healthy] = (await cluster.followers()) as [ClusterMember, ...ClusterMember[]];
+    const writer = write(context, 'k/', healthy);
+    const thaws = [disks.inject(leader.name, 'database'), disks.inject(follower.name, 'wal')];
+    await until('another leader', async () => (await cluster.leader()) !== leader);
+    context.expect(healthy).toContain(await cluster.leader());
+    await expectStalled(context.expect, leader, 'database');
+    await expectStalled(context.expect, follower, 'wal');
+    for (const thaw of thaws) thaw();
+    for (const member of [leader, follower]) {
+      await expectRecovery(context.expect, member);
+      context.expect(await writer.missing(member.client)).toEqual([]);
+    }
+  });
+
   it.concurrent(
-    'of five members, the leader’s database and a follower’s WAL hang: a healthy one leads',
+    'a follower’s and a learner’s disks hang: their waiting clients move on, and SIGTERM works',
     async (context) => {
-      const { cluster, disks } = await start(context, 5);
+      const { expect } = context;
+      const { cluster, disks } = await start(context, 3, ['--strict-reconfig-check=false']);
       const leader = await cluster.leader();
-      const [follower, ...healthy] = (await cluster.followers()) as [ClusterMember, ...ClusterMember[]];
-      const writer = write(context, 'k/', healthy);
-      const thaws = [disks.inject(leader.name, 'database'), disks.inject(follower.name, 'wal')];
-      await until('another leader', async () => (await cluster.leader()) !== leader);
-      context.expect(healthy).toContain(await cluster.leader());
-      await expectStalled(context.expect, leader, 'database');
-      await expectStalled(context.expect, follower, 'wal');
-      for (const thaw of thaws) thaw();
-      for (const member of [leader, follower]) {
-        await expectRecovery(context.expect, member);
-        context.expect(await writer.missing(member.client)).toEqual([]);
-      }
+      const [follower] = (await cluster.followers()) as [ClusterMember];
+      const peerUrl = await cluster.newPeerUrl();
+      const added = await gateway(leader, 'cluster/member/add', { peerURLs: [peerUrl], isLearner: true });
+      expect(added.status).toBe(200);
+      const learner = await cluster.join('quorate', peerUrl, disks.dataDir);
+      const { raftTerm } = await leader.client.status();
+      const waiters = async (): Promise<number> =>
+        (await leader.client.range({ key: 'l/', range_end: 'l0' })).kvs.length;
+      const lock = { name: btoa('l') };
+      await gateway(leader, 'lock/lock', lock);
+      const waiting = gateway(follower, 'lock/lock', lock);
+      await until('a second client waits for the lock', async () => (await waiters()) === 2);
+      write(context, 'k/', [leader]);
+      const thaw = disks.inject(follower.name, 'hung');
+      disks.inject(learner.name, 'hung');
+      expect((await waiting).status).toBe(503);
+      await expectStalled(expect, follower, 'wal');
+      await until('the learner notices', async () => (await stalls(learner)) === 1);
+      await expect(learner.client.range({ key: 'k', serializable: true })).rejects.toMatchObject(STALLED);
+      learner.server.signal('SIGTERM');
+      await learner.server.exited();
+      thaw();
+      await expectRecovery(expect, follower);
+      // The client may have taken its place in the queue again through another member.
+      expect(await waiters()).toBe(2);
+      expect((await leader.client.status()).raftTerm).toBe(raftTerm);
     },
   );
 
@@ -106,6 +139,8 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     const { cluster, disks } = await start(context, 1);
     const member = await cluster.leader();
     const { stream } = await openWatch(member.client, { key: 'k' });
+    // The first write after an idle time must not make a blocking call either.
+    await sleep(IDLE_MS);
     const thaw = disks.inject(member.name, 'hung');
     const put = member.client.put({ key: 'k', value: 'v' }, { timeoutMs: 20_000 });
     await until('not ready', async () => (await probe(member, '/readyz')) === 503);
@@ -202,6 +237,10 @@ async function keepAlive(context: TestContext, client: RawClient): Promise<() =>
     stopping.abort();
     return ended;
   };
+}
+
+function gateway({ server }: ClusterMember, path: string, request: object): Promise<HttpAnswer> {
+  return http(`${server.clientUrl}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) });
 }
 
 async function probe({ server }: ClusterMember, path: string): Promise<number> {

@@ -34,9 +34,7 @@ export class FaultyDisks {
     return { kind: 'quorate', file: 'env', args: [...variables, file, ...args] };
   }
 
-  dataDir(name: string): string {
-    return join(this.#root, name);
-  }
+  readonly dataDir = (name: string): string => join(this.#root, name);
 
   /** The returned function ends the fault. */
   inject(name: string, fault: DiskFault): () => void {

@@ -81,10 +81,15 @@ export class TestCluster {
   }
 
   /** Starts a member that the cluster was told of already. */
-  async join(kind: ServerKind, peerUrl: string): Promise<ClusterMember> {
+  async join(kind: ServerKind, peerUrl: string, dataDirOf?: (name: string) => string): Promise<ClusterMember> {
     const founder: Founder = { kind, name: `m${++this.#names}`, peerUrl };
     const known = this.members.map(({ name, peerUrl: url }) => ({ name, peerUrl: url }));
-    const member = await this.#start(founder, initialCluster([...known, founder]), 'existing');
+    const member = await this.#start(
+      founder,
+      initialCluster([...known, founder]),
+      'existing',
+      dataDirOf?.(founder.name),
+    );
     this.members.push(member);
     return member;
   }

@@ -1,5 +1,5 @@
 /** v3lockpb.Lock and v3electionpb.Election. */
-import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
+import { Code, diskStalled, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { ElectionService, LockService } from '../../gen/services.ts';
 import {
   decodeCampaignRequest,
@@ -26,6 +26,7 @@ import { drained } from './drained.ts';
 /** Changes of leader that an observer has not taken; beyond, it gets what is current when it does. */
 const OBSERVER_BACKLOG_BYTES = 256 * 1024;
 
+const STALLED = diskStalled().message;
 const STOPPED = etcdError('Stopped').message;
 
 export function registerLock(registry: ServiceRegistry, locks: LockApi): void {
@@ -94,5 +95,5 @@ function withoutCodes(handler: UnaryHandler): UnaryHandler {
 
 /** A call that is cut off, by its client or with the server, is told so: the client may try another member. */
 function isEnd({ code, message }: EtcdError): boolean {
-  return code === Code.Canceled || code === Code.DeadlineExceeded || message === STOPPED;
+  return code === Code.Canceled || code === Code.DeadlineExceeded || message === STOPPED || message === STALLED;
 }

@@ -30,7 +30,7 @@ export interface SpaceKeeperOptions {
 
 export type SpaceKeeperParts = Pick<
   Server,
-  'core' | 'alarms' | 'backend' | 'clock' | 'cluster' | 'limits' | 'logger' | 'memberId' | 'store'
+  'core' | 'alarms' | 'backend' | 'clock' | 'cluster' | 'limits' | 'logger' | 'memberId' | 'store' | 'volumes'
 >;
 
 export class SpaceKeeper {
@@ -50,6 +50,7 @@ export class SpaceKeeper {
   }
 
   start(): void {
+    this.#parts.volumes?.refresh();
     this.#cancel = this.#parts.clock.after(LOOK_MS, () => {
       this.start();
       if (!this.#isBusy) void this.#look();

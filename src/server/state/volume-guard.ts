@@ -76,6 +76,11 @@ export class VolumeGuard {
     return this.#commitBytes + reusableBytes() >= COMMIT_BYTES_MIN + COMMIT_FACTOR * pendingBytes();
   }
 
+  /** Call every second, also without writes: a volume that is not asked for is no longer polled, and the next look at it blocks. */
+  refresh(): void {
+    this.#look();
+  }
+
   #look(): void {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;

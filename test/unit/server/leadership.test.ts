@@ -53,6 +53,15 @@ describe('handing over before the end', () => {
     expect(cluster.member(3).node.isLeader).toBe(true);
   });
 
+  test('passes over a voter whose disk has not stored what is committed', async () => {
+    const cluster = new ClusterRig(3);
+    cluster.member(3).log.isSlow = true;
+    await cluster.elect(1);
+    cluster.member(1).activeSince.set(2n, 500).set(3n, 100);
+    expect(await outcomeOf(handOver(cluster.member(1).server), cluster, 300)).toBe('done');
+    expect(cluster.member(2).node.isLeader).toBe(true);
+  });
+
   test('is nothing to wait for without others, or where another leads', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
