@@ -1,4 +1,5 @@
 /** `quorate health`: asks a server whether it is ready. For health checks of containers, in which there is no other program. */
+import { redactUrl } from '../base/redact-url.ts';
 import { messageOf } from '../base/thrown.ts';
 import { readFileSync } from 'node:fs';
 import { request as requestHttp } from 'node:http';
@@ -36,7 +37,12 @@ interface Question {
 /** The server at a URL; one without a path is asked for /readyz. */
 export function healthAt(url: string): Promise<HealthAnswer> {
   const target = splitZone(url);
-  const { origin, pathname } = new URL(target.url);
+  const parsed = URL.parse(target.url);
+  if (parsed === null || !['http:', 'https:'].includes(parsed.protocol)) {
+    const text = `invalid value ${JSON.stringify(redactUrl(url))} for --url: use a URL such as http://127.0.0.1:2379`;
+    return Promise.resolve({ isHealthy: false, text });
+  }
+  const { origin, pathname } = parsed;
   return ask({ ...target, url: `${origin}${pathname === '/' ? PATH : pathname}` });
 }
 

@@ -5,8 +5,10 @@
 import { redactUrlsIn } from '../base/redact-url.ts';
 import { messageOf } from '../base/thrown.ts';
 import type { CommandModule } from 'yargs';
+import { unknownCommand } from '../config/commands.ts';
+import { helpText } from '../config/help.ts';
 import type { DirectoryAccess } from '../ports/directory-access.ts';
-import { DATA_COMMANDS, SUBCOMMANDS, type Output } from './subcommands.ts';
+import { DATA_COMMANDS, isSubcommand, SUBCOMMANDS, type Output } from './subcommands.ts';
 
 /** Runs the subcommand that `argv` starts with (see isSubcommand) and resolves to the exit code. */
 export async function runSubcommand(
@@ -14,6 +16,7 @@ export async function runSubcommand(
   output: Output,
   access: () => Promise<DirectoryAccess>,
 ): Promise<number> {
+  if (argv[0] === 'help') return help(argv.slice(1), output, access);
   const { default: yargs } = await import('yargs');
   let exitCode = 0;
   const modules = SUBCOMMANDS.map((subcommand): CommandModule => ({
@@ -44,4 +47,17 @@ export async function runSubcommand(
     return 1;
   }
   return exitCode;
+}
+
+/** `quorate help [command]`. */
+async function help(topic: readonly string[], output: Output, access: () => Promise<DirectoryAccess>): Promise<number> {
+  const [name] = topic;
+  if (name === undefined || name === 'help' || name.startsWith('-')) {
+    output.out(helpText());
+    return 0;
+  }
+  if (isSubcommand(topic))
+    return runSubcommand([...topic.filter((word) => !word.startsWith('-')), '--help'], output, access);
+  output.error(`Error: ${redactUrlsIn(unknownCommand(name))}`);
+  return 1;
 }

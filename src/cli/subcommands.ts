@@ -1,5 +1,7 @@
 /** What the program does besides serving, chosen by the first argument: run-subcommand.ts does it. */
 import type { Options } from 'yargs';
+import { COMMANDS } from '../config/commands.ts';
+import { versionText } from '../config/version.ts';
 
 /** Where a subcommand writes: whole lines, without the line end. */
 export interface Output {
@@ -17,7 +19,7 @@ interface Subcommand {
 
 const HEALTH: Subcommand = {
   name: 'health',
-  description: 'ask a server whether it is ready; exit code 0 if it is',
+  description: COMMANDS.health.description,
   options: {
     url: { type: 'string', default: 'http://127.0.0.1:2379', describe: 'where it listens' },
     'of-process': { type: 'number', describe: 'instead: its process id; the URL is taken from its flags' },
@@ -33,7 +35,7 @@ const HEALTH: Subcommand = {
 
 const KEEP_HISTORY: Subcommand = {
   name: 'keep-history',
-  description: "keep a member's history, and reject peers whose history conflicts with it",
+  description: COMMANDS['keep-history'].description,
   options: {
     'data-dir': { type: 'string', demandOption: true, requiresArg: true, describe: "the member's data directory" },
   },
@@ -41,6 +43,15 @@ const KEEP_HISTORY: Subcommand = {
     const { keepHistoryIn } = await import('./keep-history.ts');
     output.out(keepHistoryIn(String(dataDir)));
     return 0;
+  },
+};
+
+const VERSION: Subcommand = {
+  name: 'version',
+  description: COMMANDS.version.description,
+  run: (output) => {
+    output.out(versionText());
+    return Promise.resolve(0);
   },
 };
 
@@ -53,6 +64,7 @@ const OUT_OF_SCOPE = [
 export const SUBCOMMANDS: readonly Subcommand[] = [
   HEALTH,
   KEEP_HISTORY,
+  VERSION,
   ...OUT_OF_SCOPE.map(({ name, description }): Subcommand => ({
     name,
     description: `(not here) ${description}`,
@@ -68,5 +80,5 @@ export const DATA_COMMANDS: readonly string[] = ['snapshot', 'hashkv', 'inspect'
 
 export function isSubcommand(argv: readonly string[]): boolean {
   const [first = ''] = argv;
-  return DATA_COMMANDS.includes(first) || SUBCOMMANDS.some(({ name }) => name === first);
+  return Object.hasOwn(COMMANDS, first) || SUBCOMMANDS.some(({ name }) => name === first);
 }

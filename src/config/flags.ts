@@ -5,6 +5,7 @@
  * yargs cannot be set up for these rules (it takes `false` in `--pre-vote false` for the value, strips quotes off values, reads
  * on after a positional argument or stops without telling an unknown flag from one), so it only serves the subcommands (src/cli).
  */
+import { unknownCommand } from './commands.ts';
 import { ConfigError } from './config-error.ts';
 import { findOption } from './options.ts';
 import { OptionValues, parseSetting } from './option-values.ts';
@@ -28,6 +29,7 @@ export function parseFlags(argv: readonly string[]): FlagsResult {
   while (next < argv.length) {
     const argument = argv[next++] ?? '';
     if (argument === '--') break;
+    if (next === 1 && !argument.startsWith('-')) throw new ConfigError(unknownCommand(argument));
     if (!argument.startsWith('-') || argument === '-') throw notAFlag(argument);
     const [, name, inline] = FLAG.exec(argument) ?? [];
     if (name === undefined) throw usageError(`bad flag syntax: ${argument}`);
@@ -52,5 +54,5 @@ function usageError(line: string): ConfigError {
 }
 
 function notAFlag(argument: string): ConfigError {
-  return new ConfigError(`'${argument}' is not a valid flag`);
+  return new ConfigError(`'${argument}' is not a valid flag: see 'quorate --help'`);
 }

@@ -1,4 +1,5 @@
-/** The text of --help, from the option table. */
+/** The text of --help, from the command table and the option table. */
+import { COMMANDS } from './commands.ts';
 import type { OptionSpec, Support } from './option-spec.ts';
 import { OPTION_GROUPS } from './options.ts';
 
@@ -18,21 +19,9 @@ const USAGE = `Usage:
   quorate [flags]
     Start the server.
 
-  quorate --version
-    Show the version.
-
-  quorate snapshot save | status | restore
-    Backups, as etcdutl and etcdctl make them (quorate snapshot --help).
-
-  quorate hashkv
-    The hash of a database file.
-
-  quorate health
-    Ask a server whether it is ready.
-
-  quorate -h | --help
-    Show this text.
-
+${Object.entries(COMMANDS)
+  .map(([name, { usage, description }]) => commandHelp(`${name} ${usage}`.trimEnd(), description))
+  .join('\n')}
 Every flag can also be set by an environment variable: ETCD_ and its name in upper case, with _
 for -. With a configuration file (--config-file, YAML or JSON), all other flags and variables are
 ignored. docs/flags.md lists every flag, those of earlier releases too.
@@ -43,6 +32,10 @@ export function helpText(): string {
   return [USAGE, ...groups.map(({ title, options }) => `${title}:\n${options.map(optionHelp).join('')}`)]
     .join('\n')
     .trimEnd();
+}
+
+function commandHelp(usage: string, description: string): string {
+  return `  quorate ${usage}\n${wrap(`${description.charAt(0).toUpperCase()}${description.slice(1)}.`)}\n`;
 }
 
 function optionHelp(spec: OptionSpec): string {

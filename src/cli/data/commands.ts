@@ -1,5 +1,6 @@
 /** `quorate snapshot save|status|restore` and `quorate hashkv`, with the options of etcdctl and etcdutl. */
 import type { Argv, CommandModule, Options } from 'yargs';
+import { COMMANDS } from '../../config/commands.ts';
 import { parseGoDurationMs } from '../../config/go-values.ts';
 import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
@@ -44,19 +45,14 @@ export function dataCommands(
   ];
   const snapshot: CommandModule = {
     command: 'snapshot',
-    describe: 'save, look at and restore snapshots',
+    describe: COMMANDS.snapshot.description,
     builder: (yargs: Argv) => {
       for (const module of snapshots) yargs.command(module);
       return yargs.demandCommand(1, 'snapshot: save, status or restore?').strict();
     },
     handler: () => {},
   };
-  const hash = make(
-    'hashkv <filename>',
-    'the hash of the keys and their history in a snapshot file',
-    HASH_OPTIONS,
-    hashKv,
-  );
+  const hash = make('hashkv <filename>', COMMANDS.hashkv.description, HASH_OPTIONS, hashKv);
   return [snapshot, hash, inspection(output, access, ended)];
 }
 
@@ -67,7 +63,7 @@ function inspection(
 ): CommandModule {
   return {
     command: 'inspect <directories..>',
-    describe: 'compare data directories that nobody serves: which one is the newest',
+    describe: COMMANDS.inspect.description,
     builder: (yargs) =>
       yargs
         .positional('directories', { type: 'string', array: true, demandOption: true })

@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { runSubcommand } from '../../../src/cli/run-subcommand.ts';
-import { isSubcommand } from '../../../src/cli/subcommands.ts';
+import { DATA_COMMANDS, isSubcommand, SUBCOMMANDS } from '../../../src/cli/subcommands.ts';
+import { COMMANDS } from '../../../src/config/commands.ts';
+import { helpText } from '../../../src/config/help.ts';
+import { versionText } from '../../../src/config/version.ts';
 
 async function run(...argv: string[]): Promise<{ exitCode: number; out: string[]; errors: string[] }> {
   const out: string[] = [];
@@ -34,6 +37,45 @@ describe('subcommands', () => {
     expect(errors[0]).toContain(`'${name}': etcd's`);
     expect(errors[0]).toContain('is not part of quorate');
   });
+
+  test('are all listed by `quorate help`, and each listed one has its own help', async () => {
+    expect(await run('help')).toEqual({ exitCode: 0, out: [helpText()], errors: [] });
+    const offered = SUBCOMMANDS.filter(({ description }) => !description.startsWith('(not here)'));
+    const names = [...DATA_COMMANDS, ...offered.map(({ name }) => name)];
+    expect(Object.keys(COMMANDS).sort()).toEqual([...names, 'help'].sort());
+    for (const name of names) {
+      expect(helpText()).toContain(`\n  quorate ${name}`);
+      expect(await run('help', name)).toEqual({
+        exitCode: 0,
+        out: [expect.stringContaining(`quorate ${name}`)],
+        errors: [],
+      });
+    }
+    expect((await run('help', 'snapshot', 'save')).out[0]).toContain('--endpoints');
+  });
+
+  test('help for a mistyped command is a suggestion', async () => {
+    expect(await run('help', 'inspct')).toEqual({
+      exitCode: 1,
+      out: [],
+      errors: [expect.stringContaining("did you mean 'quorate inspect'?")],
+    });
+  });
+
+  test('version prints what --version prints', async () => {
+    expect(await run('version')).toEqual({ exitCode: 0, out: [versionText()], errors: [] });
+  });
+
+  test.each(['127.0.0.1:2379', 'localhost:2379', 'ftp://127.0.0.1'])(
+    'health --url %s names flag and value',
+    async (url) => {
+      expect(await run('health', '--url', url)).toEqual({
+        exitCode: 1,
+        out: [],
+        errors: [`invalid value "${url}" for --url: use a URL such as http://127.0.0.1:2379`],
+      });
+    },
+  );
 
   test('have help', async () => {
     const { exitCode, out, errors } = await run('gateway', '--help');

@@ -21,7 +21,10 @@ describe('the forms of a flag', () => {
     expect(config('--unsafe-no-fsync').unsafeNoFsync).toBe(true);
     expect(config('--unsafe-no-fsync=false').unsafeNoFsync).toBe(false);
     expect(config('-unsafe-no-fsync --name x')).toMatchObject({ unsafeNoFsync: true, name: 'x' });
-    expect(failure('--unsafe-no-fsync false')).toMatchObject({ line: "'false' is not a valid flag", exitCode: 1 });
+    expect(failure('--unsafe-no-fsync false')).toMatchObject({
+      line: "'false' is not a valid flag: see 'quorate --help'",
+      exitCode: 1,
+    });
   });
 
   test('the last one wins', () => {
@@ -35,7 +38,7 @@ describe('the forms of a flag', () => {
 
   test('-- ends the flags', () => {
     expect(config(['--name=x', '--']).name).toBe('x');
-    expect(failure(['--', '--name=x']).line).toBe("'--name=x' is not a valid flag");
+    expect(failure(['--', '--name=x']).line).toBe("'--name=x' is not a valid flag: see 'quorate --help'");
   });
 });
 
@@ -51,9 +54,9 @@ describe('errors', () => {
     ['--=x', 'bad flag syntax: --=x', 2],
     ['-=x', 'bad flag syntax: -=x', 2],
     ['--name', 'flag --name needs a value', 2],
-    ['foo', "'foo' is not a valid flag", 1],
-    ['--name x foo --nope', "'foo' is not a valid flag", 1],
-    ['-', "'-' is not a valid flag", 1],
+    ['foo', "'foo' is not a valid flag or command: see 'quorate --help'", 1],
+    ['--name x foo --nope', "'foo' is not a valid flag: see 'quorate --help'", 1],
+    ['-', "'-' is not a valid flag: see 'quorate --help'", 1],
   ])('%s', (flags, line, exitCode) => expect(failure(flags)).toEqual({ kind: 'error', line, exitCode }));
 
   test.each([
@@ -81,7 +84,7 @@ describe('errors', () => {
   test('every error is one line', () => {
     expect(failure(['--log-level=x\ny']).line).not.toContain('\n');
     expect(failure(['--x\r\n y']).line).toBe('unknown flag --x y');
-    expect(failure(['a\nb']).line).toBe("'a b' is not a valid flag");
+    expect(failure(['a\nb']).line).toBe("'a b' is not a valid flag or command: see 'quorate --help'");
   });
 });
 
@@ -96,7 +99,7 @@ describe('values', () => {
     const flags = '--v --vv=9 --force --config=x --snapshot --cluster-active-size=abc --test-me';
     expect(failure(flags).line).toBe('unknown flag --test-me');
     expect(parse(flags.replace(' --test-me', ''))).toMatchObject({ kind: 'run', warnings: [] });
-    expect(failure('--config foo').line).toBe("'foo' is not a valid flag");
+    expect(failure('--config foo').line).toBe("'foo' is not a valid flag: see 'quorate --help'");
   });
 });
 
@@ -165,6 +168,19 @@ describe('former names', () => {
   });
 });
 
+test.each([
+  ['restroe', 'restore'],
+  ['backup', 'backups'],
+  ['Health', 'health'],
+  ['hlep', 'help'],
+  ['keephistory', 'keep-history'],
+])('the mistyped command %s gets the suggestion %s', (word, command) => {
+  expect(failure([word, '--from', 'x'])).toMatchObject({
+    line: `'${word}' is not a valid flag or command: did you mean 'quorate ${command}'? Otherwise see 'quorate --help'`,
+    exitCode: 1,
+  });
+});
+
 describe('--help and --version', () => {
   test.each(['-h', '--help', '--help=false', '-help', '--name x -h --nope'])('%s prints the help', (flags) => {
     const text: unknown = expect.stringContaining("--listen-client-urls 'http://localhost:2379'");
@@ -187,6 +203,6 @@ describe('--help and --version', () => {
     const result = parse('--version --cert-file=x --config-file=/nonexistent', { ETCD_HEARTBEAT_INTERVAL: 'x' });
     expect(result.kind).toBe('print');
     expect(parse('--version=false').kind).toBe('run');
-    expect(failure('--version foo').line).toBe("'foo' is not a valid flag");
+    expect(failure('--version foo').line).toBe("'foo' is not a valid flag: see 'quorate --help'");
   });
 });

@@ -1,0 +1,60 @@
+/** The command table. --help, the dispatch in src/cli and the suggestion for a mistyped command all read it. */
+
+interface Command {
+  /** What follows the name in --help. */
+  readonly usage: string;
+  readonly description: string;
+}
+
+export const COMMANDS = {
+  health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
+  snapshot: { usage: 'save | status | restore <file>', description: 'save, examine or restore a snapshot file' },
+  hashkv: { usage: '<file>', description: 'print the hash of the keys and their history in a snapshot file' },
+  backups: { usage: '<url>', description: 'list the restore points of a continuous backup' },
+  restore: {
+    usage: '--from <url>',
+    description: 'create a data directory from a point in time of a continuous backup',
+  },
+  inspect: {
+    usage: '<data-dir>...',
+    description: 'compare the data directories of stopped members to find the newest',
+  },
+  'keep-history': {
+    usage: '--data-dir <data-dir>',
+    description: "keep a member's history, and reject peers whose history conflicts with it",
+  },
+  version: { usage: '', description: 'show the version; the same as --version' },
+  help: { usage: '[command]', description: "show this text (also -h and --help), or a command's options" },
+} as const satisfies Readonly<Record<string, Command>>;
+
+/** The error for a word that stands in the position of a command and is none. Begins as etcd's does. */
+export function unknownCommand(word: string): string {
+  const nearest = nearestCommand(word.toLowerCase());
+  const hint = nearest === undefined ? '' : `did you mean 'quorate ${nearest}'? Otherwise `;
+  return `'${word}' is not a valid flag or command: ${hint}see 'quorate --help'`;
+}
+
+const EDITS_MAX = 2;
+
+function nearestCommand(word: string): string | undefined {
+  const [nearest] = Object.keys(COMMANDS)
+    .filter((name) => Math.abs(name.length - word.length) <= EDITS_MAX)
+    .map((name) => ({ name, edits: editDistance(word, name) }))
+    .filter(({ edits }) => edits <= EDITS_MAX && edits < word.length)
+    .sort((a, b) => a.edits - b.edits);
+  return nearest?.name;
+}
+
+/** Levenshtein distance. */
+function editDistance(a: string, b: string): number {
+  let previous = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 0; i < a.length; i++) {
+    const row = [i + 1];
+    for (let j = 0; j < b.length; j++) {
+      const substitution = (previous[j] ?? 0) + (a[i] === b[j] ? 0 : 1);
+      row.push(Math.min(substitution, (previous[j + 1] ?? 0) + 1, (row[j] ?? 0) + 1));
+    }
+    previous = row;
+  }
+  return previous[b.length] ?? 0;
+}
