@@ -26,7 +26,7 @@ export class BackupsCard {
     this.element.hidden = backups === undefined;
     if (backups === undefined) return;
     const { newest, snapshots, isUnreadable } = backups;
-    const state = newest === undefined ? 'Nothing can be restored yet.' : stateOf(newest, revision, now);
+    const state = newest === undefined ? 'No restore point yet.' : stateOf(newest, revision, now);
     setText(this.#newest, isUnreadable === true ? "The backup cannot be read: the server's log says why." : state);
     const rows = snapshots.map((snapshot) => {
       const taken = new Date(snapshot.seconds * 1000).toISOString().slice(0, 19).replace('T', ' ');
@@ -40,8 +40,8 @@ export class BackupsCard {
 
 /** While nothing is written, an old state is all there is. */
 function stateOf(newest: MomentView, revision: number, now: number): string {
-  if (newest.revision >= revision) return `It holds everything, up to revision ${count(newest.revision)}.`;
-  return `The newest state in it is of revision ${count(newest.revision)}, ${ageOf(newest, now)} ago.`;
+  if (newest.revision >= revision) return `Latest restore point: revision ${count(newest.revision)} (up to date).`;
+  return `Latest restore point: revision ${count(newest.revision)}, ${ageOf(newest, now)} ago.`;
 }
 
 function ageOf({ seconds }: MomentView, now: number): string {

@@ -28,7 +28,7 @@ export class KeyDetail {
   readonly #object = el('dl.facts.object');
   readonly #value = new ValueView();
   readonly #bytes = button('Show the bytes', () => this.#showValue(true));
-  readonly #hidden = el('p.note.muted', {}, 'What a Secret holds is not shown here.');
+  readonly #hidden = el('p.note.muted', {}, 'Secret values are not shown.');
   readonly #rows = el('tbody');
   readonly #more: HTMLElement = el('div.bar');
   readonly #message = el('p.message', { role: 'status' });
@@ -105,8 +105,8 @@ export class KeyDetail {
     this.#hidden.hidden = isDelete || !kv.isSecret;
     this.#value.value = kv.value;
     const facts: [string, string][] = [
-      [isDelete ? 'Deleted at' : 'Modified at', count(kv.modRevision)],
-      ['Created at', isDelete ? NONE : count(kv.createRevision)],
+      [isDelete ? 'Delete revision' : 'Mod revision', count(kv.modRevision)],
+      ['Create revision', isDelete ? NONE : count(kv.createRevision)],
       ['Version', isDelete ? NONE : count(kv.version)],
       ['Lease', kv.lease === 0n ? 'none' : kv.lease.toString(16)],
     ];
@@ -158,10 +158,10 @@ export class KeyDetail {
   }
 
   #offerEarlierLives(before: number): void {
-    this.#offer('Look for earlier lives of the key', async () => {
+    this.#offer('Show earlier generations', async () => {
       const events = await earlierLives(this.#api, this.#key, before, EARLIER_EVENTS_MAX);
       for (const { kv, type } of events) this.#add({ kv, isDelete: type === 'DELETE', readableAt: kv.modRevision });
-      const text = events.length === 0 ? 'Nothing earlier in what is not compacted.' : 'That is all there is.';
+      const text = events.length === 0 ? 'No earlier generations since the last compaction.' : 'End of history.';
       this.#more.replaceChildren(el('span.muted', {}, text));
     });
   }

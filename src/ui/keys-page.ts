@@ -48,7 +48,7 @@ export class KeysPage {
       this.#remember();
       void this.#search();
     });
-    const head = ['Key', 'Version', 'Modified at'].map((name, i) => el(i === 0 ? 'th' : 'th.number', {}, name));
+    const head = ['Key', 'Version', 'Mod revision'].map((name, i) => el(i === 0 ? 'th' : 'th.number', {}, name));
     const list = el(
       'section.card.key-list',
       { 'aria-label': 'Keys' },

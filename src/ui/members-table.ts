@@ -101,7 +101,7 @@ function fillDatabase({ database, meter }: MemberRow, { status }: MemberView): v
   // Free pages of the file are used again, and do not count.
   meter.value = status.dbInUseBytes / quota;
   const used = percent((100 * status.dbInUseBytes) / quota);
-  setTitle(meter, `${bytes(status.dbInUseBytes)} in use, ${used} of what is allowed; ${freeSpace(status)}`);
+  setTitle(meter, `${bytes(status.dbInUseBytes)} in use, ${used} of the quota; ${freeSpace(status)}`);
 }
 
 /** What may still be written before the quota refuses it. */

@@ -120,7 +120,7 @@ function chartsOf(cluster: ClusterView | undefined): ChartOptions[] {
     {
       title: 'Disk latency',
       subtitle: 'p99',
-      lines: [line('fsync', 'log sync', 1), line('commit', 'database commit', 2)],
+      lines: [line('fsync', 'WAL fsync', 1), line('commit', 'backend commit', 2)],
       format: seconds,
       topMin: 0.001,
     },

@@ -163,7 +163,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await expectText(detail.locator('pre'), /^two$/);
     await detail.getByRole('button', { name: 'Hex' }).click();
     await expectText(detail.locator('pre'), /^00000000 {2}74 77 6f .*two$/);
-    await detail.getByRole('button', { name: 'Look for earlier lives' }).click();
+    await detail.getByRole('button', { name: 'Show earlier generations' }).click();
     await expect
       .poll(() => history.locator('.badge').allTextContents(), SOON)
       .toEqual(['PUT', 'PUT', 'PUT', 'DELETE', 'PUT', 'PUT']);
