@@ -69,10 +69,14 @@ function correctMembers(cluster: Cluster, { voters, learners }: ConfState, batch
     const isLearner = learners.includes(member.id);
     const key = utf8Encode(idText(member.id));
     if (!isLearner && !voters.includes(member.id)) {
-      logger.warn("a member in etcd's database is none of the log's: left out", { member: idText(member.id) });
+      logger.warn('dropped a member that is in the bbolt database but not in the Raft configuration', {
+        member: idText(member.id),
+      });
       batch.delete('members', key);
     } else if (isLearner !== member.isLearner) {
-      logger.warn("a member in etcd's database is a learner no longer", { member: idText(member.id) });
+      logger.warn('corrected the learner status of a member in the bbolt database to match the Raft configuration', {
+        member: idText(member.id),
+      });
       batch.put('members', key, encodeMember({ ...member, isLearner }));
     }
   }

@@ -37,9 +37,12 @@ export function keepEtcdOut(parts: AsideParts): void {
   const path = join(dir, ETCDS);
   if (!files.exists(path) || isLeftEmpty(files, path)) return writeWhole(files, path, guardBytes());
   if (isGuard(files, path)) return;
-  logger.warn("an etcd has run on this data directory; the log has all that it wrote, so quorate's database goes on", {
-    path,
-  });
+  logger.warn(
+    'etcd has run on this data directory; its writes are in the WAL and will be applied to the LMDB database',
+    {
+      path,
+    },
+  );
   atOnce(copyAside(parts));
   finishAside(parts);
 }
@@ -79,7 +82,9 @@ export function finishAside(parts: AsideParts): void {
   files.syncDir(dir);
   files.remove(join(dir, MARKER));
   files.syncDir(dir);
-  logger.info("the original of etcd's data is kept; remove it when you do not want to go back", { path: aside });
+  logger.info('kept the original bbolt database and WAL; delete them when you no longer need to roll back', {
+    path: aside,
+  });
 }
 
 /** For data that were made for this member alone, where nobody has to go back to: they take as much room as its database. */

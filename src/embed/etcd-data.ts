@@ -53,7 +53,9 @@ export async function takeEtcdData(parts: EtcdDataParts): Promise<void> {
   const { files, dir } = parts;
   if (files.exists(join(dir, OWN))) return resumeAside(parts);
   if (!files.exists(join(dir, ETCDS))) {
-    throw new Error(`${join(dir, MARKER)} is there, but neither a database of etcd's nor our own`);
+    throw new Error(
+      `found ${join(dir, MARKER)} but neither ${ETCDS} nor ${OWN} beside it: restore this member from a backup, or replace it`,
+    );
   }
   try {
     await importDatabase(parts);
@@ -81,7 +83,7 @@ async function importDatabase(parts: EtcdDataParts): Promise<void> {
   const marks = await inTurns(parts, readMarks(files, walDir));
   const path = databasePath(parts, marks.at(-1)?.index ?? 0);
   const startMs = monotonicMs();
-  logger.info("taking over etcd's data; this happens once", { path, sizeBytes: files.sizeOf(path) });
+  logger.info('converting bbolt database to LMDB', { path, sizeBytes: files.sizeOf(path) });
   const file = files.open(path, 'read');
   try {
     const reader = new DatabaseReader(file);
@@ -98,7 +100,7 @@ async function importDatabase(parts: EtcdDataParts): Promise<void> {
       backend.close();
     }
     files.syncDir(dir);
-    logger.info("made our database of etcd's", { index, tookMs: Math.round(monotonicMs() - startMs) });
+    logger.info('converted bbolt database to LMDB', { index, tookMs: Math.round(monotonicMs() - startMs) });
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
     throw new Error(`the database ${path} is damaged: ${error.message}`, { cause: error });
@@ -185,7 +187,7 @@ function progressLog({ logger, monotonicMs }: EtcdDataParts, startMs: number): F
   return (share) => {
     if (monotonicMs() < nextMs) return;
     nextMs = monotonicMs() + PROGRESS_MS;
-    logger.info("taking over etcd's data", { percent: Math.floor(share * 100) });
+    logger.info('converting bbolt database to LMDB', { percent: Math.floor(share * 100) });
   };
 }
 

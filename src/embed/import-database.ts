@@ -47,7 +47,8 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
     let outcome: Error | 'done' | undefined;
     worker.on('message', (message: ImportMessage) => {
       if ('doneShare' in message) onProgress?.(message.doneShare);
-      else if ('isDone' in message) outcome = message.isDone ? 'done' : new Error('the import was given up');
+      else if ('isDone' in message)
+        outcome = message.isDone ? 'done' : new Error('the conversion of the bbolt database was cancelled');
       else outcome = errorFrom(message);
     });
     worker.on('error', (error) => {
@@ -57,7 +58,7 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
     worker.on('exit', () => {
       signal?.removeEventListener('abort', cancel);
       if (outcome === 'done') resolve();
-      else reject(outcome ?? new Error('the thread of the import ended early'));
+      else reject(outcome ?? new Error('the worker thread that converts the bbolt database exited early'));
     });
   });
 }

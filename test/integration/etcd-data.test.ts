@@ -64,7 +64,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
       expect(header.member_id).toBe(ID);
     });
     const log = quorate.logTail(1000);
-    expect(log).toContain("the original of etcd's data is kept");
+    expect(log).toContain('kept the original bbolt database');
     expect(readdirSync(join(dataDir, 'member', 'snap')).filter((name) => !name.startsWith('quorate.mdb'))).toEqual([
       'db',
     ]);
@@ -76,7 +76,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
       const after = await readEverything(client);
       expect([after.revision, after.alarms]).toEqual([before.revision + 1n, []]);
     });
-    expect(quorate.logTail(1000)).not.toContain("taking over etcd's data");
+    expect(quorate.logTail(1000)).not.toContain('converting bbolt database to LMDB');
     await quorate.stop();
 
     // No etcd starts on what quorate goes on with.
