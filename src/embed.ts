@@ -82,13 +82,13 @@ function ignore(): void {}
 
 async function openServer(config: ServerConfig, parts: StartParts, opened: Opened): Promise<RunningServer> {
   const { logger, onFatal } = parts;
-  logSettings(logger.child('embed.ts'), config);
+  logSettings(logger.child('server'), config);
   const clock = new NodeClock();
   const registry = new MetricRegistry();
   const metrics = createEtcdMetrics(registry);
   const stopMeasuring = registerProcessMetrics(registry);
   opened.push(stopMeasuring);
-  const listenerLogger = logger.child('rpc/client-listener.ts');
+  const listenerLogger = logger.child('listener');
   const names = new NameLookup();
   const tls = await secureEndpoints(config, { clock, logger, lookup: names.lookup });
   const listeners = await Listeners.bind(config, tls.client, listenerLogger);
@@ -102,7 +102,7 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
   const network = httpPeerNetwork(config, { clock, logger, metrics, names, tls: tls.peer });
   if (config.restoreFrom !== undefined) {
     const { restoreAtStart } = await import('./restore-at-start.ts');
-    await restoreAtStart(config, config.restoreFrom, logger.child('restore-at-start.ts'));
+    await restoreAtStart(config, config.restoreFrom, logger.child('restore'));
   }
   const staleCheck = await staleDataCheck(config, platform, parts);
   const backup = await openBackup(config, { clock, logger, registry, staleCheck });
@@ -156,7 +156,7 @@ async function staleDataCheck(
 ): Promise<StaleDataCheck | undefined> {
   if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
   const loaded = await import('./embed/stale-data-check.ts');
-  return new loaded.StaleDataCheck({ config, files, logger: logger.child('embed/stale-data-check.ts'), onFatal });
+  return new loaded.StaleDataCheck({ config, files, logger: logger.child('backup'), onFatal });
 }
 
 /** Loads the tracing libraries only if tracing is on, because most servers do without. */
@@ -164,7 +164,7 @@ async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promis
   if (tracing === undefined) return undefined;
   const loaded = await import('./observability/call-tracer.ts');
   logger.info('distributed tracing setup enabled', { ...tracing });
-  return new loaded.CallTracer(tracing, logger.child('observability/call-tracer.ts'));
+  return new loaded.CallTracer(tracing, logger.child('tracing'));
 }
 
 /** Files and database of this machine. */

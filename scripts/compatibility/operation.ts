@@ -9,5 +9,5 @@ export const IN_OPERATION = `- **Data**: the keys are in an LMDB file instead of
 - **When the leader's process ends**, the others elect the next one at once instead of after an election timeout.
 - **A full disk**: writes are refused while a twentieth of the volume, at most 128 MiB, is free, so that the log has room to go on.
 - **Limits**: where etcd takes as much memory as clients ask for, quorate refuses, or ends the connections that hold most ([security.md](security.md#who-may-attack-and-with-what-result)).
-- **The log** has etcd's form, and the lines that its tools and tests wait for. All others are worded differently, and \`caller\` names files of quorate's.
+- **The log** has etcd's form, and the lines that its tools and tests wait for. All others are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.
 `;

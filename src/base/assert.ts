@@ -23,8 +23,9 @@ export function must<T>(value: T | undefined | null, message: string): T {
   return value;
 }
 
+/** A bigint is a member, cluster or lease ID, which the log shows in hexadecimal. */
 function describe(numbers: Record<string, unknown>): string {
   return Object.entries(numbers)
-    .map(([key, value]) => `${key}=${String(value)}`)
+    .map(([key, value]) => `${key}=${typeof value === 'bigint' ? value.toString(16) : String(value)}`)
     .join(' ');
 }

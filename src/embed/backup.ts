@@ -54,7 +54,7 @@ export async function openBackup(
   const key = backup.keyFile === '' ? undefined : readEncryptionKey(backup.keyFile);
   // Now, when nobody is served yet, and not when this member begins to lead.
   const archive = await ArchiveThread.open({ url: backup.to, key });
-  const writerLogger = logger.child('backup/writer.ts');
+  const writerLogger = logger.child('backup');
   const makeWriter = (member: BackedUpMember): BackupWriter => {
     void warnOfSameDevice({ archive, dataDir, url: backup.to, logger: writerLogger });
     const writer = new Writer({

@@ -41,7 +41,7 @@ export function makeConsensus(parts: MemberParts, state: MemberState): Consensus
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
   const raft = newRaft(config, state, newRandom(parts, state), logger, (term) => rejoining.recordRollback(term));
-  const shared = { raft, transport, clock, logger: logger.child('embed/consensus.ts') };
+  const shared = { raft, transport, clock, logger: logger.child('raft') };
   const directory = { files: platform.files, dataDir: config.dataDir };
   const rejoining = new RejoiningWatch({ ...shared, ...directory, cluster: state.cluster, calls }, state.rejoining);
   const leaderless = new LeaderlessLog({ ...shared, electionMs: config.electionMs });
@@ -104,7 +104,7 @@ function makeMembership(
     learnersMax: config.learnersMax,
     transport,
     clock,
-    logger: logger.child('embed/membership.ts'),
+    logger: logger.child('membership'),
     applyToRaft: (change) => node.applyConfChange(change),
     isLeader: () => node.isLeader,
     knowsLeader: () => node.leader !== NONE,

@@ -39,7 +39,7 @@ export function makeDatabase(
     flusher,
     compactor: new Compactor({
       jobs,
-      logger: logger.child('server/state/compactor.ts'),
+      logger: logger.child('compactor'),
       nextJob: () => store.compactionJob(),
       flusher,
       pendingBytes: () => buffer.bytes,
@@ -101,7 +101,7 @@ function makeFlusher(parts: MemberParts, state: MemberState, consensus: Consensu
 
 /** `error`: the disk does not take the database's commit, and has not for so long; undefined: now it does. */
 function noteRoom(parts: MemberParts, { volumes, server }: Services, error: Error | undefined, lastedMs: number): void {
-  const logger = parts.logger.child('server/state/flusher.ts');
+  const logger = parts.logger.child('backend');
   const after = `${Math.round(lastedMs / 1000)}s`;
   if (volumes !== undefined) volumes.isRefused = error !== undefined;
   if (error === undefined) {

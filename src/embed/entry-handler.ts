@@ -21,7 +21,7 @@ export function makeEntryHandler(made: EntryHandlerParts): EntryHandler {
   const { node, membership, rejoining } = consensus;
   const { core } = services.server;
   const { flusher } = database;
-  const logger = parts.logger.child('server/state/apply-loop.ts');
+  const logger = parts.logger.child('apply');
   const observer = new ApplyObserver(parts.metrics, logger, parts.config.warningApplyMs);
   const applier = makeApplier(made);
   const pace = new ApplyPace({ freeBytes: PENDING_BYTES_FREE, bytesMax: PENDING_BYTES_MAX }, () => state.buffer.bytes);
@@ -49,7 +49,7 @@ function makeApplier({ parts, state, services, database, version }: EntryHandler
   const { server, hub, authParts } = services;
   const { compactor } = database;
   const { store, lessor, alarms, cluster } = state;
-  const logger = parts.logger.child('server/state/apply-loop.ts');
+  const logger = parts.logger.child('apply');
   return new Applier({
     store,
     lessor,

@@ -63,7 +63,7 @@ async function fromSrv(config: ServerConfig, discovery: SrvDiscovery, parts: Fou
     memberName: config.name,
     advertised: config.initialAdvertisePeerUrls.filter((url) => url.kind === 'tcp'),
   };
-  const logger = parts.logger.child('discovery/srv-cluster.ts');
+  const logger = parts.logger.child('discovery');
   try {
     const text = await clusterFromSrv(query, await nameService(parts), logger);
     for (const node of text.split(',')) logger.info('got bootstrap from DNS for etcd-server', { node });
@@ -84,7 +84,7 @@ async function fromRegistry(
   const { token } = discovery;
   const { joinThroughRegistry } = await import('../discovery/registry.ts');
   const { GrpcRegistryClient } = await import('../discovery/grpc-registry-client.ts');
-  const logger = parts.logger.child('discovery/registry.ts');
+  const logger = parts.logger.child('discovery');
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const id = memberId(sha1, peerURLs, token);
   const entry = peerURLs.map((url) => `${config.name}=${url}`).join(',');

@@ -203,7 +203,7 @@ function makeDispatcher(parts: FrontEndParts, services: ServiceRegistry, source:
   return new Dispatcher({
     registry: services,
     clock,
-    logger: logger.child('rpc/dispatcher.ts'),
+    logger: logger.child('grpc'),
     metrics: new GrpcMetrics(registry, config.extensiveMetrics),
     tracer: parts.tracer,
     member: source,
@@ -223,10 +223,10 @@ function makeTransport(parts: FrontEndParts, opener: Dispatcher, http: HttpHandl
   const { config, clock, logger, held, transport: Transport } = parts;
   return new Transport({
     opener,
-    http: http && overHttp2(http, logger.child('http/http-server.ts')),
+    http: http && overHttp2(http, logger.child('http')),
     held,
     clock,
-    logger: logger.child('rpc/transport.ts'),
+    logger: logger.child('grpc'),
     maxConcurrentStreams: config.maxConcurrentStreams,
     keepaliveMinTimeMs: config.grpcKeepalive.minTimeMs,
     keepaliveIntervalMs: config.grpcKeepalive.intervalMs,

@@ -25,14 +25,14 @@ export class HttpAlone implements Sinks {
 
   constructor(handler: HttpHandler, parts: HttpParts) {
     const { clock, logger, held, maxConcurrentStreams, transport: Transport } = parts;
-    const httpLogger = logger.child('http/http-server.ts');
+    const httpLogger = logger.child('http');
     this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, parts.webSockets);
     this.http2 = new Transport({
       opener: noCalls,
       http: overHttp2(handler, httpLogger),
       held,
       clock,
-      logger: logger.child('rpc/transport.ts'),
+      logger: logger.child('grpc'),
       maxConcurrentStreams,
       idleTimeoutMs: IDLE_TIMEOUT_MS,
     });

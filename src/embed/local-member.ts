@@ -58,7 +58,7 @@ export class LocalMember {
     const state = await openMemberState({
       ...parts,
       network: parts.network ?? NO_PEERS,
-      logger: parts.logger.child('embed/member-state.ts'),
+      logger: parts.logger.child('bootstrap'),
       walMetrics: {
         fsyncSeconds: disk.walFsyncDuration,
         writeSeconds: disk.walWriteDuration,
@@ -89,7 +89,7 @@ export class LocalMember {
     this.#failover = new StallFailover({
       ...services.server,
       raft: consensus.raft,
-      logger: parts.logger.child('server/disk/stall-failover.ts'),
+      logger: parts.logger.child('disk'),
       isApplyBlocked: () => database.flusher.isFull,
     });
     this.#parts = parts;

@@ -43,7 +43,7 @@ export class Monitoring {
       health: {
         source: this.#health,
         metrics: new HealthEndpointMetrics(metrics),
-        logger: logger.child('http/health.ts'),
+        logger: logger.child('health'),
         clock,
         requestTimeoutMs: 5000 + 2 * config.electionMs,
       },

@@ -54,7 +54,7 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
     deliver: (message) => node.step(message),
     onFatal: (error) => onFatal('cannot take part in the cluster', error),
     clock,
-    logger: logger.child('server/peers/first-contact.ts'),
+    logger: logger.child('peer-admission'),
   });
   const logFeed = new LogFeed({
     node,
@@ -62,7 +62,7 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
     transport,
     memberId,
     clock,
-    logger: logger.child('server/peers/log-feed.ts'),
+    logger: logger.child('replication'),
   });
   const snapshotDispatch = new SnapshotDispatch({
     feed: logFeed,
@@ -73,11 +73,11 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
     transport,
     calls,
     clock,
-    logger: logger.child('server/peers/snapshot-dispatch.ts'),
+    logger: logger.child('snapshot'),
     failed: (id) => node.reportSnapshot(id, false),
   });
   const timeouts = new ProposalTimeouts({ memberId, electionMs: config.electionMs, cluster, transport, node });
-  const nodeLogger = logger.child('server/log/raft-node.ts');
+  const nodeLogger = logger.child('raft');
   const partners: RaftNodePartners = {
     applyLoop,
     send: (messages) => transport.send(contact?.sendable(messages) ?? messages),
@@ -109,7 +109,7 @@ function makeHistoryGuard({ parts, state, consensus }: PeerExchangeParts): Histo
   const { config, platform, clock, onFatal } = parts;
   const { memberId, clusterId, cluster, hardState } = state;
   const { raft, node, transport, calls } = consensus;
-  const logger = parts.logger.child('server/peers/history-guard.ts');
+  const logger = parts.logger.child('history-guard');
   return new HistoryGuard({
     memberId,
     clusterId,
@@ -172,7 +172,7 @@ function makeTakeOver(made: PeerExchangeParts): TakeOver {
     flusher,
     compactor,
     clock,
-    logger: logger.child('embed/take-over.ts'),
+    logger: logger.child('snapshot'),
     onReplaced: (metadata) => readAnew(made, metadata),
     onError: (error) => onFatal('failed to take over a snapshot from the leader', error),
   });

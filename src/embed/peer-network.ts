@@ -24,7 +24,7 @@ export interface PeerNetworkParts {
 
 export function httpPeerNetwork(config: ServerConfig, parts: PeerNetworkParts): PeerNetwork {
   const { clock, logger, metrics, tls, names } = parts;
-  const localAddress = memberLocalAddress(config, logger.child('embed/member-local-address.ts'));
+  const localAddress = memberLocalAddress(config, logger.child('peer'));
   return {
     transport: ({ id, clusterId, peerURLs }) =>
       new HttpPeerTransport({
@@ -34,7 +34,7 @@ export function httpPeerNetwork(config: ServerConfig, parts: PeerNetworkParts): 
         tls,
         names,
         localAddress,
-        logger: logger.child('peer/http-peer-transport.ts'),
+        logger: logger.child('peer'),
         metrics: metrics.network,
         timing: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
         reusePort: config.reusePort,

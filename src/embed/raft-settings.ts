@@ -54,7 +54,7 @@ export function newRaft(
     },
     rejoining,
     onRollback,
-    logger: logger.child('raft/raft.ts'),
+    logger: logger.child('raft'),
   });
 }
 

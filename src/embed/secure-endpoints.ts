@@ -33,7 +33,7 @@ async function endpointOf(
   { clock, logger: root, lookup }: SecureEndpointParts,
 ): Promise<TlsEndpoint | undefined> {
   if (settings === undefined) return undefined;
-  const logger = root.child('platform/tls/tls-endpoint.ts');
+  const logger = root.child('tls');
   const { own, selfSigned, authorities } = settings;
   if (own !== undefined && selfSigned !== undefined) {
     const { isNew, validTo } = await ensureSelfSigned(own, selfSigned, new Date(clock.wallMs()));

@@ -60,7 +60,7 @@ export function makeServices(
   const tokens = auth.jwt ?? simpleTokens(parts, auth, forApplying, consensus);
   const areOthersWaiting = (): boolean => proposals.size > 0;
   const jobs = new JobRunner(clock, areOthersWaiting);
-  const volumeLogger = logger.child('server/state/volume-guard.ts');
+  const volumeLogger = logger.child('disk');
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
   const commitProgress = new WriteProgress();
   const standing = {
@@ -77,11 +77,11 @@ export function makeServices(
       partialRanges: config.auth.partialRanges,
     }),
     clock,
-    logger: logger.child('server/core.ts'),
+    logger: logger.child('server'),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
     disk: makeStallDetector(parts, state, commitProgress),
     volumes,
-    readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('embed/reader-threads.ts')),
+    readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('readers')),
   };
   const server: Server = { ...standing, core: new ServerCore(standing) };
   const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(parts, state), config.watchProgressNotifyMs);
@@ -113,7 +113,7 @@ function makeStallDetector(parts: MemberParts, state: MemberState, commits: Writ
   const probePath = join(state.databaseDir, 'quorate.mdb-probe');
   return new StallDetector({
     clock: parts.clock,
-    logger: parts.logger.child('server/disk/stall-detector.ts'),
+    logger: parts.logger.child('disk'),
     electionMs: parts.config.electionMs,
     wal: state.walProgress,
     commits,

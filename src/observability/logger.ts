@@ -28,7 +28,7 @@ export interface RootLogger extends Logger {
   level: LogLevel;
   panic(message: string, fields?: LogFields): void;
   fatal(message: string, fields?: LogFields): void;
-  /** The same log for another part of the program; `caller` names it, like `server/pump.ts`. */
+  /** The same log for a component, such as `raft` or `backup`. Its name goes into the `caller` field. */
   child(caller: string): RootLogger;
 }
 
@@ -41,7 +41,7 @@ export function createLogger(options: LoggerOptions = {}, destination?: LogOutpu
   const shaped = options.format === 'console' ? consoleOutput(output) : output;
   const root = makePino(shaped);
   const threshold: Threshold = { level: options.level ?? 'info' };
-  return new JsonLogger(root, root.child({ caller: 'main.ts' }), { output: shaped, threshold });
+  return new JsonLogger(root, root.child({ caller: 'server' }), { output: shaped, threshold });
 }
 
 /** A child of pino's keeps the level that it was made with: the level in force is here, where all see it change. */

@@ -12,6 +12,7 @@ import { silentLogger, type Logger } from '../ports/logger.ts';
 import type { Acknowledged } from './acknowledged.ts';
 import { confStateOf, configurationFrom, type Configuration } from './configuration.ts';
 import { Durability } from './durability.ts';
+import { hexIdLogger } from './hex-id-logger.ts';
 import { isForwardedRequest } from './messages.ts';
 import { RaftLog, payloadBytes } from './raft-log.ts';
 import { ReadOnly, type PendingRead } from './read-only.ts';
@@ -103,7 +104,7 @@ export class RaftState {
     checkOptions(options);
     this.id = options.id;
     this.limits = limitsOf(options);
-    this.logger = options.logger ?? silentLogger;
+    this.logger = options.logger === undefined ? silentLogger : hexIdLogger(options.logger);
     this.#random = options.random;
     this.log = new RaftLog(initial);
     // A crash can keep the first entries of a term and lose the hard state written after them.
