@@ -16,27 +16,56 @@ const PORT_TRIES = 5;
 
 type FlagValues = Readonly<Record<string, string | number | boolean>>;
 
+const OPTION_NAMES = Object.keys({
+  members: true,
+  dataDir: true,
+  port: true,
+  flags: true,
+  onLog: true,
+} satisfies Record<keyof api.ServerOptions, true>);
+
 export const startServer: typeof api.startServer = async (options = {}) => {
-  const { members: count = 1, dataDir, port } = options;
+  warnOfUnknownOptions(options);
+  const { members: count = 1, dataDir } = options;
   if (!Number.isInteger(count) || count < 1) throw new Error(`members: ${count} is no number of members`);
   const dir = dataDir ?? mkdtempSync(join(tmpdir(), 'quorate-'));
   const removeTemporary = async (): Promise<void> => {
     if (dataDir === undefined) await rm(dir, { recursive: true, force: true });
   };
+  try {
+    return serverOf(await startMembers(options, dir), removeTemporary);
+  } catch (error) {
+    await removeTemporary();
+    throw error;
+  }
+};
+
+/** A process warning, because there is no log without `onLog`. Not an error: earlier releases accepted any option. */
+function warnOfUnknownOptions(options: api.ServerOptions): void {
+  for (const name of Object.keys(options)) {
+    if (OPTION_NAMES.includes(name)) continue;
+    process.emitWarning(
+      `quorate: startServer() ignores the unknown option '${name}'; its options are ${OPTION_NAMES.join(', ')}`,
+      { code: 'QUORATE_UNKNOWN_OPTION' },
+    );
+  }
+}
+
+/** If it rejects, no member is running. */
+async function startMembers(options: api.ServerOptions, dir: string): Promise<EmbeddedMember[]> {
+  const { members: count = 1, port } = options;
   for (let tries = 1; ; tries++) {
     const members = makeMembers(options, dir, await freePorts(2 * count));
     try {
       await all(members, (member) => member.start());
-      return serverOf(members, removeTemporary);
+      return members;
     } catch (error) {
       await all(members, (member) => member.stop()).catch(() => undefined);
       const isPortTaken = String(error).includes('EADDRINUSE') && port === undefined;
-      if (isPortTaken && tries < PORT_TRIES) continue;
-      await removeTemporary();
-      throw error;
+      if (!isPortTaken || tries === PORT_TRIES) throw error;
     }
   }
-};
+}
 
 function serverOf(members: readonly EmbeddedMember[], removeTemporary: () => Promise<void>): api.Server {
   const endpoints = members.map(({ endpoint }) => endpoint);

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Etcd3 } from 'etcd3';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startServer } from '../../src/embedded-server.ts';
 import { documentedExamples } from '../package/documented-examples.ts';
 
@@ -53,6 +53,49 @@ describe('a server in this process', () => {
       expect(await withClient(first?.endpoint ?? '', (client) => client.get('a').string())).toBe('2');
     } finally {
       await server.stop();
+    }
+  });
+
+  test('logs member IDs in hexadecimal, and a component as the caller', async () => {
+    const lines: string[] = [];
+    const server = await startServer({
+      members: 3,
+      flags: { 'log-level': 'debug' },
+      onLog: (line) => lines.push(line),
+    });
+    const { members } = await withClient(server.endpoint, (client) => client.cluster.memberList({})).finally(() =>
+      server.stop(),
+    );
+    const log = lines.join('\n');
+    expect(members).toHaveLength(3);
+    for (const { ID } of members) expect(log).not.toContain(ID);
+    const entries = lines.map((line) => JSON.parse(line) as { msg: string; caller: string; id?: string });
+    const elected = entries.find(({ msg }) => msg === 'became leader');
+    expect(elected?.caller).toBe('raft');
+    expect(members.map(({ ID }) => BigInt(ID).toString(16))).toContain(elected?.id);
+    for (const { caller } of entries) expect(caller).toMatch(/^[a-z-]+$/);
+  });
+
+  test('warns about an unknown option, and starts', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const options = { member: 3, flags: {} };
+    await (await startServer(options)).stop();
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining("unknown option 'member'"), { code: 'QUORATE_UNKNOWN_OPTION' }],
+    ]);
+  });
+
+  test('that cannot start leaves no temporary directory', async () => {
+    const temporary = await mkdtemp(join(tmpdir(), 'embedding-'));
+    vi.stubEnv('TMPDIR', temporary);
+    try {
+      await expect(startServer({ flags: { 'listen-peer-urls': 'http://127.0.0.1:1' } })).rejects.toThrow('itself sets');
+      await expect(startServer({ flags: { nonsense: 1 } })).rejects.toThrow('unknown flag');
+      expect(readdirSync(temporary)).toEqual([]);
+    } finally {
+      vi.unstubAllEnvs();
+      await rm(temporary, { recursive: true });
     }
   });
 
