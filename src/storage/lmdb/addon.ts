@@ -1,5 +1,5 @@
 /**
- * Loads the native part of the lmdb package, and nothing else of it: its JavaScript is not used, takes 50 ms to load, and needs
+ * Loads the native part of the lmdb package, and nothing else of it: its JavaScript, which only tests use, takes 50 ms to load and needs
  * packages with install scripts. Each system has a package of its own, an optional dependency, with a ready-made file.
  */
 import { createRequire } from 'node:module';
