@@ -6,7 +6,7 @@ import { composed, encodeProposal, type Kind, type Proposal } from '../apply/pro
 import { EMPTY } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { ConfChange } from '../gen/raftpb.ts';
-import { AlarmType, type ResponseHeaderInit } from '../gen/rpc.ts';
+import { AlarmAction, AlarmType, type ResponseHeaderInit } from '../gen/rpc.ts';
 import { NOBODY, type AuthInfo } from '../auth/auth-info.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { Lessor } from '../lease/lessor.ts';
@@ -204,14 +204,23 @@ export class ServerCore {
     const { memberId, logger } = this.#parts;
     this.raisedNoSpace.add(memberId);
     try {
-      await this.changeNoSpace(1, memberId);
+      await this.raiseNoSpaceAlarm(memberId);
     } catch (error) {
       logger.warn('failed to raise an alarm', { alarm: 'NOSPACE', error: String(error) });
     }
   }
 
-  /** Sets (action 1) or lifts (action 2) a member's NOSPACE alarm. False if there was none to lift. */
-  async changeNoSpace(action: 1 | 2, memberID: bigint): Promise<boolean> {
+  /** Raises a member's NOSPACE alarm through the log. Unlike raiseNoSpace(), rejects if the proposal fails. */
+  async raiseNoSpaceAlarm(memberID: bigint): Promise<void> {
+    await this.#proposeNoSpaceAlarm(AlarmAction.ACTIVATE, memberID);
+  }
+
+  /** Clears a member's NOSPACE alarm through the log. Resolves to false if the alarm was not raised. */
+  clearNoSpaceAlarm(memberID: bigint): Promise<boolean> {
+    return this.#proposeNoSpaceAlarm(AlarmAction.DEACTIVATE, memberID);
+  }
+
+  async #proposeNoSpaceAlarm(action: number, memberID: bigint): Promise<boolean> {
     const change = composed<'alarm'>({ alarm: { action, memberID, alarm: AlarmType.NOSPACE } });
     const response = (await this.proposeInternal(change)) as Responses['alarm'];
     return response.alarms !== undefined && response.alarms.length > 0;

@@ -7,7 +7,7 @@ import type { Proposal } from '../../apply/proposal.ts';
 import { isCompactionMark, putCost, txnCost } from '../../apply/quota-cost.ts';
 import { RangeAnswerJob } from '../../apply/range-answer-job.ts';
 import { rangeAnswer, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
-import { isSerializableTxn, readsSingleKeys } from '../../apply/txn-kind.ts';
+import { isSerializableTxn } from '../../apply/txn-kind.ts';
 import { validateDeleteRange, validatePut, validateRange, validateTxn } from '../../apply/validate.ts';
 import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { AlarmType, encodeTxnResponse } from '../../gen/rpc.ts';
@@ -17,11 +17,11 @@ import type { Caller } from '../callers/caller.ts';
 import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';
 import type { HeldBytes } from '../callers/held-bytes.ts';
-import type { KeyInterval } from '../../auth/key-interval.ts';
-import { isLong, readDistant } from './distant-ranges.ts';
+import { readDistant } from './distant-ranges.ts';
 import { LargeReads } from './large-reads.ts';
 import { MeasuredReads, type ReadDurations } from './measured-reads.ts';
 import { rangeStream } from './range-stream.ts';
+import { planRange, planTxn, type RangePlan, type ReadPlan } from './read-plan.ts';
 import { SharedRanges, type OnBegun, type ReadRange } from './shared-ranges.ts';
 import { TxnAnswerJob, encodeTxnAnswer } from './txn-answer-job.ts';
 
@@ -58,9 +58,13 @@ export class KvApi {
     validateRange(request);
     const waiting = request.serializable ? undefined : this.#core.linearizable();
     if (waiting === undefined && request.rangeEnd.length === 0 && !this.#parts.auth.enabled) {
-      return this.#reads.atOnce('Range', () => this.#readNow(caller, request));
+      return this.#reads.atOnce('Range', () => this.#execute(caller, planRange(this.#parts, request)));
     }
-    return this.#reads.run('Range', waiting, () => this.#read(caller, request));
+    return this.#reads.run('Range', waiting, () =>
+      this.#parts.auth.enabled
+        ? this.#authorizedRange(caller, request)
+        : this.#execute(caller, planRange(this.#parts, request)),
+    );
   }
 
   /** The encoded messages of the stream, each in pieces. */
@@ -97,7 +101,7 @@ export class KvApi {
     for (let attempt = 1; ; attempt++) {
       const lifted: bigint[] = [];
       for (const { memberID } of this.#parts.alarms.list(AlarmType.NOSPACE)) {
-        if (await this.#core.changeNoSpace(2, memberID)) lifted.push(memberID);
+        if (await this.#core.clearNoSpaceAlarm(memberID)) lifted.push(memberID);
       }
       try {
         return await this.#core.propose(caller, txn);
@@ -105,7 +109,7 @@ export class KvApi {
         if (attempt === MARK_ATTEMPTS || !isNoSpace(error)) throw error;
       } finally {
         // Whoever has room again lifts its own. Where this fails, the next write that finds no room raises one.
-        for (const memberID of lifted) await this.#core.changeNoSpace(1, memberID).catch(() => {});
+        for (const memberID of lifted) await this.#core.raiseNoSpaceAlarm(memberID).catch(() => {});
       }
     }
   }
@@ -118,7 +122,9 @@ export class KvApi {
   readTxn(caller: Caller, request: TxnRequest): Uint8Array[] | Promise<Uint8Array[]> {
     validateTxn(request, this.#parts.limits.txnOpsMax);
     const waiting = isSerializableTxn(request) ? undefined : this.#core.linearizable();
-    return this.#reads.run('ReadonlyTxn', waiting, () => this.#readTxn(caller, request));
+    return this.#reads.run('ReadonlyTxn', waiting, () =>
+      this.#parts.auth.enabled ? this.#authorizedTxn(caller, request) : this.#execute(caller, planTxn(request)),
+    );
   }
 
   /** With `physical` the answer comes when the old revisions are gone and that is on disk. */
@@ -129,96 +135,71 @@ export class KvApi {
     return response;
   }
 
-  #read(caller: Caller, request: RangeRequest): Uint8Array[] | Promise<Uint8Array[]> {
-    return this.#parts.auth.enabled ? this.#readAs(caller, request) : this.#readNow(caller, request);
-  }
-
-  async #readAs(caller: Caller, request: RangeRequest): Promise<Uint8Array[]> {
+  async #authorizedRange(caller: Caller, request: RangeRequest): Promise<Uint8Array[]> {
     const { authenticator } = this.#parts;
     const { who, parts } = await authenticator.permitRange(caller, request);
-    const answer = await this.#readNow(caller, request, parts);
+    const response = await this.#execute(caller, planRange(this.#parts, request, parts));
     authenticator.checkFresh(who);
-    return answer;
+    return response;
   }
 
-  #readTxn(caller: Caller, request: TxnRequest): Uint8Array[] | Promise<Uint8Array[]> {
-    return this.#parts.auth.enabled ? this.#readTxnAs(caller, request) : this.#readTxnNow(caller, request);
-  }
-
-  async #readTxnAs(caller: Caller, request: TxnRequest): Promise<Uint8Array[]> {
+  async #authorizedTxn(caller: Caller, request: TxnRequest): Promise<Uint8Array[]> {
     const { auth, authenticator, store } = this.#parts;
     const who = await authenticator.permit(caller, (_, user) => authorizeTxn(auth, store, user, request));
-    const answer = await this.#readTxnNow(caller, request);
+    const response = await this.#execute(caller, planTxn(request));
     authenticator.checkFresh(who);
-    return answer;
+    return response;
   }
 
-  /** As #readNow: with ranges in slices, all at one revision. */
-  #readTxnNow(caller: Caller, request: TxnRequest): Uint8Array[] | Promise<Uint8Array[]> {
+  /** Returns the encoded response in segments. A read that takes several slices sees one revision throughout. */
+  #execute(caller: Caller, plan: ReadPlan): Uint8Array[] | Promise<Uint8Array[]> {
     const { store } = this.#parts;
-    if (!readsSingleKeys(request)) return this.#readTxnSliced(caller, request);
-    return [encodeTxnResponse(this.#core.withHeader(readOnlyTxn(store, request)))];
+    switch (plan.kind) {
+      case 'key': {
+        const response = this.#oneKeyAnswer;
+        response.begin(this.#core.header(store.currentRev));
+        return [response.finish(store.range(plan.request, response))];
+      }
+      case 'shortRange':
+        return this.#rangeResponse(this.#scanInSlices(caller, plan));
+      case 'longRange':
+        return this.#rangeResponse(this.#scanOffThread(caller, plan));
+      case 'sharedRange':
+        return this.#rangeResponse(
+          this.#shared.read(caller, plan.request, (all, onBegun) => this.#scanOffThread(all, plan, onBegun)),
+        );
+      case 'keyTxn':
+        return [encodeTxnResponse(this.#core.withHeader(readOnlyTxn(store, plan.request)))];
+      case 'rangeTxn':
+        return this.#large
+          .run(caller, () => new TxnAnswerJob(store, plan.request))
+          .then((result) => encodeTxnAnswer(result, this.#core.header(result.revision)));
+    }
   }
 
-  async #readTxnSliced(caller: Caller, request: TxnRequest): Promise<Uint8Array[]> {
-    const { store } = this.#parts;
-    const answer = await this.#large.run(caller, () => new TxnAnswerJob(store, request));
-    return encodeTxnAnswer(answer, this.#core.header(answer.revision));
-  }
-
-  /** The encoded answer in pieces. Longer ranges are read in slices, all at the revision of the first. */
-  #readNow(
-    caller: Caller,
-    request: RangeRequest,
-    parts?: readonly KeyInterval[],
-  ): Uint8Array[] | Promise<Uint8Array[]> {
-    const { store } = this.#parts;
-    if (request.rangeEnd.length > 0) return this.#readSliced(caller, request, parts);
-    const answer = this.#oneKeyAnswer;
-    answer.begin(this.#core.header(store.currentRev));
-    return [answer.finish(store.range(request, answer))];
-  }
-
-  async #readSliced(caller: Caller, request: RangeRequest, parts?: readonly KeyInterval[]): Promise<Uint8Array[]> {
-    const { pieces, count, more, revision } = await this.#readLongOrShort(caller, request, parts);
+  async #rangeResponse(scan: Promise<ReadRange>): Promise<Uint8Array[]> {
+    const { pieces, count, more, revision } = await scan;
     return rangeAnswer(this.#core.header(revision), pieces, count, more);
   }
 
-  #readLongOrShort(caller: Caller, request: RangeRequest, parts?: readonly KeyInterval[]): Promise<ReadRange> {
-    if (!isLong(this.#parts, request)) return this.#readHere(caller, request, parts);
-    // What only some may read is for the one who asked.
-    if (parts !== undefined) return this.#readLong(caller, request, parts);
-    return this.#shared.read(caller, request, (all, onBegun) => this.#readLong(all, request, parts, onBegun));
-  }
-
-  async #readLong(
-    caller: Caller,
-    request: RangeRequest,
-    parts: readonly KeyInterval[] | undefined,
-    onBegun?: OnBegun,
-  ): Promise<ReadRange> {
+  /** Falls back to this thread if no reader thread can take the range. */
+  async #scanOffThread(caller: Caller, plan: RangePlan, onBegun?: OnBegun): Promise<ReadRange> {
     const { store, readers } = this.#parts;
     let revision = 0;
     const hand = (): HandedRange | undefined => {
       revision = store.currentRev;
       onBegun?.(revision);
-      return store.handRange(request, parts);
+      return store.handRange(plan.request, plan.permitted);
     };
     const answer = readers && (await readDistant(this.#parts, this.#large, caller, hand));
-    return answer === undefined ? this.#readHere(caller, request, parts, onBegun) : { ...answer, revision };
+    return answer === undefined ? this.#scanInSlices(caller, plan, onBegun) : { ...answer, revision };
   }
 
-  /** On this thread, in slices. */
-  async #readHere(
-    caller: Caller,
-    request: RangeRequest,
-    parts: readonly KeyInterval[] | undefined,
-    onBegun?: OnBegun,
-  ): Promise<ReadRange> {
+  async #scanInSlices(caller: Caller, { request, permitted }: RangePlan, onBegun?: OnBegun): Promise<ReadRange> {
     const { store } = this.#parts;
     const { builder, ...read } = await this.#large.run(caller, () => {
       onBegun?.(store.currentRev);
-      return new RangeAnswerJob(new RangeResponseBuilder(), (taker) => store.rangeJob(request, taker, parts));
+      return new RangeAnswerJob(new RangeResponseBuilder(), (taker) => store.rangeJob(request, taker, permitted));
     });
     return { pieces: builder.finish(), ...read };
   }

@@ -69,7 +69,7 @@ export class SpaceKeeper {
     try {
       for (const id of this.#liftable()) {
         // Where somebody else was first, it may be only for a moment, and the alarm comes back.
-        if (!(await this.#core.changeNoSpace(2, id))) continue;
+        if (!(await this.#core.clearNoSpaceAlarm(id))) continue;
         this.#core.raisedNoSpace.delete(id);
         logger.info('there is room again: lifted the alarm', { alarm: 'NOSPACE', member: id.toString(16) });
       }

@@ -37,8 +37,11 @@ beforeEach(() => {
   const store = { totals: { putBytes: 0 } };
   const shared = { alarms, backend, clock, cluster, limits, logger: silentLogger, memberId: SELF, store };
   core = new ServerCore({ ...shared, pendingBytes: () => 0 } as unknown as CoreParts);
-  vi.spyOn(core, 'changeNoSpace').mockImplementation((action, id) => {
-    if (action === 1) return Promise.resolve(alarms.activate(id, NOSPACE) !== undefined);
+  vi.spyOn(core, 'raiseNoSpaceAlarm').mockImplementation((id) => {
+    alarms.activate(id, NOSPACE);
+    return Promise.resolve();
+  });
+  vi.spyOn(core, 'clearNoSpaceAlarm').mockImplementation((id) => {
     if (isForestalled) alarms.deactivate(id, NOSPACE);
     return Promise.resolve(alarms.deactivate(id, NOSPACE) !== undefined);
   });

@@ -1,0 +1,45 @@
+/** Chooses how a read is executed. KvApi executes the plan in the same event-loop iteration. */
+import { readsSingleKeys } from '../../apply/txn-kind.ts';
+import type { KeyInterval } from '../../auth/key-interval.ts';
+import type { RangeRequest, TxnRequest } from '../../gen/rpc.ts';
+import type { Server } from '../core.ts';
+import { isLong } from './distant-ranges.ts';
+
+/**
+ * - `key`: one key, read synchronously.
+ * - `shortRange`: read on this thread, in slices.
+ * - `longRange`: read on a reader thread if there is one, for this caller only.
+ * - `sharedRange`: like `longRange`, but callers with the same request share one result.
+ */
+export interface RangePlan {
+  readonly kind: 'key' | 'shortRange' | 'longRange' | 'sharedRange';
+  readonly request: RangeRequest;
+  /** The parts of the range that the caller may read. undefined: all of it. */
+  readonly permitted: readonly KeyInterval[] | undefined;
+}
+
+/**
+ * - `keyTxn`: only single keys, read synchronously.
+ * - `rangeTxn`: read on this thread, in slices, all at one revision.
+ */
+export interface TxnPlan {
+  readonly kind: 'keyTxn' | 'rangeTxn';
+  readonly request: TxnRequest;
+}
+
+export type ReadPlan = RangePlan | TxnPlan;
+
+export function planRange(
+  server: Pick<Server, 'readers' | 'store'>,
+  request: RangeRequest,
+  permitted?: readonly KeyInterval[],
+): RangePlan {
+  if (request.rangeEnd.length === 0) return { kind: 'key', request, permitted };
+  if (!isLong(server, request)) return { kind: 'shortRange', request, permitted };
+  // A result that was filtered by one caller's permissions must not be shared.
+  return { kind: permitted === undefined ? 'sharedRange' : 'longRange', request, permitted };
+}
+
+export function planTxn(request: TxnRequest): TxnPlan {
+  return { kind: readsSingleKeys(request) ? 'keyTxn' : 'rangeTxn', request };
+}
