@@ -81,7 +81,7 @@ export class RaftNode {
   #lateHeartbeats = 0;
   #lastTickMs = 0;
   #leaderSinceMs = 0;
-  /** Called when the snapshot that takeSnapshot() is about begins the log, durably. */
+  /** Called when the snapshot that installSnapshot() is about begins the log, durably. */
   #onSnapshotMarked: (() => void) | undefined;
   #isTakingSnapshot = false;
 
@@ -187,7 +187,7 @@ export class RaftNode {
    * from then on entries after it are stored and acknowledged, and nothing is applied until applied() was called with its
    * index or a later one. With false where it brings nothing new.
    */
-  async takeSnapshot(message: Message): Promise<boolean> {
+  async installSnapshot(message: Message): Promise<boolean> {
     if (this.#stopped || this.#partners === undefined) throw new Error('not running');
     const marked = new Promise<void>((resolve) => {
       this.#onSnapshotMarked = resolve;

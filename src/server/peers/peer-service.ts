@@ -148,7 +148,7 @@ export class PeerService implements PeerHandler {
       return;
     }
     stored.commit();
-    if (!(await node.takeSnapshot(message))) throw new Error('the snapshot was refused');
+    if (!(await node.installSnapshot(message))) throw new Error('the snapshot was refused');
     logger.info('stored a snapshot from the leader', { index, term });
     onSnapshotTaken(metadata);
   }

@@ -26,7 +26,7 @@ function world() {
     holds: (index: number) => index <= state.held,
     mayFollow: (term: number) => term >= state.term,
     step: (message: Message) => void state.stepped.push(message.type),
-    takeSnapshot: async ({ snapshot }: Message) => {
+    installSnapshot: async ({ snapshot }: Message) => {
       state.steps.push(`log at ${snapshot?.metadata?.index}`);
       return state.marking;
     },
