@@ -44,6 +44,8 @@ function world() {
       };
     },
     onSnapshotTaken: ({ index }: SnapshotMetadata) => void state.steps.push(`taken ${index}`),
+    historyGuard: { admits: () => true },
+    onMessage: () => {},
   };
   return { state, service: new PeerService(parts as unknown as PeerServiceParts) };
 }
