@@ -1,4 +1,4 @@
-/** Writes the figures of the documents from bench/published.json; with --check, fails when a page has others. */
+/** Generates the benchmark tables of the documents from bench/published.json. With --check, fails if a page is stale. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { pages, readPublished } from '../bench/report/published.ts';
 
@@ -6,9 +6,7 @@ const isCheck = process.argv.includes('--check');
 for (const { path, text } of await pages(readPublished())) {
   if (readFileSync(path, 'utf8') === text) continue;
   if (isCheck) {
-    console.error(
-      `${path} has other figures than bench/published.json: run node_modules/.bin/node scripts/gen-figures.ts`,
-    );
+    console.error(`${path} does not match bench/published.json: run node_modules/.bin/node scripts/gen-figures.ts`);
     process.exitCode = 1;
   } else {
     writeFileSync(path, text);

@@ -25,7 +25,7 @@ export function markdown(results: Results): string {
 }
 
 /** What was measured, on what, and how to read it. */
-export function circumstances(results: Results): string[] {
+function circumstances(results: Results): string[] {
   const { machine, standstillMs, versions } = results;
   return [
     `quorate ${versions.quorate ?? '(not run)'}${results.commit && ` (${results.commit})`} and etcd ${versions.etcd ?? '(not run)'}, one after the other, ` +
@@ -40,7 +40,7 @@ export function circumstances(results: Results): string[] {
   ];
 }
 
-export function figureTable(rows: readonly Row[]): string[] {
+function figureTable(rows: readonly Row[]): string[] {
   const lines = ['| case | figure | quorate | etcd | ratio |', '| --- | --- | ---: | ---: | ---: |'];
   let last = '';
   for (const row of rows) {

@@ -1,0 +1,62 @@
+/** Which of the stored results the documents show. Both lists include figures in which etcd is ahead. */
+
+export interface Selection {
+  readonly case: string;
+  /** The name of the measurement within the case. */
+  readonly name: string;
+  /** How the documents describe the figure. */
+  readonly label: string;
+}
+
+/** For README.md. */
+export const HEADLINES: readonly Selection[] = [
+  select('txn-update-10x50', 'rate', 'Kubernetes updates, 500 in flight'),
+  select('put-10x50-leader', 'rate', 'puts, 3 members, 500 in flight'),
+  select('range-10x50-follower', 'rate', 'linearizable reads, 3 members, 500 in flight'),
+  select('put-1x1-follower', 'rate', 'sequential puts through a follower'),
+  select('watch-1', 'event p99', 'watch latency, 1 watcher, p99'),
+  select('restart-1000k', 'until healthy', 'restart with 1,000,000 keys'),
+  select('restart-1000k', 'anonymous memory once healthy', 'memory after that restart'),
+];
+
+/** For docs/benchmarks.md. At most 40 rows: the rest stays in bench/published.json. */
+export const SUMMARY: readonly Selection[] = [
+  select('put-1x1', 'rate', 'throughput'),
+  select('put-1x1', 'p99', 'latency, p99'),
+  select('range-1x1', 'rate', 'throughput'),
+  select('mixed-10x50', 'rate', 'throughput'),
+  select('txn-create-10x50', 'rate', 'throughput'),
+  select('txn-update-10x50', 'rate', 'throughput'),
+  select('list-page', 'rate', 'throughput'),
+  select('put-during-list-16', 'put p50', 'put latency, p50'),
+  select('put-during-list-16', 'put p99', 'put latency, p99'),
+  select('watch-1', 'event p99', 'event latency, p99'),
+  select('watch-100', 'rate of events', 'events delivered'),
+  select('watch-catch-up', 'rate of events', 'events delivered'),
+  select('lease-keep-alive', 'rate', 'throughput'),
+  select('restart-100k', 'anonymous memory after writing', 'memory after writing'),
+  select('restart-1000k', 'until healthy', 'time to first read'),
+  select('restart-1000k', 'anonymous memory once healthy', 'memory after restart'),
+  select('restart-1000k', 'anonymous memory after writing', 'memory after writing'),
+  select('restart-1000k', 'disk', 'disk space'),
+  select('join', 'joins its own kind', 'time to catch up'),
+  select('backup', 'time per put, 10 x 50', 'put time, relative to no backup'),
+  select('put-10x50-leader', 'rate', 'throughput'),
+  select('put-1x1-follower', 'rate', 'throughput'),
+  select('range-10x50-follower', 'rate', 'throughput'),
+  select('leader-kill', 'until the first write through the others', 'write outage'),
+  select('leader-sigterm', 'longest time without an acknowledged write', 'write outage'),
+  select('put-10x50', 'rate', 'throughput'),
+  select('range-10x50', 'rate', 'throughput'),
+  select('list-all', 'rate', 'throughput'),
+  select('list-sorted', 'rate', 'throughput'),
+  select('watch-1000', 'rate of events', 'events delivered'),
+  select('pauses', 'HashKV: took', 'HashKV, duration'),
+  select('pauses', 'Snapshot: took', 'Snapshot, duration'),
+  select('pauses', 'Defragment: slowest put', 'Defragment, slowest put'),
+  select('pauses', 'DeleteRange of 200k keys: slowest put', 'delete of 200,000 keys, slowest put'),
+];
+
+function select(caseName: string, name: string, label: string): Selection {
+  return { case: caseName, name, label };
+}
