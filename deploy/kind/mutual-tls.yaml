@@ -1,5 +1,5 @@
-# As kind-config.yaml, but the API server and quorate show certificates to each other. `scripts/kind-up --tls` makes them, in
-# .cache/kind/quorate/api-server; paths are relative to where kind is run.
+# kind-config.yaml with mutual TLS between the API server and quorate. `scripts/kind-up --tls` generates the certificates in
+# .cache/kind/quorate/api-server. Host paths are relative to the directory in which kind runs.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 name: quorate

@@ -1,5 +1,8 @@
-# kubeadm init --config external-etcd.yaml: a control plane whose API servers use three quorate on machines of their own, for
-# instance by deploy/systemd. kubeadm takes the API server's certificate as it finds it; the authority is quorate's.
+# A control plane that uses three quorate members on dedicated machines (see deploy/systemd):
+#
+#   kubeadm init --config external-etcd.yaml
+#
+# kubeadm does not generate the files below. Provide quorate's CA and a client certificate that quorate trusts.
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 controlPlaneEndpoint: api.example:6443

@@ -1,10 +1,10 @@
-# kubeadm init --config stacked.yaml: kubeadm makes certificates and the static pod as for etcd, and the image is quorate's.
-# It pulls <imageRepository>/etcd:<imageTag>, so name it like that:
+# Runs quorate as kubeadm's etcd static pod: kubeadm init --config stacked.yaml
+# kubeadm pulls <imageRepository>/etcd:<imageTag>, so tag the image to match:
 #
 #   docker build --target kubeadm -t registry.example/quorate/etcd:3.7.4-0 .
 #
-# That target runs as root, to whom kubeadm's keys and /var/lib/etcd belong. With the ordinary image instead, add the patch beside
-# this file: InitConfiguration's patches.directory, or kubeadm init --patches.
+# That target runs as root, because root owns kubeadm's keys and /var/lib/etcd. To use the default image, apply patches/etcd.yaml
+# with kubeadm init --patches, or with patches.directory in the InitConfiguration.
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 etcd:

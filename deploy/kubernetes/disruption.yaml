@@ -1,4 +1,4 @@
-# Draining a node waits while another member is away: two of three are the majority.
+# Quorum needs two of the three members, so a node drain waits while another member is unavailable.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

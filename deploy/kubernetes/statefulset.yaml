@@ -1,12 +1,12 @@
-# Three members, each with a volume of its own, on three nodes. kubectl apply -n <namespace> -f statefulset.yaml
-# Applications use http://quorate:2379. Between pods of one cluster there is no TLS here: see docs/security.md.
+# Three members on three nodes, each with its own volume: kubectl apply -n <namespace> -f statefulset.yaml
+# Applications connect to http://quorate:2379. This example uses no TLS; see docs/security.md to enable it.
 apiVersion: v1
 kind: Service
 metadata:
   name: quorate-peers
   labels: { app.kubernetes.io/name: quorate }
 spec:
-  # A name for each pod, also before it is ready: members have to find each other to become so.
+  # Each pod needs a DNS name before it is ready, because members become ready only after they reach each other.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: quorate }
@@ -31,9 +31,9 @@ metadata:
   labels: { app.kubernetes.io/name: quorate }
 spec:
   serviceName: quorate-peers
-  # Changing this alone adds no member: docs/kubernetes.md.
+  # Changing this does not change the cluster's membership; see docs/kubernetes.md.
   replicas: 3
-  # One alone is no majority: they have to start at the same time. Updates still go one after the other.
+  # A single member has no quorum, so the pods must start together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy: { type: RollingUpdate }
   selector:
@@ -45,7 +45,7 @@ spec:
         prometheus.io/scrape: 'true'
         prometheus.io/port: '2381'
     spec:
-      # The leader hands over and everything is closed well within it.
+      # Ample time for a leadership transfer and a clean shutdown.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       securityContext:
@@ -57,7 +57,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # Two on one node would be lost together, and with them the majority.
+          # Losing a node with two members would lose quorum.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -70,7 +70,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: quorate }
       containers:
         - name: quorate
-          # Yours: docker build -t registry.example/quorate:0.2.0 .
+          # Replace with your image: docker build -t registry.example/quorate:0.2.0 .
           image: registry.example/quorate:0.2.0
           env:
             - name: POD_NAME
@@ -87,7 +87,7 @@ spec:
             - --initial-cluster=quorate-0=http://quorate-0.quorate-peers.$(NAMESPACE).svc:2380,quorate-1=http://quorate-1.quorate-peers.$(NAMESPACE).svc:2380,quorate-2=http://quorate-2.quorate-peers.$(NAMESPACE).svc:2380
             - --initial-cluster-token=quorate-$(NAMESPACE)
             - --listen-metrics-urls=http://0.0.0.0:2381
-            # Well below the volume's size: the log and snapshots are on it too.
+            # Keep this well below the volume's size: the WAL and snapshots use the same volume.
             - --quota-backend-bytes=8589934592
             - --auto-compaction-mode=periodic
             - --auto-compaction-retention=8h
@@ -95,7 +95,7 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # Whether the process answers at all. Not readiness: a member without a majority must not be restarted for it.
+          # These probes use /livez, not /readyz: restarting a member that lacks quorum does not help.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 2
@@ -124,6 +124,6 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        # A fast one: each write waits for the disk. storageClassName: ...
+        # Set storageClassName to a fast class: every write waits for a disk sync.
         resources:
           requests: { storage: 20Gi }

@@ -1,4 +1,4 @@
-# /etc/quorate/quorate.yaml of the first of three members. With a configuration file, flags and ETCD_ variables are ignored.
+# /etc/quorate/quorate.yaml for the first of three members. With a configuration file, flags and ETCD_ variables are ignored.
 name: q1
 data-dir: /var/lib/quorate/data
 
@@ -9,7 +9,7 @@ initial-advertise-peer-urls: https://10.0.0.11:2380
 initial-cluster: q1=https://10.0.0.11:2380,q2=https://10.0.0.12:2380,q3=https://10.0.0.13:2380
 initial-cluster-token: control-plane
 initial-cluster-state: new
-# Health and metrics without a certificate, on this machine and for Prometheus.
+# Serves health checks and metrics without TLS, for local probes and Prometheus.
 listen-metrics-urls: http://10.0.0.11:2381,http://127.0.0.1:2381
 
 client-transport-security:
@@ -24,5 +24,5 @@ peer-transport-security:
   trusted-ca-file: /etc/quorate/pki/ca.crt
 
 quota-backend-bytes: 8589934592
-# As kubeadm has it; in nanoseconds.
+# 5 s, in nanoseconds. kubeadm uses the same value.
 watch-progress-notify-interval: 5000000000

@@ -1,4 +1,4 @@
-# Merged into the static pod's manifest: the image's own user could read neither the keys nor the data.
+# Runs the etcd static pod as root. The image's default user cannot read kubeadm's keys or data directory.
 apiVersion: v1
 kind: Pod
 metadata:
