@@ -63,9 +63,9 @@ describe('a server in this process', () => {
       flags: { 'log-level': 'debug' },
       onLog: (line) => lines.push(line),
     });
-    const { members } = await withClient(server.endpoint, (client) => client.cluster.memberList({})).finally(() =>
-      server.stop(),
-    );
+    onTestFinished(() => server.stop());
+    const { members } = await withClient(server.endpoint, (client) => client.cluster.memberList({}));
+    await server.stop();
     const log = lines.join('\n');
     expect(members).toHaveLength(3);
     for (const { ID } of members) expect(log).not.toContain(ID);

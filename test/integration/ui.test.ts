@@ -139,7 +139,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await page.getByRole('button', { name: 'Previous' }).click();
     await expectText(position, /^51–100 of 120/);
     await page.getByLabel('Prefix').fill('/page/055');
-    await page.getByRole('button', { name: 'Show' }).click();
+    await page.getByRole('button', { name: 'Show', exact: true }).click();
     await expectText(position, /^1–2 of 2/);
   });
 
@@ -368,11 +368,11 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
 
     await page.getByRole('link', { name: 'Keys' }).click();
     await page.getByLabel('Prefix').fill('/mine/');
-    await page.getByRole('button', { name: 'Show' }).click();
+    await page.getByRole('button', { name: 'Show', exact: true }).click();
     await page.getByRole('button', { name: '/mine/a' }).click();
     await expectText(page.locator('pre'), 'for ann');
     await page.getByLabel('Prefix').fill('/secret/');
-    await page.getByRole('button', { name: 'Show' }).click();
+    await page.getByRole('button', { name: 'Show', exact: true }).click();
     await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('alert'), 'permission denied');
     expect(await rows(page, 'Keys').count()).toBe(0);
 
