@@ -6,6 +6,7 @@ import type { ObjectStore } from '../../backup/object-store.ts';
 import { openObjectStore } from '../../backup/open-store.ts';
 import { redactUrl } from '../../backup/redact-url.ts';
 import type { Target } from '../../backup/target.ts';
+import { COMMANDS } from '../../config/commands.ts';
 import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
@@ -31,7 +32,7 @@ export function backupCommands(
 function listing(output: Output, ended: (exitCode: number) => void): CommandModule {
   return {
     command: 'backups <url>',
-    describe: 'tell which moments a backup holds',
+    describe: COMMANDS.backups.description,
     builder: (yargs) =>
       yargs
         .positional('url', { type: 'string', demandOption: true })
@@ -92,7 +93,7 @@ function restoring(
 ): CommandModule {
   return {
     command: 'restore',
-    describe: 'make a data directory of a moment in a backup, for quorate or etcd',
+    describe: COMMANDS.restore.description,
     builder: (yargs) => yargs.options(RESTORE_OPTIONS).strict(),
     handler: async (args) => {
       ended(
