@@ -242,7 +242,7 @@ test('an emptied member that was added later does not elect a member that missed
 });
 
 describe('a follower whose disk was rolled back catches up, and votes again', () => {
-  async function rollBack(member: ClusterMember, leader: ClusterMember): Promise<void> {
+  async function expectRecoveryFromRollback(member: ClusterMember, leader: ClusterMember): Promise<void> {
     const { server } = member;
     const copy = temporaryDirectory();
     server.signal('SIGSTOP');
@@ -267,13 +267,13 @@ describe('a follower whose disk was rolled back catches up, and votes again', ()
     const [, leader, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     const first = await cluster.leader();
     if (first !== leader) await first.client.moveLeader(leader.id);
-    await rollBack(member, leader);
+    await expectRecoveryFromRollback(member, leader);
     await third.server.kill();
     await put(member, 'with its vote');
   });
 
   test('a learner', async () => {
     const leader = await grownFromOne('quorate', 1, true);
-    await rollBack(cluster.members[1] as ClusterMember, leader);
+    await expectRecoveryFromRollback(cluster.members[1] as ClusterMember, leader);
   });
 });
