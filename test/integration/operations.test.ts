@@ -11,7 +11,7 @@ import { until } from '../support/until.ts';
 vi.setConfig({ testTimeout: 180_000 });
 
 const available = etcdBinDir() !== undefined;
-if (!available) console.warn(`skipped, but for the lost majority: ${NO_ETCD}`);
+if (!available) console.warn(`skipped, except for quorum loss: ${NO_ETCD}`);
 
 const member = (name: string, host: number): GuideMember => ({ name, host, kind: 'quorate' });
 const [n1, n2, n3] = [member('n1', 1), member('n2', 2), member('n3', 3)];
@@ -72,7 +72,7 @@ async function lose(): Promise<string[]> {
   return [...before, ...after];
 }
 
-test('the majority is lost: nothing that was acknowledged is', async () => {
+test('quorum loss, by snapshot and restore: no acknowledged write is lost', async () => {
   const keys = await lose();
   expect(await guide.run('newest')).toContain(`newest: ${guide.dir}/n1\n`);
   await guide.run('save');
@@ -80,6 +80,14 @@ test('the majority is lost: nothing that was acknowledged is', async () => {
   for (const each of ALL) expect(await keysOf(each)).toEqual(keys);
   await put(n2, ['k99']);
   expect(await keysOf(n3)).toEqual([...keys, 'k99']);
+});
+
+test('quorum loss, by --force-new-cluster: no acknowledged write is lost', async () => {
+  const keys = await lose();
+  await guide.run('newest');
+  await guide.start('force', { ...n1, name: 'n1 again' });
+  await put(n1, ['k99']);
+  expect(await keysOf(n1)).toEqual([...keys, 'k99']);
 });
 
 describe.skipIf(!available)('with etcd and its tools', () => {
@@ -105,6 +113,6 @@ describe.skipIf(!available)('with etcd and its tools', () => {
 
 test('every step of the page is known to this test', () => {
   expect(guide.stepNames.sort()).toEqual(
-    'newest replace restore restore-etcd save start start-etcd start-replaced'.split(' '),
+    'force newest replace restore restore-etcd save start start-etcd start-replaced'.split(' '),
   );
 });
