@@ -133,7 +133,9 @@ export class RaftLogs {
     const others = voters.filter((id) => id !== lost);
     const isOneOfTwoAndBehind = (id: bigint): boolean => {
       const known = this.#appliedBy(id);
-      return Math.min(voters.length, this.#cluster.votersAt(known).length) <= 2 && this.#changesAfter(known) > 0;
+      return (
+        [voters, this.#cluster.votersAt(known)].some(({ length }) => length === 2) && this.#changesAfter(known) > 0
+      );
     };
     if (others.some(isOneOfTwoAndBehind)) return false;
     const quorum = Math.floor(voters.length / 2) + 1;
