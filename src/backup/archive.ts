@@ -64,7 +64,9 @@ export class StoreArchive implements Archive {
   }
 
   list(signal: AbortSignal): Promise<Generation[]> {
-    return this.#patiently(signal, (store, patience) => listBackup({ store, signal: patience.signal }));
+    return this.#patiently(signal, (store, patience) =>
+      listBackup({ store, signal: patience.signal }, () => patience.moved()),
+    );
   }
 
   async write(name: string, content: Content, signal: AbortSignal): Promise<number> {

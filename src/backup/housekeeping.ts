@@ -93,7 +93,7 @@ async function checkedListing(
   rules: RemovalRules,
 ): Promise<CheckedListing> {
   patience.moved();
-  const generations = await listBackup(source);
+  const generations = await listBackup(source, () => patience.moved());
   const generation = find(generations, own);
   const wholeTo = (generation && newestChain(generation)?.end.index) ?? 0;
   const objects = [...(generation?.snapshots ?? []), ...(generation?.logs ?? [])];
@@ -131,7 +131,7 @@ export async function mergeLogs(
   own: GenerationName,
   rules: MergePeriods,
 ): Promise<MergeResult> {
-  const generation = find(await listBackup(parts.source), own);
+  const generation = find(await listBackup(parts.source, () => parts.patience.moved()), own);
   const runs = generation === undefined ? [] : finishedRuns(generation, { ...rules, bytesMax: MERGED_BYTES_MAX });
   const verifiedIndex = Math.max(rules.verifiedIndex ?? 0, generation?.snapshots.at(-1)?.end.index ?? 0);
   const merged: StoredLog[] = [];

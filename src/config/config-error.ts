@@ -1,3 +1,5 @@
+import { redactUrlsIn } from '../base/redact-url.ts';
+
 /** A configuration that cannot be used. The message is the one line the operator gets: it names the option and its value. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
@@ -5,7 +7,7 @@ export class ConfigError extends Error {
   readonly exitCode: number;
 
   constructor(line: string, exitCode = 1) {
-    super(line.replaceAll(/\s*[\r\n]+\s*/g, ' '));
+    super(redactUrlsIn(line.replaceAll(/\s*[\r\n]+\s*/g, ' ')));
     this.exitCode = exitCode;
   }
 }
