@@ -1,28 +1,46 @@
 /**
- * What a member does about a peer with a conflicting history (server/peers/history-guard.ts).
+ * What a member does about a peer with a conflicting history (server/peers/history-guard.ts). It always rejects that peer.
  *
- * The member cannot know which history its clients need, so by default it stops and stays stopped. It keeps serving only if an
- * operator has chosen its history: by a restore, by --force-new-cluster or by `quorate keep-history`.
+ * It also stops, and stays stopped, if its own history may be the wrong one: if it bootstrapped the cluster alone, which it can do
+ * a second time unnoticed, or if the peer is one of its own members. Any other member must not be stopped by a stranger.
+ * An operator overrules the stop by choosing this history: with a restore, --force-new-cluster or `quorate keep-history`.
  */
+import { relative } from 'node:path';
 import { utf8Encode } from '../base/utf8.ts';
+import type { ServerConfig } from '../config/server-config.ts';
+import { clusterId } from '../membership/ids.ts';
+import { sha1 } from '../platform/sha1.ts';
+import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { HistoryConflict } from '../server/peers/history-guard.ts';
-import { historyMark, type DataDirectory } from '../storage/history-marks.ts';
+import { historyMark } from '../storage/history-marks.ts';
 import { readWhole, writeWhole } from './whole-files.ts';
 
+type Directories = Pick<ServerConfig, 'dataDir' | 'walDir'>;
+
+export interface ConflictDeps {
+  readonly files: FileSystem;
+  readonly config: Directories;
+  readonly self: { readonly memberId: bigint; readonly clusterId: bigint };
+  readonly logger: Logger;
+}
+
 /** Throws if an earlier run found a conflicting history. Changes nothing. */
-export function refuseDiverged(directory: DataDirectory): void {
-  const path = historyMark(directory.dataDir, 'diverged');
-  if (!directory.files.exists(path)) return;
-  throw divergedError(directory, Buffer.from(readWhole(directory.files, path)).toString().trim());
+export function refuseDiverged(files: FileSystem, config: Directories): void {
+  const path = historyMark(config.dataDir, 'diverged');
+  if (!files.exists(path)) return;
+  throw divergedError(config, Buffer.from(readWhole(files, path)).toString().trim());
 }
 
 /** Returns the error to stop with, or undefined if the member keeps serving. */
-export function handleConflict(directory: DataDirectory, conflict: HistoryConflict, logger: Logger): Error | undefined {
-  const { files } = directory;
-  const { peerURLs, reason } = conflict;
+export function handleConflict(
+  { files, config, self, logger }: ConflictDeps,
+  conflict: HistoryConflict,
+): Error | undefined {
+  const { peerURLs, reason, isMember } = conflict;
   const peer = conflict.peer.toString(16);
-  if (files.exists(historyMark(directory.dataDir, 'authoritative'))) {
+  const mayBeWrong = isMember || self.clusterId === clusterId(sha1, [self.memberId]);
+  if (!mayBeWrong || files.exists(historyMark(config.dataDir, 'authoritative'))) {
     const fields = { 'peer-id': peer, 'peer-urls': peerURLs, reason };
     logger.warn('rejecting a peer with a conflicting history: stop it and remove its data directory', fields);
     return undefined;
@@ -30,17 +48,18 @@ export function handleConflict(directory: DataDirectory, conflict: HistoryConfli
   // The peer chose its URLs, and the text reaches terminals.
   const text = `peer ${peer} at ${JSON.stringify(peerURLs.join())} has the same cluster ID, but ${reason}`;
   try {
-    writeWhole(files, historyMark(directory.dataDir, 'diverged'), utf8Encode(`${text}\n`));
+    writeWhole(files, historyMark(config.dataDir, 'diverged'), utf8Encode(`${text}\n`));
   } catch (error) {
     logger.error('cannot record the conflicting history: do not restart this member', { error });
   }
-  return divergedError(directory, text);
+  return divergedError(config, text);
 }
 
-function divergedError({ dataDir }: DataDirectory, conflict: string): Error {
+function divergedError({ dataDir, walDir }: Directories, conflict: string): Error {
+  const wal = relative(dataDir, walDir).startsWith('..') ? ` and the WAL directory ${walDir}` : '';
   return new Error(
     `the history in ${dataDir} conflicts with another member's: ${conflict}. ` +
-      'To rejoin that cluster, move the data directory aside and start with --initial-cluster-state=existing and an ' +
+      `To rejoin that cluster, move the data directory${wal} aside and start with --initial-cluster-state=existing and an ` +
       '--initial-cluster that lists all of its members. ' +
       `To keep this history and reject that cluster, run: quorate keep-history --data-dir ${dataDir}`,
   );

@@ -50,32 +50,35 @@ export async function prepareJoin(config: ServerConfig, founders: Founders, deps
     self.id === memberId(sha1, self.peerURLs, founders.token) ||
     responses.flatMap((each) => each.members).some(({ id, clientURLs }) => id === self.id && clientURLs.length > 0);
   if (hasRun) return { ...found, rejoining: { isCertain: true, ...roleOf(self, responses) } };
-  const check = new EarlierLife({ memberId: self.id, calls: deps.calls, clock: deps.clock, joinedMembers: members });
+  const check = new EarlierLife({ memberId: self.id, calls: deps.calls, clock: deps.clock, joined: found });
   const isNew = await isConfirmedNew(check, found, deps);
+  if (isNew === undefined) return prepareJoin(config, founders, deps);
   return { ...found, rejoining: { isCertain: !isNew, ...roleOf(self, [...responses, ...check.responses]) } };
 }
 
 /**
  * A lagging member may not know that this one has run, so enough voters must confirm that it has not (earlier-life.ts).
- * Resolves with false as soon as one of them knows better.
+ * Resolves with false as soon as one of them knows better, and with undefined if none of them lists this ID any more.
  */
 async function isConfirmedNew(
   check: EarlierLife,
   { members, self }: FoundCluster,
   { clock, logger }: JoinDeps,
-): Promise<boolean> {
+): Promise<boolean | undefined> {
   const others = members.filter(({ id }) => id !== self.id);
   const urls = new Map(others.map(({ id, peerURLs }) => [id, peerURLs]));
   let warnAtMs = clock.monotonicMs() + FIRST_WARNING_MS;
   for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
     const finding = await check.look(urls);
     if (typeof finding === 'string') return finding === 'none';
+    const lists = check.responses.map((response) => response.members);
+    if (lists.length > 0 && !lists.flat().some(({ id }) => id === self.id)) return undefined;
     if (clock.monotonicMs() >= warnAtMs) {
       warnAtMs = clock.monotonicMs() + NEXT_WARNING_MS;
       logger.warn('waiting for a quorum of the other voters to confirm that this member has never run', {
         member: self.id.toString(16),
         'waiting-for': check.awaited.map(({ id, name, peerURLs }) => `${name || id.toString(16)}=${peerURLs.join()}`),
-        hint: 'start these members; if they are lost, restart the newest survivor with --force-new-cluster',
+        hint: 'start these members; if they are lost, restart the newest survivor with --force-new-cluster and add this member again',
       });
     }
     await new Promise<void>((resolve) => void clock.after(retryMs, resolve));

@@ -142,7 +142,7 @@ async function lockWhenFree(
 async function openLocked(parts: StateParts, opening: Opening): Promise<MemberState> {
   const { databaseDir, lock } = opening;
   const { config, platform, clock, logger, walMetrics, network } = parts;
-  refuseDiverged({ files: platform.files, dataDir: config.dataDir });
+  refuseDiverged(platform.files, config);
   const backend = await openDatabase(parts, databaseDir);
   opening.close = () => backend.close();
   const walProgress = new WriteProgress();

@@ -60,7 +60,7 @@ export async function openLog(
   const { log, hardState, entries } = opened;
   if (first !== undefined) return writeFirst(log, first);
   const directory = { files: options.fs, dataDir: config.dataDir };
-  // The log shows a restore only until its first segment is deleted. --restore-from is not an operator's decision.
+  // Only the first starts open the log at the restored snapshot. --restore-from is not an operator's decision.
   if (opened.isRestored && !isAutomaticRestore({ files: options.fs, dir: `${config.dataDir}/member` }))
     keepHistory(directory);
   const isBlank = appliedIndex === 0 && entries.length === 0 && hardState.term === 0;

@@ -120,7 +120,7 @@ function makeHistoryGuard({ parts, state, consensus }: PeerExchangeParts): Histo
     isReplaying: () => raft.appliedIndex < hardState.commit && !raft.awaitsSnapshot,
     isCatchingUp: () => raft.isRejoining || raft.awaitsSnapshot,
     onConflict: (conflict) => {
-      const error = handleConflict({ files: platform.files, dataDir: config.dataDir }, conflict, logger);
+      const error = handleConflict({ files: platform.files, config, self: state, logger }, conflict);
       if (error !== undefined) onFatal('stopping: this member has diverged from its cluster', error);
     },
     clock,

@@ -2,7 +2,7 @@
 import { dirname, join } from 'node:path';
 import type { FileSystem } from '../ports/file-system.ts';
 
-export interface DataDirectory {
+interface DataDirectory {
   readonly files: FileSystem;
   readonly dataDir: string;
 }

@@ -196,6 +196,26 @@ describe("an operator's decision stands against members of the old cluster", () 
   });
 });
 
+test('a copy of one member that is forced and grown elsewhere does not stop the cluster that it came from', async () => {
+  const first = await grownFromOne('quorate', 2);
+  const production = cluster;
+  await killAll();
+  const dataDir = temporaryDirectory();
+  cpSync((cluster.members[2] as ClusterMember).server.dataDir, dataDir, { recursive: true });
+  cluster = await TestCluster.start(['quorate'], [...FLAGS, '--force-new-cluster'], {
+    ...OPTIONS,
+    prepare: () => Promise.resolve(dataDir),
+  });
+  clusters.push(cluster);
+  const copy = cluster.members[0] as ClusterMember;
+  await copy.client.unary('etcdserverpb.Cluster', 'MemberUpdate', { ID: copy.id, peerURLs: [copy.peerUrl] });
+  await Promise.all(production.members.map(({ server }) => server.restart()));
+  // The new member replays the log, and dials the members that it finds there.
+  await put(await cluster.join('quorate', await add(copy)), 'drill');
+  await put(first, 'production');
+  for (const member of production.members) await expectValue(member, 'production');
+});
+
 test.each(PEER_KINDS)('a lagging member follows a new %s leader that replaced a member it knows', async (kind) => {
   const lagging = await start(['quorate', kind, kind]);
   const [, kept, replaced] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
@@ -270,6 +290,12 @@ describe('a follower whose disk was rolled back catches up, and votes again', ()
     await expectRecoveryFromRollback(member, leader);
     await third.server.kill();
     await put(member, 'with its vote');
+  });
+
+  test('one of two', async () => {
+    await start(['quorate', 'quorate']);
+    const [follower] = await cluster.followers();
+    await expectRecoveryFromRollback(follower as ClusterMember, await cluster.leader());
   });
 
   test('a learner', async () => {

@@ -15,7 +15,7 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a diverged member serves again after a restart',
     'src/embed/history-conflict.ts',
-    'if (!directory.files.exists(path)) return;',
+    'if (!files.exists(path)) return;',
     'if (path.length > 0) return;',
   ),
   mutation(
@@ -28,7 +28,7 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
     'a member that joins votes before its peers confirm that it has never run',
     'src/embed/join-cluster.ts',
     'const isNew = await isConfirmedNew(check, found, deps);',
-    'const isNew = true;',
+    'const isNew: boolean | undefined = true;',
   ),
   mutation(
     'a member that was rolled back does not notice',

@@ -173,6 +173,10 @@ export class RaftNode {
     return this.#parts.raft.termAt(index);
   }
 
+  get lastIndex(): number {
+    return this.#parts.raft.lastIndex;
+  }
+
   /** The first entry that the log has in memory. */
   get firstIndex(): number {
     return this.#parts.raft.firstIndex;

@@ -13,7 +13,7 @@ import type { Member } from '../../membership/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { FOUNDING_TERM } from '../log/bootstrap.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
-import type { MemberProgress, PeerCalls } from './peer-transport.ts';
+import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
 
 /** A set: it is not clear yet, and these may be listened to. They hold what this member may have acknowledged. */
 export type Finding = 'none' | 'known' | ReadonlySet<bigint>;
@@ -24,17 +24,19 @@ export interface EarlierLifeParts {
   readonly memberId: bigint;
   readonly calls: PeerCalls;
   readonly clock: Clock;
-  /** Set for a member that joins a running cluster: the list in which it found itself. */
-  readonly joinedMembers?: readonly Member[] | undefined;
+  /** Set for a member that joins a running cluster: the response in which it found itself. */
+  readonly joined?: PeerMembers | undefined;
 }
 
-/** Nobody waits for longer, for a machine that is switched off for instance: what the others say has to do. */
-const PATIENCE_MS = 500;
+/** A peer that is down must not delay the check. The timeout doubles each time it expires, so that slow peers are heard too. */
+const TIMEOUT_MS_MIN = 500;
+const TIMEOUT_MS_MAX = 8000;
 
 export class EarlierLife {
   readonly #parts: EarlierLifeParts;
   /** The furthest log when enough of them answered first. */
   #furthest: MemberProgress | undefined;
+  #timeoutMs = TIMEOUT_MS_MIN;
   /** What the peers responded in the last look(). */
   responses: readonly KnownMembers[] = [];
   /** The voters that did not respond in the last look(), or were behind. */
@@ -52,15 +54,17 @@ export class EarlierLife {
   /** `others`: where they are, by id, as far as this member knows. */
   async look(others: ReadonlyMap<bigint, readonly string[]>): Promise<Finding> {
     const answers = new Map<bigint, KnownMembers>();
-    await inTime(this.#askAll(others, answers), this.#parts.clock);
+    const isComplete = await inTime(this.#askAll(others, answers), this.#timeoutMs, this.#parts.clock);
+    if (!isComplete) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS_MAX);
     return this.#conclusion(answers);
   }
 
   async #askAll(others: ReadonlyMap<bigint, readonly string[]>, answers: Map<bigint, KnownMembers>): Promise<void> {
-    const { memberId, calls } = this.#parts;
+    const { memberId, calls, joined } = this.#parts;
     const ask = async (id: bigint, urls: readonly string[]): Promise<void> => {
       const answer = await calls.members(urls).catch(() => undefined);
-      if (answer !== undefined) answers.set(id, answer);
+      const isOtherCluster = joined !== undefined && answer?.clusterId !== joined.clusterId;
+      if (answer !== undefined && !isOtherCluster) answers.set(id, answer);
     };
     await Promise.all([...others].map(([id, urls]) => ask(id, urls)));
     // Founders may have been replaced since.
@@ -71,14 +75,14 @@ export class EarlierLife {
   }
 
   #conclusion(answers: ReadonlyMap<bigint, KnownMembers>): Finding {
-    const { memberId, joinedMembers } = this.#parts;
+    const { memberId, joined } = this.#parts;
     const all = [...answers.values()];
     this.responses = all;
-    if (all.length === 0 && joinedMembers === undefined) return NOBODY;
+    if (all.length === 0 && joined === undefined) return NOBODY;
     const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
     if (served.some(({ id }) => id === memberId)) return 'known';
     const hasBeenLed = all.some(({ progress }) => (progress?.logTerm ?? 0) > FOUNDING_TERM);
-    if (!hasBeenLed && served.length === 0 && joinedMembers === undefined) return 'none';
+    if (!hasBeenLed && served.length === 0 && joined === undefined) return 'none';
     const lists = this.#voterLists(all);
     const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
     others.delete(memberId);
@@ -92,22 +96,23 @@ export class EarlierLife {
 
   /** Only the newest lists count: a voter that was removed would be waited for in vain. */
   #voterLists(answers: readonly KnownMembers[]): readonly (readonly Member[])[] {
-    const { memberId, joinedMembers } = this.#parts;
-    if (joinedMembers === undefined) return newest(answers).map(({ members }) => votersAmong(members));
+    const { memberId, joined } = this.#parts;
+    if (joined === undefined) return newest(answers).map(({ members }) => votersAmong(members));
     const current = newest(answers.filter(({ members }) => members.some(({ id }) => id === memberId)));
-    const lists = current.length > 0 ? current.map(({ members }) => members) : [joinedMembers];
+    const lists = current.length > 0 ? current.map(({ members }) => members) : [joined.members];
     // A learner counts as a voter: the peers that respond may have missed its promotion.
     return lists.map((members) => members.filter(({ id, isLearner }) => !isLearner || id === memberId));
   }
 }
 
-async function inTime(work: Promise<void>, clock: Clock): Promise<void> {
+async function inTime(work: Promise<void>, timeoutMs: number, clock: Clock): Promise<boolean> {
   let cancel = (): void => {};
-  const late = new Promise<void>((resolve) => {
-    cancel = clock.after(PATIENCE_MS, resolve);
+  const late = new Promise<boolean>((resolve) => {
+    cancel = clock.after(timeoutMs, () => resolve(false));
   });
-  await Promise.race([work, late]);
+  const isComplete = await Promise.race([work.then(() => true), late]);
   cancel();
+  return isComplete;
 }
 
 /** Whether there is no quorum without any of these. */

@@ -12,7 +12,7 @@
  * 2. The sender has applied its own addition and does not know one of the members here, not even as removed. In a common history
  *    that member was added before the sender. This proof needs no quorum; the sender is admitted only once it has failed.
  *
- * A third proof covers known senders: a leader's entry has another term than the committed entry at the same index.
+ * A third proof covers known senders: the logs of a leader and its follower disagree about an entry that the follower has committed.
  *
  * All requests are ones that etcd members answer.
  */
@@ -29,13 +29,15 @@ export interface HistoryConflict {
   readonly peerURLs: readonly string[];
   /** The proof, for the operator. */
   readonly reason: string;
+  /** The peer is a member here too (proof 3), so the conflict is within this cluster. */
+  readonly isMember: boolean;
 }
 
 export interface HistoryGuardDeps {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly cluster: Pick<Cluster, 'isRemoved' | 'member' | 'members'>;
-  readonly node: Pick<RaftNode, 'commitIndex' | 'isSoleVoter' | 'linearizable' | 'term' | 'termAt'>;
+  readonly node: Pick<RaftNode, 'commitIndex' | 'isSoleVoter' | 'lastIndex' | 'linearizable' | 'term' | 'termAt'>;
   readonly transport: Pick<PeerTransport, 'peers' | 'remoteUrls'>;
   readonly calls: Pick<PeerCalls, 'knowsMember' | 'members'>;
   /** True while committed entries of the last run are not applied, so the member list may lack entries that the log has. */
@@ -72,8 +74,8 @@ const MISMATCHES_MIN = 2;
 export class HistoryGuard {
   readonly #deps: HistoryGuardDeps;
   readonly #unknown = new Map<bigint, UnknownPeer>();
-  /** A known member that led this term with a conflicting log. It may return later with an empty disk and the same ID. */
-  #rejectedLeader: { readonly id: bigint; readonly term: number } | undefined;
+  /** A known member whose log conflicted in this term. It may return later with an empty disk and the same ID. */
+  #rejectedMember: { readonly id: bigint; readonly term: number } | undefined;
 
   constructor(deps: HistoryGuardDeps) {
     this.#deps = deps;
@@ -93,31 +95,39 @@ export class HistoryGuard {
     if (this.#isKnown(id)) return;
     const peer = this.#track(id);
     if (peer.conflict !== undefined) this.#report(peer, peer.conflict);
-    // A dial claims less than a Raft message does, so the sender must first prove that it exists.
-    else void this.#readBarrier(id, peer, () => this.#membersOf(id).then((members) => members?.has(id) === true));
+    else void this.#readBarrier(id, peer, () => this.#listsBoth(id));
   }
 
+  /** A dial claims less than a Raft message does: a member that replays its log also dials members that its cluster has removed. */
+  async #listsBoth(id: bigint): Promise<boolean> {
+    const members = await this.#membersOf(id);
+    return members !== undefined && members.has(id) && members.has(this.#deps.memberId);
+  }
+
+  /** A member that is still catching up has peers that its applied state does not list yet. */
   #isKnown(id: bigint): boolean {
     const { cluster, transport } = this.#deps;
     return cluster.member(id) !== undefined || cluster.isRemoved(id) || transport.peers().includes(id);
   }
 
   #matchesLog(message: Message): boolean {
-    const { type, from, term } = message;
-    if (this.#rejectedLeader?.id === from && this.#rejectedLeader.term === term) return false;
-    const index = type === MessageType.MsgApp ? this.#conflictingIndex(message) : undefined;
+    const { from, term } = message;
+    if (this.#rejectedMember?.id === from && this.#rejectedMember.term === term) return false;
+    const index = term < this.#deps.node.term ? undefined : this.#conflictingIndex(message);
     if (index === undefined) return true;
-    this.#rejectedLeader = { id: from, term };
-    this.#deps.onConflict(this.#conflictWith(from, `it leads with another entry at the committed index ${index}`));
+    this.#rejectedMember = { id: from, term };
+    this.#deps.onConflict(this.#conflictWith(from, `its log differs at the committed index ${index}`));
     return false;
   }
 
-  /** A leader holds every entry of its own or an earlier term that is committed anywhere (leader completeness). */
-  #conflictingIndex({ index, logTerm, entries, term: leaderTerm }: Message): number | undefined {
+  /** Proof 3. A leader holds every entry that is committed in its own or an earlier term (leader completeness). */
+  #conflictingIndex({ type, term, reject, index, logTerm, entries }: Message): number | undefined {
     const { node } = this.#deps;
+    if (type === MessageType.MsgAppResp)
+      return !reject && term === node.term && index > node.lastIndex ? index : undefined;
     const { commitIndex } = node;
-    if (index > commitIndex || leaderTerm < node.term) return undefined;
-    const differs = (at: number, term: number): boolean => (node.termAt(at) ?? term) !== term;
+    if (type !== MessageType.MsgApp || index > commitIndex) return undefined;
+    const differs = (at: number, leaderTerm: number): boolean => (node.termAt(at) ?? leaderTerm) !== leaderTerm;
     if (differs(index, logTerm)) return index;
     for (const entry of entries) {
       if (entry.index > commitIndex) break;
@@ -194,7 +204,7 @@ export class HistoryGuard {
   }
 
   #conflictWith(peer: bigint, reason: string): HistoryConflict {
-    return { peer, peerURLs: this.#urlsOf(peer), reason };
+    return { peer, peerURLs: this.#urlsOf(peer), reason, isMember: this.#isKnown(peer) };
   }
 
   #urlsOf(id: bigint): readonly string[] {
