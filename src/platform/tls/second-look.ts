@@ -31,6 +31,9 @@ const KNOWN_EXTENSIONS: ReadonlySet<string> = new Set(['551d0f', '551d11', '551d
 /** Which names an authority may vouch for. Such authorities are left to OpenSSL. */
 const NAME_CONSTRAINTS = '551d1e';
 
+/** As OpenSSL's security level 1, which the normal verification uses. */
+const RSA_BITS_MIN = 1024;
+
 export function deservesSecondLook(reason: unknown): boolean {
   return reason === SEEMS_SELF_SIGNED || reason === SEEMS_MISUSED;
 }
@@ -58,7 +61,8 @@ function isGoodFor(certificate: X509Certificate, usage: keyof typeof USAGES): bo
   // undefined, whatever the types say, for a certificate that may be used for everything.
   const usages = certificate.keyUsage as readonly string[] | undefined;
   const isForUsage = usages === undefined || usages.includes(USAGES[usage]) || usages.includes(ANY_USAGE);
-  return isForUsage && isValidNow(certificate) && isUnderstood(certificate);
+  const isLongEnough = (certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? Infinity) >= RSA_BITS_MIN;
+  return isForUsage && isLongEnough && isValidNow(certificate) && isUnderstood(certificate);
 }
 
 function isValidNow({ validFromDate, validToDate }: X509Certificate): boolean {

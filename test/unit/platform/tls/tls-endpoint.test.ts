@@ -538,7 +538,9 @@ describe('RSA keys of 1,024 bits', () => {
     const short = await authority.issue('short', { rsaBits: 768 });
     await expect(listen({}, {}, short)).rejects.toThrow('key too small');
     const { port } = await listen();
-    for (const shown of [short, await authority.issue('sha1', { hash: 'SHA-1' })]) {
+    // OpenSSL reports only the usage of this one, so the fallback verification decides.
+    const shortForAnyUse = await authority.issue('short-any', { rsaBits: 768, usages: ['any'] });
+    for (const shown of [short, shortForAnyUse, await authority.issue('sha1', { hash: 'SHA-1' })]) {
       expect((await visit(port, shown, { ciphers, maxVersion: 'TLSv1.2' })).isWelcome).toBe(false);
     }
   });
