@@ -9,7 +9,7 @@ import {
   type TimelineSource,
 } from './timeline.ts';
 
-/** What the running writer has measured itself: the entry `index` of its generation was applied at least `agoMs` ago. */
+/** What the running writer has measured itself: every object of its generation that ends at `index` is at least `agoMs` old. */
 export interface Observation {
   readonly index: number;
   readonly agoMs: number;

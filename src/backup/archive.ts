@@ -44,7 +44,7 @@ export interface ArchiveParts {
   readonly key: BackupKey | undefined;
   readonly clock: Clock;
   /** Default: that of sealed.ts. */
-  readonly codec?: ObjectCodec;
+  readonly codec?: ObjectCodec | undefined;
 }
 
 /** A store that does nothing for so long is given up on. */

@@ -118,6 +118,7 @@ export function latestChain(chains: readonly Chain[]): Chain | undefined {
  * had ended. A clock that was ahead in the earlier one, or that went back in the later one, does not count as that.
  */
 export function newestOf<T extends { readonly generation: Generation }>(items: readonly T[]): T | undefined {
+  if (items.length < 2) return items[0];
   let newest: { item: T; endMs: number } | undefined;
   for (const item of items.toSorted((a, b) => byAge(a.generation, b.generation))) {
     const timeline = timelineOf(item.generation);

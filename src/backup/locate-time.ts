@@ -4,7 +4,7 @@ import type { Segment, Timeline } from './timeline.ts';
 
 const HOUR_MS = 3600 * 1000;
 /** An idle writer stores a stamp every hour. Later than this after its last stamp, it was not running. */
-const IDLE_MS_MAX = 2 * HOUR_MS;
+export const IDLE_MS_MAX = 2 * HOUR_MS;
 /** A jump that is undone within this time was an error. One that lasts longer counts as a constant offset. */
 const EXCURSION_MS_MAX = 24 * HOUR_MS;
 

@@ -17,7 +17,7 @@ export interface BackupPosition {
   readonly stamps: StampClock;
   /** Up to where the backup is written. undefined: a snapshot must come next. */
   end: Moment | undefined;
-  /** Monotonic time at which `end` was already applied. */
+  /** Monotonic time since which no object was stamped with the index of `end`. */
   endSeenMs: number;
   /** The newest snapshot, if the log follows it intact and without a gap. */
   base: BaseSnapshot | undefined;

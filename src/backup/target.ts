@@ -10,8 +10,8 @@ import {
   type StoredSnapshot,
 } from './catalog.ts';
 import { JUMP_TOLERANCE_MS, type Stamp } from './clock-records.ts';
-import { locateTime, type Located, type Undecided } from './locate-time.ts';
-import { timelineOf, type Segment, type Timeline } from './timeline.ts';
+import { IDLE_MS_MAX, locateTime, type Located, type Undecided } from './locate-time.ts';
+import { lastTimeMs, timelineOf, type Segment, type Timeline } from './timeline.ts';
 
 /** At most one of `revision` and `timeMs`; none: the newest state there is. */
 export interface Target {
@@ -62,15 +62,32 @@ export function findTarget(generations: readonly Generation[], target: Target): 
 }
 
 function findTime(generations: readonly Generation[], timeMs: number): Chain | undefined {
-  const matches = generations.flatMap((generation) => matchTime(generation, timeMs) ?? []);
+  const all = generations.flatMap((generation) => matchTime(generation, timeMs) ?? []);
+  const isOnClock = ({ timeline }: TimeMatch): boolean =>
+    timeline.segments.some(({ fromMs, toMs }) => fromMs <= timeMs && timeMs <= toMs);
+  const wasRunning = ({ kind, timeline }: TimeMatch): boolean =>
+    kind === 'located' && timeMs <= (lastTimeMs(timeline) ?? 0) + IDLE_MS_MAX;
+  // A gap between two of a generation's times says nothing once its successor was running.
+  const isSuperseded = (match: TimeMatch, at: number): boolean =>
+    all.slice(at + 1).some((later) => wasRunning(later) && newestOf([match, later]) === later);
+  const matches = all.filter((match, at) => isOnClock(match) || !isSuperseded(match, at));
   const covering = matches.filter(({ kind, isCovered }) => kind === 'ambiguous' || isCovered === true);
+  for (const earlier of covering) {
+    const rival = matches.slice(matches.indexOf(earlier) + 1).find((later) => {
+      if (earlier.kind === 'ambiguous') return later.isCovered === true;
+      const mayHold = wasRunning(later) || (later.kind === 'located' && !isOnClock(earlier));
+      return mayHold && wentBackOver(later.timeline, timeMs);
+    });
+    if (rival !== undefined) throw undecided([earlier, rival], 'ambiguous', timeMs);
+  }
   const match = covering.at(-1) ?? newestOf(matches);
-  if (match === undefined) return undefined;
-  // The clock went back between two generations, so both have the time.
-  const isRepeated = covering.length > 1 && timeMs <= match.timeline.originMs;
-  if (isRepeated && match.timeline.segments[0]?.jumpMs !== undefined) throw undecided(covering, 'ambiguous', timeMs);
-  if (match.kind === 'located') return match.chain;
+  if (match === undefined || match.kind === 'located') return match?.chain;
   throw undecided([match], match.kind, timeMs);
+}
+
+/** Whether the time had already passed, on some clock, when the generation began. */
+function wentBackOver({ originMs, segments }: Timeline, timeMs: number): boolean {
+  return originMs > (segments[0]?.fromMs ?? 0) ? timeMs <= originMs : timeMs < originMs;
 }
 
 function matchTime(generation: Generation, timeMs: number): TimeMatch | undefined {

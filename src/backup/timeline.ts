@@ -85,11 +85,15 @@ export function steadyEndMs(timeline: Timeline): number {
   return Math.max(lastTimeMs(timeline) ?? 0, timeline.originMs + timeline.elapsedMs);
 }
 
-/** Verified time from the first stamp to the first one at or after `index`. */
-export function elapsedAtIndex({ segments, elapsedMs }: Timeline, index: number): number {
+/** Verified time from the first stamp until `index` was applied. Errs towards earlier if no stamp has that index. */
+export function elapsedAtIndex({ segments }: Timeline, index: number): number {
+  let elapsedMs = 0;
   for (const segment of segments) {
-    const stamp = segment.stamps.find((each) => each.index >= index);
-    if (stamp !== undefined) return elapsedWithin(segment, stamp);
+    for (const stamp of segment.stamps) {
+      if (stamp.index > index) return elapsedMs;
+      elapsedMs = elapsedWithin(segment, stamp);
+      if (stamp.index === index) return elapsedMs;
+    }
   }
   return elapsedMs;
 }
@@ -102,7 +106,9 @@ export function elapsedAtObject(timeline: Timeline, { end }: Stamped): number {
   const later = timeline.segments.findLast(({ stamps }) => (stamps[0] as Stamp).index <= end.index);
   if (later === undefined) return 0;
   const isOnItsClock = later.stamps[0]?.index === end.index && end.timeMs >= later.fromMs && end.timeMs <= later.toMs;
-  return isOnItsClock ? elapsedWithin(later, end) : elapsedAtIndex(timeline, end.index + 1);
+  if (isOnItsClock) return elapsedWithin(later, end);
+  const next = later.stamps.find(({ index }) => index > end.index);
+  return elapsedWithin(later, next ?? (later.stamps.at(-1) as Stamp));
 }
 
 function elapsedWithin({ elapsedBeforeMs, fromMs }: Segment, { timeMs }: Stamp): number {
@@ -122,13 +128,21 @@ function readingsOf(source: TimelineSource, legacy: ReadonlyMap<Stamp, number>):
   };
   const all: (Stamp | ClockRecord)[] = [...objects, ...clockRecords];
   all.sort((a, b) => a.index - b.index || rank(a) - rank(b));
-  return all.flatMap((stamp): Reading[] => {
-    if (!('kind' in stamp) || stamp.kind === 'idle') return [{ stamp, jumpMs: legacy.get(stamp) }];
-    const jumped = { stamp, jumpMs: stamp.timeMs - stamp.previousMs };
-    if (stamp.kind === 'start') return [jumped];
-    const before = [stamp.sinceMs, stamp.previousMs].map((timeMs) => ({ stamp: { ...stamp, timeMs } }));
-    return [...before, jumped];
-  });
+  const readings: Reading[] = [];
+  for (const stamp of all) {
+    if (!('kind' in stamp) || stamp.kind === 'idle') {
+      readings.push({ stamp, jumpMs: legacy.get(stamp) });
+      continue;
+    }
+    if (stamp.kind === 'jump') {
+      // The entry was applied before any idle record at its index was written.
+      const at = readings.findLastIndex((each) => each.stamp.index < stamp.index || each.jumpMs !== undefined) + 1;
+      readings.splice(at, 0, { stamp: { ...stamp, timeMs: stamp.sinceMs } });
+      readings.push({ stamp: { ...stamp, timeMs: stamp.previousMs } });
+    }
+    readings.push({ stamp, jumpMs: stamp.timeMs - stamp.previousMs });
+  }
+  return readings;
 }
 
 function split(readings: readonly Reading[]): OpenSegment[] {
@@ -142,8 +156,8 @@ function split(readings: readonly Reading[]): OpenSegment[] {
     }
     const stepMs = stamp.timeMs - last.timeMs;
     const isBack = stepMs < -JUMP_TOLERANCE_MS;
-    if (stamp.term === last.term && (!isBack || isSinceOf(stamp, last))) {
-      if (!isBack) segment.stamps.push(stamp);
+    if (stamp.term === last.term && !isBack) {
+      segment.stamps.push(stamp);
     } else if (stamp.term !== last.term && first.timeMs <= stamp.timeMs) {
       // The new writer recorded no jump, so any later times are from a deposed leader that was still writing.
       segment.stamps = segment.stamps.filter(({ timeMs }) => timeMs <= stamp.timeMs);
@@ -153,11 +167,6 @@ function split(readings: readonly Reading[]): OpenSegment[] {
     }
   }
   return segments;
-}
-
-/** A jump record's `sinceMs` precedes an idle record at the same index. That is no step back. */
-function isSinceOf(stamp: Stamp, last: Stamp): boolean {
-  return stamp.index === last.index && 'sinceMs' in stamp && stamp.sinceMs === stamp.timeMs;
 }
 
 /**

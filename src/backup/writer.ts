@@ -390,6 +390,7 @@ export class BackupWriter {
       const bytes = await this.#create(name, snapshot.pieces());
       position.base = { name, index: end.index, timeMs: end.timeMs, monotonicMs, bytes };
       position.logBytes -= logBytes;
+      if (position.end?.index === end.index) position.endSeenMs = monotonicMs;
       this.totals.snapshots++;
       logger.info('wrote a snapshot into the backup', { index: end.index, revision: end.revision, bytes });
       this.#checkListingSoon();

@@ -70,9 +70,11 @@ export class BackupOverview {
 }
 
 function viewOf(generations: readonly Generation[]): BackupsView {
-  const snapshots = generations.flatMap((generation) => generation.snapshots);
-  snapshots.sort((a, b) => a.end.timeMs - b.end.timeMs);
-  const newest = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []))?.end;
+  const latest = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
+  const newest = latest?.end;
+  // Not sorted by time, which a clock jump would reorder.
+  const others = generations.filter((generation) => generation !== latest?.generation);
+  const snapshots = [...others.flatMap((generation) => generation.snapshots), ...(latest?.generation.snapshots ?? [])];
   return {
     ...(newest !== undefined && { newest: { seconds: newest.timeMs / 1000, revision: newest.revision } }),
     snapshots: snapshots

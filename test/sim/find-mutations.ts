@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { BACKUP_MUTATIONS } from './backup-mutations.ts';
 import type { MutantOrder, MutantReport } from './mutant.ts';
 import { type Mutation, MUTATIONS } from './mutations.ts';
 import { type PlanName, planOf } from './plan-file.ts';
@@ -13,7 +14,7 @@ const FOUND_BY = join(import.meta.dirname, 'found-by.json');
 
 export type AnyMutation = Mutation | SourceMutation;
 
-export const ALL_MUTATIONS: readonly AnyMutation[] = [...MUTATIONS, ...SOURCE_MUTATIONS];
+export const ALL_MUTATIONS: readonly AnyMutation[] = [...MUTATIONS, ...SOURCE_MUTATIONS, ...BACKUP_MUTATIONS];
 
 export function foundBy(): Record<string, PlanName> {
   return JSON.parse(readFileSync(FOUND_BY, 'utf8')) as Record<string, PlanName>;

@@ -1,6 +1,7 @@
 /** A process whose members have a mistake in their source: runs plans until one fails, and tells its parent. */
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { BACKUP_MUTATIONS } from './backup-mutations.ts';
 import type { PlanName } from './plan-file.ts';
 import { mutated, SOURCE_MUTATIONS } from './source-mutations.ts';
 
@@ -21,7 +22,7 @@ process.once('message', (order) => {
 });
 
 async function run({ name, plans }: MutantOrder): Promise<MutantReport> {
-  const mutation = SOURCE_MUTATIONS.find((one) => one.name === name);
+  const mutation = [...SOURCE_MUTATIONS, ...BACKUP_MUTATIONS].find((one) => one.name === name);
   if (mutation === undefined) throw new Error(`no mutation "${name}"`);
   const untouched = new Set(mutation.edits.map(({ file }) => file));
   registerHooks({

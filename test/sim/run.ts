@@ -1,9 +1,11 @@
 /** Runs a plan from start to end. */
 import type { Mutation } from './mutations.ts';
 import type { Plan } from './plan.ts';
+import type { BackupCounts } from './checks/backup-book.ts';
+import { BackedUpWorld } from './world/backed-up-world.ts';
 import type { Mark } from './world/marks.ts';
 import { Scenario } from './world/scenario.ts';
-import { SimWorld } from './world/sim-world.ts';
+import type { SimWorld } from './world/sim-world.ts';
 import { Violation } from './world/violation.ts';
 
 /** A run that has not ended by then goes round in circles. */
@@ -24,10 +26,12 @@ export interface RunResult {
   readonly marks: ReadonlyMap<Mark, number>;
   readonly events: number;
   readonly virtualMs: number;
+  /** undefined: this run wrote no backup. */
+  readonly backup: BackupCounts | undefined;
 }
 
 export async function runPlan(plan: Plan, { withText = false, mutation }: RunOptions = {}): Promise<RunResult> {
-  const world = new SimWorld(plan, { withText, mutation });
+  const world = new BackedUpWorld(plan, { withText, mutation });
   const guard = guardProcess(world);
   let events = 0;
   try {
@@ -43,6 +47,7 @@ export async function runPlan(plan: Plan, { withText = false, mutation }: RunOpt
     marks: marks.counts,
     events,
     virtualMs: world.nowMs,
+    backup: world.backup?.book.counts,
   };
 }
 

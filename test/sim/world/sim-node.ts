@@ -24,6 +24,7 @@ import type { Mark } from './marks.ts';
 import { type PeersHost, SimPeers } from './sim-peers.ts';
 import { Machine } from './machine.ts';
 import { ProcessFiles } from './process-files.ts';
+import type { SimBackup } from './sim-backup.ts';
 import { SimClock } from './sim-clock.ts';
 import { SimDatabase } from './sim-database.ts';
 import { SimReaders } from './sim-readers.ts';
@@ -46,6 +47,8 @@ const RANGE_CHUNK_BYTES = 200;
 
 export interface NodeHost extends PeersHost {
   readonly trace: Trace;
+  /** Set in the runs whose members write a backup. */
+  readonly backup?: SimBackup | undefined;
   /** Its state is read from the disk, and nothing has happened yet. */
   opened(process: SimProcess): void;
   closed(process: SimProcess): void;
@@ -526,6 +529,7 @@ export class SimProcess {
       onFatal: (what, error) => this.#fatal(what, error),
       largeWrites: this.node.largeWrites,
       rangeChunkBytes: RANGE_CHUNK_BYTES,
+      backup: this.#host.backup?.writerFor(this),
       onEntry: (entry) => {
         if (this.alive) this.#host.entry(this, entry);
       },

@@ -2,8 +2,11 @@
 import { expect, test } from 'vitest';
 import type { Generation } from '../../../src/backup/catalog.ts';
 import { listBackup } from '../../../src/backup/read-chain.ts';
+import { listBackups } from '../../../src/cli/data/list-backups.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { silentLogger, type Logger } from '../../../src/ports/logger.ts';
 import { until } from '../../support/until.ts';
+import { ClockRig } from './clock-rig.ts';
 import { MemoryStore } from './memory-store.ts';
 import { History, restorableTo, TestMember, type TestMemberOptions } from './test-member.ts';
 
@@ -105,4 +108,64 @@ test.each(['/snapshot-', '/log-', ''])('a new snapshot makes up for objects with
   expect(lines.filter((line) => line.includes('vanished'))).toHaveLength(1);
   expect(writer.totals.snapshots).toBe(2);
   await writer.stop();
+});
+
+test.each([
+  ['that is merged', 5],
+  ['that is alone in its period', 1],
+])('a new snapshot makes up for a damaged log object %s, once', async (_what, count) => {
+  const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
+  const settings = { snapshotMs: HOUR_MS, keepMs: HOUR_MS };
+  const first = begin(history, store, { settings: { ...settings, mergeMs: 1000 * HOUR_MS } });
+  await until('a snapshot', () => Promise.resolve(first.writer.totals.snapshots === 1), WAIT_MS);
+  for (let i = 0; i < count; i++) {
+    history.commit();
+    first.apply();
+    await until('a log object', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  }
+  await first.writer.stop();
+  const name = (await list(store))[0]?.logs[Math.floor(count / 2)]?.name as string;
+  (store.objects.get(name) as Uint8Array).fill(0xff, 32, 36);
+
+  // The period is long enough to hold all of them, and has just ended.
+  const clock = new NodeClock();
+  clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
+  const later = { snapshotMs: Infinity, keepMs: Infinity, mergeMs: 1000 * HOUR_MS };
+  const { writer } = begin(history, store, { settings: later, clock, logger });
+  await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
+  await writer.stop();
+  expect(writer.totals).toMatchObject({ damagedObjects: 1, failures: 0, snapshots: 1 });
+  expect(lines).toContain('a log object of the backup is damaged: writing a new snapshot');
+  const states = (await listBackups({ store, key: undefined, check: true })).map(({ state }) => state);
+  expect(states).toEqual([expect.stringContaining('damaged'), 'ok']);
+  expect(await restorableTo(store)).toBe(history.last);
+  // The objects on either side of it are merged all the same.
+  expect((await list(store))[0]?.logs).toHaveLength(Math.min(count, 3) + 1);
+});
+
+test.each(['/snapshot-', '/log-', '/'])('a listing without "%s" is reported, and deletes nothing', async (part) => {
+  const rig = new ClockRig(HOUR_MS / 4, { snapshotMs: 2 * HOUR_MS, keepMs: 3 * HOUR_MS });
+  const { writer } = rig.lead({ offsetMs: 0 });
+  await rig.write(5 * HOUR_MS);
+  rig.store.unlisted = part;
+  const names = [...rig.store.objects.keys()];
+  await rig.write(5 * HOUR_MS);
+  expect(names.filter((name) => !rig.store.objects.has(name))).toEqual([]);
+  expect(writer.isListingIncomplete).toBe(true);
+  expect(writer.behindSeconds).toBeGreaterThan(3600);
+  expect(writer.totals.failures).toBeGreaterThan(0);
+  expect(rig.lines).toEqual([expect.stringContaining("the store's listing omits an object that exists")]);
+
+  rig.store.unlisted = undefined;
+  await rig.write(HOUR_MS);
+  expect([writer.isListingIncomplete, writer.behindSeconds]).toEqual([false, 0]);
+  expect(names.filter((name) => rig.store.objects.has(name))).toEqual([]);
+});
+
+test('a store that never lists anything is noticed right after the first snapshot', async () => {
+  const rig = new ClockRig(1000);
+  rig.store.unlisted = '/';
+  const { writer } = rig.lead({ offsetMs: 0 });
+  await rig.write(2000);
+  expect([writer.isListingIncomplete, writer.totals.snapshots]).toEqual([true, 1]);
 });

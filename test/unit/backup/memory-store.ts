@@ -9,7 +9,9 @@ export class MemoryStore implements ObjectStore {
   bytesMax = Infinity;
   /** Objects of which the names have this in them cannot be made. */
   refused: string | undefined;
-  readonly #objects = new Map<string, Uint8Array>();
+  /** Listings omit the objects whose names contain this. */
+  unlisted: string | undefined;
+  readonly objects = new Map<string, Uint8Array>();
   readonly #random: SeededRandom;
   #isFaulty = true;
 
@@ -25,16 +27,16 @@ export class MemoryStore implements ObjectStore {
   }
 
   get size(): number {
-    return this.#objects.size;
+    return this.objects.size;
   }
 
   get bytes(): number {
-    return [...this.#objects.values()].reduce((sum, { length }) => sum + length, 0);
+    return [...this.objects.values()].reduce((sum, { length }) => sum + length, 0);
   }
 
   /** As somebody removes them who does not know what they are. */
   removeAll(part: string): void {
-    for (const name of this.#objects.keys()) if (name.includes(part)) this.#objects.delete(name);
+    for (const name of this.objects.keys()) if (name.includes(part)) this.objects.delete(name);
   }
 
   heal(): void {
@@ -60,17 +62,17 @@ export class MemoryStore implements ObjectStore {
     for await (const chunk of chunks) all.push(chunk);
     await this.#maybeFail();
     if (this.refused !== undefined && name.includes(this.refused)) throw new Error('refused');
-    const isNew = !this.#objects.has(name);
+    const isNew = !this.objects.has(name);
     const addedBytes = all.reduce((sum, { length }) => sum + length, 0);
     if (isNew && this.bytes + addedBytes > this.bytesMax) throw new Error('ENOSPC: no space left on device, write');
-    if (isNew) this.#objects.set(name, Buffer.concat(all));
+    if (isNew) this.objects.set(name, Buffer.concat(all));
     await this.#maybeFail();
     return isNew;
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array> {
     await this.#maybeFail();
-    const object = this.#objects.get(name);
+    const object = this.objects.get(name);
     if (object === undefined) throw new ObjectMissing(name);
     const middle = Math.floor(object.length / 2);
     yield object.subarray(0, middle);
@@ -80,15 +82,16 @@ export class MemoryStore implements ObjectStore {
 
   async *list(prefix: string): AsyncGenerator<StoredObject> {
     await this.#maybeFail();
-    for (const name of [...this.#objects.keys()].sort()) {
-      const object = this.#objects.get(name);
+    for (const name of [...this.objects.keys()].sort()) {
+      if (this.unlisted !== undefined && name.includes(this.unlisted)) continue;
+      const object = this.objects.get(name);
       if (object !== undefined && name.startsWith(prefix)) yield { name, bytes: object.length };
     }
   }
 
   async remove(name: string): Promise<void> {
     await this.#maybeFail();
-    this.#objects.delete(name);
+    this.objects.delete(name);
     await this.#maybeFail();
   }
 

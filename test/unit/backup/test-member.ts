@@ -3,6 +3,7 @@ import { StoreArchive } from '../../../src/backup/archive.ts';
 import { newestChain } from '../../../src/backup/catalog.ts';
 import type { AppliedMoment, BackedUpMember } from '../../../src/backup/member-log.ts';
 import { listBackup } from '../../../src/backup/read-chain.ts';
+import type { ObjectCodec } from '../../../src/backup/sealed.ts';
 import { BackupWriter, type BackupSettings } from '../../../src/backup/writer.ts';
 import type { Entry } from '../../../src/gen/raftpb.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
@@ -53,6 +54,7 @@ export interface TestMemberOptions {
   readonly settings?: Partial<BackupSettings>;
   readonly logger?: Logger;
   readonly clock?: Clock;
+  readonly codec?: ObjectCodec;
 }
 
 export class TestMember implements BackedUpMember {
@@ -70,7 +72,12 @@ export class TestMember implements BackedUpMember {
     this.writer = new BackupWriter({
       settings: { ...SETTINGS, ...options.settings },
       keyId: 'plain',
-      archive: new StoreArchive({ openStore: () => Promise.resolve(store), key: undefined, clock }),
+      archive: new StoreArchive({
+        openStore: () => Promise.resolve(store),
+        key: undefined,
+        clock,
+        codec: options.codec,
+      }),
       member: this,
       clock,
       logger: options.logger ?? silentLogger,

@@ -10,6 +10,7 @@ import { listBackups } from '../../../src/cli/data/list-backups.ts';
 import type { Entry } from '../../../src/gen/raftpb.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { until } from '../../support/until.ts';
+import { ClockRig } from './clock-rig.ts';
 import { MemoryStore } from './memory-store.ts';
 import { History, TestMember } from './test-member.ts';
 
@@ -154,4 +155,33 @@ test('says how much would be lost', async () => {
   member.apply();
   await writer.stop();
   expect(await checkAll(store, [history])).toBe(history.last);
+});
+
+test('a leader that cannot apply what is committed is behind', async () => {
+  const rig = new ClockRig(1000);
+  const member = rig.lead({ offsetMs: 0 });
+  await rig.write(3000);
+  expect(member.writer.behindSeconds).toBe(0);
+  rig.history.commit();
+  await rig.idle(30_000);
+  expect(member.writer.behindSeconds).toBe(30);
+  await rig.write(1000);
+  expect(member.writer.behindSeconds).toBe(0);
+
+  const successor = rig.start({ offsetMs: 0 });
+  successor.elect();
+  member.apply();
+  await rig.idle(30_000);
+  expect([member.writer.behindSeconds, successor.writer.behindSeconds]).toEqual([0, 30]);
+});
+
+test('a leader whose apply loop trails its commits under load is behind by no more than that', async () => {
+  const rig = new ClockRig(1000);
+  const member = rig.lead({ offsetMs: 0 });
+  for (let second = 0; second < 30; second++) {
+    member.apply();
+    rig.history.commit();
+    await rig.idle(1000);
+  }
+  expect(member.writer.behindSeconds).toBe(1);
 });

@@ -1,0 +1,194 @@
+/** Holds a run's backup to the true, virtual time: nothing within the retention period is lost, and no restore point is mislabelled. */
+import { readCatalog, type Chain, type Generation } from '../../../src/backup/catalog.ts';
+import { JUMP_TOLERANCE_MS, parseClockRecord, type Stamp } from '../../../src/backup/clock-records.ts';
+import { parseObjectName, type ObjectName } from '../../../src/backup/names.ts';
+import { findTarget, TargetError } from '../../../src/backup/target.ts';
+import type { Random } from '../../../src/base/random.ts';
+import type { Entry } from '../../../src/gen/raftpb.ts';
+import { readPlainChain, type ReadState } from '../../support/plain-backup.ts';
+import type { SimWorld } from '../world/sim-world.ts';
+import { require } from '../world/violation.ts';
+
+/** What a run came across. */
+export interface BackupCounts {
+  jumpRecords: number;
+  startRecords: number;
+  /** Removals that ended the restorability of some index. */
+  expiries: number;
+  restores: number;
+  /** Restores whose chain passes a time later than the requested one. */
+  restoresAcrossJumps: number;
+  refusals: number;
+}
+
+/** A log object that the leader of the newest term wrote. */
+interface Written extends Stamp {
+  readonly name: string;
+  readonly trueMs: number;
+  /** It became part of a chain. */
+  wasRestorable: boolean;
+}
+
+type Range = readonly [from: number, to: number];
+
+/** Two clocks that agree within the tolerance are not told apart. */
+const SLACK_MS = JUMP_TOLERANCE_MS;
+/** Stamps are whole milliseconds. */
+const ROUNDING_MS = 10;
+const PROBES = 3;
+
+export class BackupBook {
+  readonly counts: BackupCounts = {
+    jumpRecords: 0,
+    startRecords: 0,
+    expiries: 0,
+    restores: 0,
+    restoresAcrossJumps: 0,
+    refusals: 0,
+  };
+  readonly #world: SimWorld;
+  readonly #objects: ReadonlyMap<string, Uint8Array>;
+  readonly #keepMs: number;
+  readonly #epochMs: number;
+  /** When each index was first applied. */
+  readonly #appliedMs: number[] = [];
+  #term = 0;
+  #written: Written[] = [];
+  /** The first object of each term. */
+  readonly #termStarts: Stamp[] = [];
+  readonly #jumpIndexes = new Set<number>();
+  /** `index@time` of everything that a writer's clock has shown for an index. */
+  readonly #labels = new Set<string>();
+  /** Some writer's clock was wrong when it wrote. */
+  #wasClockWrong = false;
+  #restorable: readonly Range[] = [];
+
+  constructor(world: SimWorld, objects: ReadonlyMap<string, Uint8Array>, rules: { keepMs: number; epochMs: number }) {
+    this.#world = world;
+    this.#objects = objects;
+    this.#keepMs = rules.keepMs;
+    this.#epochMs = rules.epochMs;
+  }
+
+  /** Call after the model has seen the entry. */
+  applied({ index, term }: Entry): void {
+    if (this.#appliedMs.length > this.#world.log.reference.index) return;
+    while (this.#appliedMs.length <= index) this.#appliedMs.push(this.#world.nowMs);
+    this.#term = term;
+  }
+
+  /** A writer whose wall clock shows `wallMs` begins to write an object. */
+  writing(name: string, wallMs: number): void {
+    const { nowMs } = this.#world;
+    this.#world.line(`the backup gets ${name}`);
+    this.#wasClockWrong ||= Math.abs(wallMs - this.#epochMs - nowMs) > 1;
+    const record = parseClockRecord(name)?.record;
+    if (record !== undefined) {
+      const times = record.kind === 'jump' ? [record.sinceMs, record.previousMs] : [];
+      for (const timeMs of [record.timeMs, ...times]) this.#labels.add(`${record.index}@${timeMs}`);
+      if (record.kind === 'jump') this.#jumpIndexes.add(record.index);
+      if (record.kind !== 'idle') this.counts[`${record.kind}Records`]++;
+      return;
+    }
+    const object = parseObjectName(name) as ObjectName;
+    const { end } = object;
+    require(end.timeMs === wallMs, 'backup mislabelled', () => `${name} is written while the clock shows ${wallMs}`);
+    this.#labels.add(`${end.index}@${end.timeMs}`);
+    if (!this.#termStarts.some(({ term }) => term === end.term)) this.#termStarts.push(end);
+    if (object.kind !== 'log') return;
+    // After a lost response, the next object repeats the entries with its own, later time.
+    this.#written = this.#written.filter(({ index }) => index < object.first || index > end.index);
+    if (end.term === this.#term) this.#written.push({ ...end, name, trueMs: nowMs, wasRestorable: false });
+  }
+
+  /** Every state that was restorable at the last call, and was current within the retention period, still is. */
+  checkRetention(): void {
+    const restorable = this.#catalog().flatMap(rangesOf);
+    const keptFromMs = this.#world.nowMs - this.#keepMs;
+    let hasExpired = false;
+    for (const [from, to] of this.#restorable) {
+      for (let index = from; index <= to; index++) {
+        if (holds(restorable, index)) continue;
+        hasExpired = true;
+        const replacedMs = this.#appliedMs[index + 1] ?? Infinity;
+        require(replacedMs <= keptFromMs + ROUNDING_MS, 'backup history lost', () => {
+          return `index ${index} is gone, although it was the state until ${replacedMs} ms`;
+        });
+      }
+    }
+    if (hasExpired) this.counts.expiries++;
+    this.#restorable = restorable;
+  }
+
+  /** Restores to times that a writer's clock showed within the retention period, and to the newest state. */
+  checkRestorePoints(random: Random): void {
+    const generations = this.#catalog();
+    for (const generation of generations) {
+      const ranges = rangesOf(generation);
+      const names = new Set(generation.logs.filter(({ end }) => holds(ranges, end.index)).map(({ name }) => name));
+      for (const written of this.#written) written.wasRestorable ||= names.has(written.name);
+    }
+    const stored = this.#written.filter(({ wasRestorable }) => wasRestorable);
+    const newest = stored.findLast(({ trueMs }) => trueMs < this.#world.nowMs - SLACK_MS);
+    if (newest === undefined) return;
+    const { end } = findTarget(generations, {});
+    require(end.index >= newest.index, 'backup stale', () => `the newest state is ${end.index}, before ${newest.name}`);
+    const keptFromMs = this.#world.nowMs - this.#keepMs + SLACK_MS;
+    // At the index of a jump, the record's times count instead of the object's.
+    const kept = stored.filter(({ trueMs, index }) => trueMs > keptFromMs && !this.#jumpIndexes.has(index));
+    for (let left = kept.length === 0 ? 0 : PROBES; left > 0; left--) {
+      this.#probe(generations, kept[random.below(kept.length)] as Written, stored);
+    }
+  }
+
+  #probe(generations: readonly Generation[], asked: Written, stored: readonly Written[]): void {
+    // A leader change can hide an offset between two clocks: the next writer's times then begin as if no time had passed.
+    const continuesAt = ({ term, timeMs }: Stamp): boolean =>
+      term > asked.term && timeMs <= asked.timeMs && timeMs >= asked.timeMs - SLACK_MS;
+    if (this.#wasClockWrong && this.#termStarts.some(continuesAt)) return;
+    const state = this.#restore(generations, asked);
+    if (state === undefined) return;
+    const { index, timeMs, entries } = state;
+    const problem = (): string => `a restore to the time of ${asked.name} reaches index ${index} at ${timeMs}`;
+    const { reference } = this.#world.log;
+    require(entries.every((entry) => reference.knows(entry) === true), 'backup altered', problem);
+    require(timeMs <= asked.timeMs && this.#labels.has(`${index}@${timeMs}`), 'backup mislabelled', problem);
+    const oldestAllowed = stored.findLast(({ trueMs }) => trueMs <= asked.trueMs - SLACK_MS)?.index ?? 0;
+    const isTooNew = (this.#appliedMs[index] ?? Infinity) > asked.trueMs + SLACK_MS;
+    const isRight = this.#wasClockWrong ? index >= oldestAllowed && !isTooNew : index === asked.index;
+    require(isRight, 'backup mislabelled', problem);
+  }
+
+  /** undefined: refused, which takes a wrong clock. */
+  #restore(generations: readonly Generation[], { name, timeMs }: Written): ReadState | undefined {
+    let chain: Chain;
+    try {
+      chain = findTarget(generations, { timeMs });
+    } catch (error) {
+      if (!(error instanceof TargetError)) throw error;
+      const isExcused = this.#wasClockWrong && error.message.includes('is ambiguous');
+      require(isExcused, 'backup refuses', () => `the time of ${name}: ${error.message}`);
+      this.counts.refusals++;
+      return undefined;
+    }
+    this.counts.restores++;
+    if (chain.logs.slice(0, -1).some(({ end }) => end.timeMs > timeMs)) this.counts.restoresAcrossJumps++;
+    return readPlainChain(this.#objects, chain);
+  }
+
+  #catalog(): Generation[] {
+    return readCatalog([...this.#objects].map(([name, { length }]) => ({ name, bytes: length })));
+  }
+}
+
+/** The indexes that each snapshot and the log after it can restore. */
+function rangesOf({ snapshots, logs }: Generation): Range[] {
+  return snapshots.map(({ end: { index } }) => [
+    index,
+    logs.reduce((to, { first, end }) => (first <= to + 1 ? Math.max(to, end.index) : to), index),
+  ]);
+}
+
+function holds(ranges: readonly Range[], index: number): boolean {
+  return ranges.some(([from, to]) => from <= index && index <= to);
+}

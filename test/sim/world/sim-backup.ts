@@ -1,0 +1,175 @@
+/**
+ * Runs the real backup writer on every member, under wall-clock jumps, with periods of seconds in place of days.
+ *
+ * The backup only observes the cluster: it has its own random numbers, its clock costs no time, its snapshots are stand-ins, and a stop does
+ * not wait for it. So a plan takes the same course with and without it.
+ */
+import { StoreArchive, type Archive } from '../../../src/backup/archive.ts';
+import type { BackedUpMember } from '../../../src/backup/member-log.ts';
+import { BackupWriter, type BackupSettings } from '../../../src/backup/writer.ts';
+import { SeededRandom } from '../../../src/base/random.ts';
+import type { Clock } from '../../../src/ports/clock.ts';
+import type { Logger } from '../../../src/ports/logger.ts';
+import { PLAIN_CODEC } from '../../support/plain-backup.ts';
+import { BackupBook } from '../checks/backup-book.ts';
+import type { Machine } from './machine.ts';
+import type { SimProcess } from './sim-node.ts';
+import { SimStore } from './sim-store.ts';
+import type { SimWorld } from './sim-world.ts';
+import { Violation } from './violation.ts';
+
+const SETTINGS: BackupSettings = {
+  intervalMs: 200,
+  snapshotMs: 1200,
+  keepMs: 3000,
+  keepSnapshots: 0,
+  mergeMs: 900,
+  finishMs: 0,
+};
+/** Some day in 2027. */
+const EPOCH_MS = 1_800_000_000_000;
+const JUMPS_MS = [2000, 5000, 3 * 3_600_000, 365 * 86_400_000];
+const JUMP_COUNTS = [0, 1, 2, 4];
+const BACKUP_EVERY = 3;
+const CATCH_UP_POLL_MS = 20;
+/** Separates the backup's random sequences from the others of the seed. */
+const SEED_OFFSET = 0x6261_636b;
+
+export function writesBackup(seed: number): boolean {
+  return new SeededRandom(seed + SEED_OFFSET).below(BACKUP_EVERY) === 0;
+}
+
+/** The cluster does not wait for its stop. */
+class ObservingWriter extends BackupWriter {
+  override stop(): Promise<void> {
+    void super.stop();
+    return Promise.resolve();
+  }
+}
+
+export class SimBackup {
+  readonly book: BackupBook;
+  readonly #world: SimWorld;
+  readonly #random: SeededRandom;
+  readonly #objects = new Map<string, Uint8Array>();
+  /** On top of the plan's own jumps. They outlast restarts. */
+  readonly #offsetsMs = new Map<Machine, number>();
+
+  constructor(world: SimWorld) {
+    this.#world = world;
+    this.#random = new SeededRandom(world.plan.seed + SEED_OFFSET + 1);
+    this.book = new BackupBook(world, this.#objects, { keepMs: SETTINGS.keepMs, epochMs: EPOCH_MS });
+    for (let left = this.#pick(JUMP_COUNTS); left > 0; left--) {
+      const atMs = this.#random.fraction() * (world.plan.knobs.horizonMs + SETTINGS.keepMs);
+      world.scheduler.at(atMs, 'clock jump', () => this.#jump());
+    }
+  }
+
+  writerFor(process: SimProcess): (member: BackedUpMember) => BackupWriter {
+    return (member) => {
+      const clock = this.#clockOf(process);
+      const store = new SimStore(this.#objects, clock, this.#random);
+      const openStore = (): Promise<SimStore> => Promise.resolve(store);
+      return new ObservingWriter({
+        settings: SETTINGS,
+        keyId: 'plain',
+        archive: this.#watched(new StoreArchive({ openStore, key: undefined, clock, codec: PLAIN_CODEC }), clock),
+        member: this.#observed(member, process, clock),
+        clock,
+        logger: this.#loggerOf(process),
+        newTag: () => this.#random.uint32().toString(16).padStart(8, '0'),
+      });
+    };
+  }
+
+  /** Sets the clock of the leader or of any machine, and in half of the cases sets it right again later. */
+  #jump(): void {
+    const { nodes, scheduler } = this.#world;
+    const leader = nodes.find(({ serving }) => serving?.member?.raft.role === 'leader');
+    const { machine } = leader !== undefined && this.#random.below(3) > 0 ? leader : this.#pick(nodes);
+    const shift = (byMs: number): void => {
+      this.#offsetsMs.set(machine, (this.#offsetsMs.get(machine) ?? 0) + byMs);
+      this.#world.line(`the backup's clock on ${machine.name} jumps by ${byMs} ms`);
+    };
+    const byMs = this.#pick(JUMPS_MS) * this.#pick([1, -1]);
+    shift(byMs);
+    if (this.#random.below(2) === 0) scheduler.after(this.#random.below(3000), 'clock jump', () => shift(-byMs));
+  }
+
+  #clockOf(process: SimProcess): Clock {
+    const { scheduler } = this.#world;
+    const { machine } = process.node;
+    const startMs = scheduler.nowMs;
+    const after = (delayMs: number, run: () => void): (() => void) =>
+      scheduler.after(delayMs, `${process.name} backup`, () => (process.alive ? run() : undefined), machine);
+    return {
+      wallMs: () => Math.floor(EPOCH_MS + scheduler.nowMs + machine.wallOffsetMs + (this.#offsetsMs.get(machine) ?? 0)),
+      monotonicMs: () => scheduler.nowMs - startMs,
+      after,
+      soon: (run) => void after(0, run),
+    };
+  }
+
+  #observed(member: BackedUpMember, process: SimProcess, clock: Clock): BackedUpMember {
+    const { reference } = this.#world.log;
+    return {
+      get isLeading() {
+        return member.isLeading && (process.node.serving === process || process.isStopping);
+      },
+      get leaderCommitIndex() {
+        return member.leaderCommitIndex;
+      },
+      applied: () => member.applied(),
+      readLog: (after) => member.readLog(after),
+      // As a linearizable read, without its messages.
+      catchUp: async () => {
+        for (const { index } = reference; member.applied().index < index;) {
+          await new Promise<void>((resolve) => void clock.after(CATCH_UP_POLL_MS, resolve));
+        }
+      },
+      openSnapshot: () => Promise.resolve({ sizeBytes: 0, version: '', async *pieces() {}, close: () => {} }),
+    };
+  }
+
+  /** Reports each write to the book, and has it check the backup around each removal. */
+  #watched(archive: Archive, clock: Clock): Archive {
+    const { book } = this;
+    return {
+      list: (signal) => archive.list(signal),
+      merge: (own, rules, signal) => archive.merge(own, rules, signal),
+      device: (signal) => archive.device(signal),
+      close: () => archive.close(),
+      write: (name, content, signal) => {
+        this.#check(() => book.writing(name, clock.wallMs()));
+        return archive.write(name, content, signal);
+      },
+      removeOld: (own, rules, signal) => {
+        this.#check(() => book.checkRetention());
+        return archive.removeOld(own, rules, signal).finally(() => {
+          this.#check(() => book.checkRetention());
+          this.#check(() => book.checkRestorePoints(this.#random));
+        });
+      },
+    };
+  }
+
+  /** The writer would take a violation for a failure of the store. */
+  #check(run: () => void): void {
+    try {
+      run();
+    } catch (error) {
+      this.#world.failed(Violation.of(error));
+    }
+  }
+
+  #loggerOf({ name }: SimProcess): Logger {
+    const { trace, scheduler } = this.#world;
+    const log = (message: string, fields?: Record<string, unknown>): void =>
+      trace.line(scheduler.nowMs, `${name} backup logs: ${message}`, () => JSON.stringify(fields ?? {}));
+    return { debug: log, info: log, warn: log, error: log };
+  }
+
+  #pick<T>(choices: readonly T[]): T {
+    return choices[this.#random.below(choices.length)] as T;
+  }
+}

@@ -1,0 +1,43 @@
+/** Backup objects without compression and checksums, so that they are written and read on virtual time. */
+import { BatchReader } from '../../src/backup/batches.ts';
+import type { Chain } from '../../src/backup/catalog.ts';
+import type { ObjectCodec } from '../../src/backup/sealed.ts';
+import { cutBatch } from '../../src/backup/time-cut.ts';
+import type { Entry } from '../../src/gen/raftpb.ts';
+
+export const PLAIN_CODEC: ObjectCodec = {
+  async *seal(_name, _key, content) {
+    yield* content;
+  },
+  async *unseal(_name, _key, sealed) {
+    yield* sealed;
+  },
+};
+
+export interface ReadState {
+  readonly index: number;
+  /** The time that a restore reports for the state. */
+  readonly timeMs: number;
+  /** Those after the snapshot. */
+  readonly entries: readonly Entry[];
+}
+
+/** What a restore of the chain reaches. */
+export function readPlainChain(objects: ReadonlyMap<string, Uint8Array>, chain: Chain): ReadState {
+  let { index, timeMs } = chain.snapshot.end;
+  const entries: Entry[] = [];
+  for (const { name } of chain.logs) {
+    for (const stored of new BatchReader().push(objects.get(name) as Uint8Array)) {
+      const batch = cutBatch(stored, chain.cut);
+      if (batch === undefined) return { index, timeMs, entries };
+      for (const entry of batch.entries) {
+        if (entry.index <= index) continue;
+        if (entry.index !== index + 1) throw new Error(`${name}: entry ${index + 1} is missing`);
+        entries.push(entry);
+        ({ index } = entry);
+        ({ timeMs } = batch);
+      }
+    }
+  }
+  return { index, timeMs, entries };
+}
