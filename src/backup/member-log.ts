@@ -5,7 +5,7 @@ import type { EntryReader } from '../server/log/durable-log.ts';
 import type { DatabaseSnapshot } from '../server/state/snapshot-source.ts';
 import { BatchWriter } from './batches.ts';
 import { markOf } from './recent-entries.ts';
-import type { Mark } from './names.ts';
+import type { Mark, Moment } from './names.ts';
 
 export interface AppliedMoment {
   readonly index: number;
@@ -57,13 +57,22 @@ export async function* batchesOnDisk(
 
 /** Whether the member's log is of the history that a mark was taken from. False, too, where the log begins after it. */
 export async function hasMark(member: BackedUpMember, mark: Mark | undefined, clock: Clock): Promise<boolean> {
-  if (mark === undefined || mark.index > member.applied().index) return false;
+  const entry = mark && (await appliedEntry(member, mark.index, clock));
+  return entry !== undefined && markOf(entry).hash === mark?.hash;
+}
+
+/** Whether the member's log contains the moment. The mark alone does not prove it: a rolled-back disk may lack the elections after it. */
+export async function hasMoment(member: BackedUpMember, end: Moment, clock: Clock): Promise<boolean> {
+  if (!(await hasMark(member, end.mark, clock))) return false;
+  return end.index === end.mark?.index || (await appliedEntry(member, end.index, clock))?.term === end.term;
+}
+
+async function appliedEntry(member: BackedUpMember, index: number, clock: Clock): Promise<Entry | undefined> {
+  if (index > member.applied().index) return undefined;
   try {
-    for await (const [entry] of entriesOf(member.readLog(mark.index - 1), mark.index - 1, mark.index, clock)) {
-      return entry !== undefined && markOf(entry).hash === mark.hash;
-    }
+    for await (const [entry] of entriesOf(member.readLog(index - 1), index - 1, index, clock)) return entry;
   } catch {
     // The entry is not kept any more.
   }
-  return false;
+  return undefined;
 }

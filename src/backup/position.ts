@@ -4,7 +4,7 @@ import type { Logger } from '../ports/logger.ts';
 import { GenerationAge } from './ages.ts';
 import { lastMoment, newestChain, type Generation } from './catalog.ts';
 import { JUMP_TOLERANCE_MS } from './clock-records.ts';
-import { hasMark, type AppliedMoment, type BackedUpMember } from './member-log.ts';
+import { hasMoment, type AppliedMoment, type BackedUpMember } from './member-log.ts';
 import { generationText, type GenerationName, type Moment } from './names.ts';
 import { StampClock, type Predecessor } from './stamp-clock.ts';
 import { lastTimeMs, timelineOf } from './timeline.ts';
@@ -86,7 +86,7 @@ export class PositionFinder {
       const end = lastMoment(generation);
       // After a long pause the log may not reach back to the mark.
       const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
-      if (end !== undefined && (isKnown || (await hasMark(member, end.mark, clock)))) return generation;
+      if (end !== undefined && (isKnown || (await hasMoment(member, end, clock)))) return generation;
     }
     return undefined;
   }

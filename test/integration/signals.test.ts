@@ -113,9 +113,13 @@ describe('a signal ends a member in order, and soon', () => {
     const [found] = await listBackup({ store: await openObjectStore(url), signal: never });
     const last = found && lastMoment(found);
     if (found === undefined || last === undefined) throw new Error(`there is nothing in ${backup}`);
+    // An election and new client URLs add the two entries that the planted objects name.
+    const idle = await start('backed-up', false);
+    await expect.poll(() => idle.log, { timeout: 30_000, interval: 5 }).toContain('ready to serve client requests');
+    await ends(idle, 'SIGTERM');
     // Two of an hour that is over, which are to become one.
     for (const index of [last.index + 1, last.index + 2]) {
-      const end = { ...last, index, timeMs: last.timeMs - 7_200_000 };
+      const end = { ...last, index, term: last.term + 1, timeMs: last.timeMs - 7_200_000 };
       makeSilent(backup, { kind: 'log', generation: found.name, first: index, end });
     }
     const run = await start('backed-up', false, flags);

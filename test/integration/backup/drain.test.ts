@@ -96,13 +96,14 @@ test('a folder that hangs when all is in the backup is not waited for', async ()
   await server.kill();
   // Two of an hour that is over, which are to become one. To open a pipe that nobody writes into takes for ever.
   for (const index of [last.index + 1, last.index + 2]) {
-    const end = { ...last, index, timeMs: last.timeMs - 7_200_000 };
+    const end = { ...last, index, term: last.term + 1, timeMs: last.timeMs - 7_200_000 };
     const name = objectText({ kind: 'log', generation: found.name, first: index, end });
     const path = join(fileURLToPath(place.url), name);
     mkdirSync(dirname(path), { recursive: true });
     execFileSync('mkfifo', [path]);
   }
   await server.restart();
+  await expect.poll(() => server.logTail(), { timeout: 30_000 }).toContain('going on with the backup');
   await sleep(500);
   const { code, tookMs } = await drain(server);
   expect(code).toBe(0);

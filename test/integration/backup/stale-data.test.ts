@@ -185,3 +185,19 @@ test("takes over etcd's directory, and refuses it once the backup has moved on",
   await rollBack();
   expect(await member.refusal()).toContain('older than the backup');
 });
+
+test('the backup stays restorable after an override if it was ahead by elections only', async () => {
+  const member = await SoleMember.start(cleanups);
+  await member.putAndStop('old');
+  const rollBack = await member.copyVolume();
+  for (let start = 0; start < 2; start++) {
+    await member.server.restart();
+    await member.stop();
+  }
+  await rollBack();
+  await member.server.restart(['--restore-keep-local-data']);
+  await member.putAndStop('chosen');
+  await member.loseVolume();
+  await member.server.restart();
+  expect(await member.value()).toBe('chosen');
+});
