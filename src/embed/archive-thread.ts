@@ -3,8 +3,9 @@
  * object. On the main thread, they would hold up the calls that are made meanwhile, each second.
  */
 import { ReadableStream } from 'node:stream/web';
-import { Worker, type Transferable } from 'node:worker_threads';
+import type { Transferable, Worker } from 'node:worker_threads';
 import { asError } from '../base/thrown.ts';
+import { startWorker } from '../platform/start-worker.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Archive, Content } from '../backup/archive.ts';
 import type { MergePeriods, MergeResult, Remains, RemovalRules } from '../backup/housekeeping.ts';
@@ -89,7 +90,7 @@ export class ArchiveThread implements Archive {
   }
 
   #start(): Worker {
-    const worker = new Worker(workerUrl(import.meta.url, './archive-worker.ts'), { workerData: this.#task });
+    const worker = startWorker(workerUrl(import.meta.url, './archive-worker.ts'), { workerData: this.#task });
     worker.on('message', (message: FromArchive) => {
       const waiting = this.#take(message.id);
       if ('error' in message) waiting?.reject(new Error(message.error));
