@@ -1,7 +1,7 @@
 /** A unary call from its first byte to its answer. */
 
 import { EMPTY } from '../base/bytes.ts';
-import { Code, EtcdError } from '../base/etcd-error.ts';
+import { Code, diskStalled, EtcdError, etcdError } from '../base/etcd-error.ts';
 import { goDuration } from '../base/go-duration.ts';
 import { admit } from './admission.ts';
 import { CallBase, SEND_BYTES_MAX } from './call-base.ts';
@@ -10,6 +10,8 @@ import { requestContent } from './request-content.ts';
 import type { MethodMetrics } from './rpc-metrics.ts';
 import type { UnaryMethod } from './service-registry.ts';
 import type { CallReceiver, TransportCall, UnaryResponse } from './transport.ts';
+
+const TIMED_OUT = etcdError('Timeout').message;
 
 export class UnaryCall extends CallBase implements CallReceiver {
   readonly #method: UnaryMethod;
@@ -63,8 +65,13 @@ export class UnaryCall extends CallBase implements CallReceiver {
   #answerLater(response: Promise<UnaryResponse>): void {
     response.then(
       (message) => this.#answerOrFail(message),
-      (error: unknown) => this.failWith(error),
+      (error: unknown) => this.failWith(this.#isEndedByStall(error) ? diskStalled() : error),
     );
+  }
+
+  /** A stall expires all pending requests. The lock and election services would report that timeout as Unknown, which clients do not retry. */
+  #isEndedByStall(error: unknown): boolean {
+    return error instanceof EtcdError && error.message === TIMED_OUT && this.env.member.isUnavailable?.() === true;
   }
 
   #answerOrFail(response: UnaryResponse): void {

@@ -22,8 +22,7 @@ const FAILOVER_MS = 5000;
 const OBSERVE_MS = 5000;
 const IDLE_MS = 7000;
 const LEASE_SECONDS = 3;
-const UNAVAILABLE = { code: 14 };
-const STALLED = { ...UNAVAILABLE, message: 'etcdserver: the disk of this member is stalled, use another endpoint' };
+const STALLED = { code: 14, message: 'etcdserver: the disk of this member is stalled, use another endpoint' };
 const RULES = new URL('../../deploy/prometheus/quorate-rules.yaml', import.meta.url);
 
 const unavailable = faultyDisksUnavailable();
@@ -55,7 +54,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
       const failoverMs = performance.now() - frozenMs;
       expect(failoverMs).toBeLessThan(FAILOVER_MS);
       const { raftTerm } = await client.status();
-      expect(await pendingPut).toMatchObject(UNAVAILABLE);
+      expect(await pendingPut).toMatchObject(STALLED);
       expect(await stream.end()).toMatchObject(STALLED);
       await expectStalled(expect, frozen, 'wal');
 
@@ -120,7 +119,8 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
       write(context, 'k/', [leader]);
       const thaw = disks.inject(follower.name, 'hung');
       disks.inject(learner.name, 'hung');
-      expect((await waiting).status).toBe(503);
+      const proposing = gateway(follower, 'lock/lock', { name: btoa('other') });
+      expect([(await waiting).status, (await proposing).status]).toEqual([503, 503]);
       await expectStalled(expect, follower, 'wal');
       await until('the learner notices', async () => (await stalls(learner)) === 1);
       await expect(learner.client.range({ key: 'k', serializable: true })).rejects.toMatchObject(STALLED);
