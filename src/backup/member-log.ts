@@ -1,7 +1,7 @@
 /** What a backup needs of the member that writes it. */
 import type { Entry } from '../gen/raftpb.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { EntryReader } from '../server/log/durable-log.ts';
+import type { EntryReader } from '../server/raft/durable-log.ts';
 import type { DatabaseSnapshot } from '../server/state/snapshot-source.ts';
 import { BatchWriter } from './batches.ts';
 import { markOf } from './recent-entries.ts';

@@ -13,7 +13,7 @@ import { randomBytes } from 'node:crypto';
 import type { Entry } from '../gen/raftpb.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
-import type { EntryReader } from '../server/log/durable-log.ts';
+import type { EntryReader } from '../server/raft/durable-log.ts';
 import type { Archive, Content } from './archive.ts';
 import { Attempts, type RetryState } from './attempts.ts';
 import { clockRecordText } from './clock-records.ts';

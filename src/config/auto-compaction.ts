@@ -1,5 +1,5 @@
 /** --auto-compaction-mode and --auto-compaction-retention, read together: the mode says what the retention counts. */
-import type { AutoCompaction } from '../server/duties/compaction-schedule.ts';
+import type { AutoCompaction } from '../server/background/compaction-schedule.ts';
 import { invalidValue, type ConfigError } from './config-error.ts';
 import { parseGoDurationMs } from './go-values.ts';
 import type { OptionValues } from './option-values.ts';

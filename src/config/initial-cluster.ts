@@ -1,6 +1,6 @@
 /** --initial-cluster: who founds the cluster. */
 import { isIP } from 'node:net';
-import type { InitialMember } from '../server/log/bootstrap.ts';
+import type { InitialMember } from '../server/raft/bootstrap.ts';
 import { ConfigError, invalidValue } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
 import { specOf } from './options.ts';

@@ -1,6 +1,6 @@
 /** The configuration of a server: checked, complete and frozen. Derived from the options by build-config.ts. */
-import type { InitialMember } from '../server/log/bootstrap.ts';
-import type { AutoCompaction } from '../server/duties/compaction-schedule.ts';
+import type { InitialMember } from '../server/raft/bootstrap.ts';
+import type { AutoCompaction } from '../server/background/compaction-schedule.ts';
 import type { CompactionPauses } from '../server/state/compactor.ts';
 import type { TlsSettings } from '../ports/tls-settings.ts';
 import type { AuthConfig } from './auth-config.ts';

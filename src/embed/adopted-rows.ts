@@ -10,11 +10,11 @@ import { encodeMember } from '../membership/member.ts';
 import { WriteBatch, type Backend } from '../mvcc/backend.ts';
 import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import type { Logger } from '../ports/logger.ts';
-import { encodeConfState } from '../server/log/conf-state.ts';
-import { membersAfter } from '../server/log/forced-cluster.ts';
+import { encodeConfState } from '../server/raft/conf-state.ts';
+import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { DatabaseError } from '../storage/bbolt/database-reader.ts';
 import { commit } from '../storage/bbolt/fill-database.ts';
-import { readStateMachines } from './state-machines.ts';
+import { readStateMachines } from '../server/state/state-machines.ts';
 
 export interface AdoptParts {
   readonly config: ServerConfig;

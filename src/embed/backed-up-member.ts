@@ -1,7 +1,7 @@
 import type { BackedUpMember } from '../backup/member-log.ts';
 import type { ApplyLoop } from '../server/state/apply-loop.ts';
 import type { ServerCore } from '../server/core.ts';
-import type { RaftNode } from '../server/log/raft-node.ts';
+import type { RaftNode } from '../server/raft/raft-node.ts';
 import type { SnapshotSource } from '../server/state/snapshot-source.ts';
 import type { MemberState } from './member-state.ts';
 

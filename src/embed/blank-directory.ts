@@ -13,7 +13,7 @@ import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../storage/direct
 import { openLmdbBackend } from '../storage/lmdb/backend.ts';
 import { walExists } from '../storage/wal/open.ts';
 import { WriteBuffer } from '../mvcc/write-buffer.ts';
-import { readApplied } from './applied-state.ts';
+import { readApplied } from '../server/state/applied-state.ts';
 import { ETCDS } from './foreign-data.ts';
 import { refuseLostDatabase } from './lost-database.ts';
 

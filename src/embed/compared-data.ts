@@ -9,12 +9,12 @@ import { utf8Encode } from '../base/utf8.ts';
 import { decodeConfChange, decodeEntry, EntryType } from '../gen/raftpb.ts';
 import type { File, FileSystem } from '../ports/file-system.ts';
 import type { Server } from '../server/core.ts';
-import { FOUNDING_TERM } from '../server/log/bootstrap.ts';
+import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
 import { handOver, type LeadershipParts } from '../server/api/leadership.ts';
 import { RecordType } from '../storage/wal/format.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { SegmentReader } from '../storage/wal/segment-reader.ts';
-import { readWhole, removeIfThere, writeWhole } from './whole-files.ts';
+import { readWhole, removeIfThere, writeWhole } from '../storage/atomic-files.ts';
 
 const AGAIN_MS = 2000;
 

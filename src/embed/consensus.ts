@@ -2,19 +2,19 @@
 import { SeededRandom } from '../base/random.ts';
 import type { Raft } from '../raft/raft.ts';
 import { NONE } from '../raft/types.ts';
-import { LeaderlessLog } from '../server/duties/leaderless-log.ts';
+import { LeaderlessLog } from '../server/background/leaderless-log.ts';
 import { ApplyLoop } from '../server/state/apply-loop.ts';
-import { LogKeeper } from '../server/log/log-keeper.ts';
+import { LogKeeper } from '../server/raft/log-keeper.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
 import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
-import { Proposals } from '../server/log/proposals.ts';
-import { RaftNode } from '../server/log/raft-node.ts';
-import { RequestIds } from '../server/log/request-ids.ts';
-import type { AppliedState } from './applied-state.ts';
+import { Proposals } from '../server/raft/proposals.ts';
+import { RaftNode } from '../server/raft/raft-node.ts';
+import { RequestIds } from '../server/raft/request-ids.ts';
+import type { AppliedState } from '../server/state/applied-state.ts';
 import { comparedBefore, LACKING } from './compared-data.ts';
 import type { MemberParts } from './member-parts.ts';
 import { logMemoryBytes, type MemberState } from './member-state.ts';
-import { Membership } from './membership.ts';
+import { Membership } from '../server/raft/membership.ts';
 import { logKeeperOptions, newRaft, requestMs } from './raft-settings.ts';
 import { RejoiningWatch } from './rejoining-watch.ts';
 

@@ -8,7 +8,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { DatabaseImage, ImageSource } from '../server/state/snapshot-source.ts';
 import type { Flusher } from '../server/state/flusher.ts';
 import { filePieces } from '../storage/file-pieces.ts';
-import { readApplied } from './applied-state.ts';
+import { readApplied } from '../server/state/applied-state.ts';
 
 const PIECE_BYTES = 256 * 1024;
 /** A disk that takes no commits would let the other member wait. */

@@ -7,7 +7,7 @@ import { DistantJob } from '../server/state/distant-work.ts';
 import { Flusher } from '../server/state/flusher.ts';
 import { handOver } from '../server/api/leadership.ts';
 import { DatabaseSnapshots } from '../storage/bbolt/database-snapshots.ts';
-import { appliedRows, stampApplied } from './applied-state.ts';
+import { appliedRows, stampApplied } from '../server/state/applied-state.ts';
 import { appliedNow, type Consensus } from './consensus.ts';
 import type { MemberParts } from './member-parts.ts';
 import type { MemberState } from './member-state.ts';

@@ -5,7 +5,7 @@ import type { ConfChangeOutcome, EntryHandler } from '../server/state/apply-loop
 import { ApplyPace } from '../server/state/apply-pace.ts';
 import { ApplyObserver } from './apply-observer.ts';
 import { PENDING_BYTES_MAX } from './database.ts';
-import type { Membership } from './membership.ts';
+import type { Membership } from '../server/raft/membership.ts';
 import type { PeerExchangeParts } from './peer-exchange.ts';
 
 /** From so many bytes in the write buffer on, applying goes on more and more slowly. */

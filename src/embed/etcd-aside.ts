@@ -16,7 +16,7 @@ import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.
 import { guardBytes, isGuard } from '../storage/bbolt/guard.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { ETCDS, MARKER } from './foreign-data.ts';
-import { copySparseInSteps, linkOrCopy, readWhole, writeWhole } from './whole-files.ts';
+import { copySparseInSteps, linkOrCopy, readWhole, writeWhole } from '../storage/atomic-files.ts';
 
 const ASIDE = 'etcd-original';
 const DIR_MODE = 0o700;

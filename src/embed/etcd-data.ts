@@ -27,7 +27,7 @@ import { copyAside, finishAside, resumeAside } from './etcd-aside.ts';
 import { ETCDS, MARKER } from './foreign-data.ts';
 import type { FillProgress } from '../storage/bbolt/fill-database.ts';
 import type { ImportDatabase } from './import-database.ts';
-import { removeIfThere } from './whole-files.ts';
+import { removeIfThere } from '../storage/atomic-files.ts';
 
 const OWN = 'quorate.mdb';
 const IMPORT = 'import.mdb';

@@ -1,7 +1,7 @@
 /** Whether a member has to look at the others before it listens to them, and what that takes. */
-import { FOUNDING_TERM } from '../server/log/bootstrap.ts';
+import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
 import { FirstContact, type FirstContactParts } from '../server/peers/first-contact.ts';
-import { membersIn } from './members-in-log.ts';
+import { membersIn } from '../server/raft/members-in-log.ts';
 import type { MemberState } from './member-state.ts';
 
 /** Undefined where this member has gone on from what it began with, or joined a cluster that there was. */

@@ -3,7 +3,7 @@ import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import { shortVersion, tooOldFor } from '../membership/versions.ts';
 import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
-import type { LogKeeper } from '../server/log/log-keeper.ts';
+import type { LogKeeper } from '../server/raft/log-keeper.ts';
 import type { MemberParts } from './member-parts.ts';
 
 export class FollowedVersion {

@@ -7,9 +7,9 @@ import type { Member } from '../membership/member.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
-import { membersIn } from './members-in-log.ts';
+import { membersIn } from '../server/raft/members-in-log.ts';
 import { ALL, writeSuperseded } from './restore-records.ts';
-import { removeIfThere, writeWhole } from './whole-files.ts';
+import { removeIfThere, writeWhole } from '../storage/atomic-files.ts';
 
 /** There since a start with the flag, until one without it. */
 const MARKER = 'forced-new-cluster';

@@ -10,7 +10,7 @@ import { memberId } from '../membership/ids.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import { sha1 } from '../platform/sha1.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { InitialMember } from '../server/log/bootstrap.ts';
+import type { InitialMember } from '../server/raft/bootstrap.ts';
 
 export interface Founders {
   /** This member among them. */

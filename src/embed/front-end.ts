@@ -34,7 +34,7 @@ import { KeyQueue } from '../server/api/key-queue.ts';
 import { KvApi } from '../server/api/kv-api.ts';
 import { LockApi } from '../server/api/lock-api.ts';
 import { MaintenanceApi } from '../server/api/maintenance-api.ts';
-import { SpaceKeeper } from '../server/duties/space-keeper.ts';
+import { SpaceKeeper } from '../server/background/space-keeper.ts';
 import type { ListBackup } from './backup-overview.ts';
 import { addDebugEndpoints } from './debug-endpoints.ts';
 import type { RunningDashboard } from './dashboard.ts';

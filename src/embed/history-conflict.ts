@@ -14,7 +14,7 @@ import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { HistoryConflict } from '../server/peers/history-guard.ts';
 import { historyMark } from '../storage/history-marks.ts';
-import { readWhole, writeWhole } from './whole-files.ts';
+import { readWhole, writeWhole } from '../storage/atomic-files.ts';
 
 type Directories = Pick<ServerConfig, 'dataDir' | 'walDir'>;
 

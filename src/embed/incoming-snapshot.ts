@@ -11,15 +11,15 @@ import { APPLIED, MEMBER_IDENTITY } from '../mvcc/meta.ts';
 import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import { encodeConfState } from '../server/log/conf-state.ts';
+import { encodeConfState } from '../server/raft/conf-state.ts';
 import { BackgroundSync } from '../storage/background-sync.ts';
 import { DatabaseReader } from '../storage/bbolt/database-reader.ts';
 import { commit } from '../storage/bbolt/fill-database.ts';
 import { StreamWriter } from '../storage/stream-writer.ts';
 import { appliedIndexOf } from './applied-index.ts';
-import { readApplied } from './applied-state.ts';
+import { readApplied } from '../server/state/applied-state.ts';
 import type { ImportDatabase } from './import-database.ts';
-import { copySparseInSteps } from './whole-files.ts';
+import { copySparseInSteps } from '../storage/atomic-files.ts';
 
 /** Tells which snapshot counts. Written last: where it is, that snapshot's database is complete. */
 const METADATA = 'incoming.meta';

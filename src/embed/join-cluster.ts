@@ -9,7 +9,7 @@ import { sha1 } from '../platform/sha1.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
-import type { InitialMember } from '../server/log/bootstrap.ts';
+import type { InitialMember } from '../server/raft/bootstrap.ts';
 import { EarlierLife } from '../server/peers/earlier-life.ts';
 import { newest, roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerMembers } from '../server/peers/peer-transport.ts';

@@ -15,7 +15,7 @@ import { DirectoryInUseError, DirectoryLock } from '../storage/directory-lock.ts
 import type { WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
-import { readApplied, type AppliedState } from './applied-state.ts';
+import { readApplied, type AppliedState } from '../server/state/applied-state.ts';
 import { defragAtStart } from './defrag-at-start.ts';
 import { keepEtcdOut } from './etcd-aside.ts';
 import { mayForce, noteForced } from './forced-start.ts';
@@ -37,7 +37,7 @@ import { markTaken, openLog, type OpenedLog } from './open-log.ts';
 import { StartTraces } from './start-traces.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import { rejoiningMark } from './rejoining-mark.ts';
-import { readStateMachines, type StateMachines } from './state-machines.ts';
+import { readStateMachines, type StateMachines } from '../server/state/state-machines.ts';
 
 const DIR_MODE = 0o700;
 const LOG_MEMORY_BYTES = 16 * 1024 ** 2;

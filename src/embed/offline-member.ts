@@ -16,7 +16,7 @@ import { NodeClock } from '../platform/node-clock.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { DirectoryAccess, DirectorySummary, OfflineDirectory } from '../ports/directory-access.ts';
 import { silentLogger } from '../ports/logger.ts';
-import { membersAfter } from '../server/log/forced-cluster.ts';
+import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockedPlaces } from '../storage/directory-lock.ts';
 import { openLmdbBackend } from '../storage/lmdb/backend.ts';
@@ -26,7 +26,7 @@ import { LocalMember } from './local-member.ts';
 import type { MemberParts } from './member-parts.ts';
 import { openMemberState, type MemberState } from './member-state.ts';
 import { replayLog } from './replay-log.ts';
-import { copySparse, linkOrCopy } from './whole-files.ts';
+import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
 
 const DIR_MODE = 0o700;
 const OWN = 'quorate.mdb';

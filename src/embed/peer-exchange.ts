@@ -2,7 +2,7 @@
 import { must } from '../base/assert.ts';
 import { diskStalled } from '../base/etcd-error.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
-import type { RaftNodePartners } from '../server/log/raft-node.ts';
+import type { RaftNodePartners } from '../server/raft/raft-node.ts';
 import { HistoryGuard } from '../server/peers/history-guard.ts';
 import { LogFeed } from '../server/peers/log-feed.ts';
 import { PeerService, type PeerServiceParts } from '../server/peers/peer-service.ts';
@@ -17,9 +17,9 @@ import { handleConflict } from './history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from './incoming-snapshot.ts';
 import type { MemberParts } from './member-parts.ts';
 import { importMeans, type MemberState } from './member-state.ts';
-import { ProposalTimeouts } from './proposal-timeouts.ts';
+import { ProposalTimeouts } from '../server/raft/proposal-timeouts.ts';
 import type { Services } from './services.ts';
-import { reloadStateMachines } from './state-machines.ts';
+import { reloadStateMachines } from '../server/state/state-machines.ts';
 import { TakeOver } from './take-over.ts';
 
 export interface PeerExchange {

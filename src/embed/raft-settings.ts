@@ -4,8 +4,8 @@ import type { ServerConfig } from '../config/server-config.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import { Raft } from '../raft/raft.ts';
 import type { CoreLimits } from '../server/core.ts';
-import type { LeaderDutiesOptions } from '../server/duties/leader-duties.ts';
-import type { LogKeeperOptions } from '../server/log/log-keeper.ts';
+import type { LeaderDutiesOptions } from '../server/background/leader-duties.ts';
+import type { LogKeeperOptions } from '../server/raft/log-keeper.ts';
 import type { MemberState } from './member-state.ts';
 
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 ** 2;

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { utf8Encode } from '../base/utf8.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
-import { readWhole, writeWhole } from './whole-files.ts';
+import { readWhole, writeWhole } from '../storage/atomic-files.ts';
 
 function pathIn(dataDir: string): string {
   return join(dataDir, 'member', 'rejoining');

@@ -1,7 +1,7 @@
 /** The files in `member` that say how its data relates to a backup. docs/restore-at-start.md describes them. */
 import type { Superseded } from '../backup/lineage.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import { readWhole, writeWhole } from './whole-files.ts';
+import { readWhole, writeWhole } from '../storage/atomic-files.ts';
 
 /** Created atomically with the data of an automatic restore, and never removed. */
 export const AUTOMATIC_RESTORE = 'automatic-restore';

@@ -10,7 +10,7 @@ import { ServerCore, type Server } from '../server/core.ts';
 import { StallDetector } from '../server/disk/stall-detector.ts';
 import { WriteProgress } from '../server/disk/write-progress.ts';
 import { JobRunner } from '../server/job-runner.ts';
-import { LeaderDuties } from '../server/duties/leader-duties.ts';
+import { LeaderDuties } from '../server/background/leader-duties.ts';
 import { LeaseApi } from '../server/api/lease-api.ts';
 import { SimpleTokenProvider, type TokenProvider } from '../server/callers/token-provider.ts';
 import type { VolumeGuard } from '../server/state/volume-guard.ts';

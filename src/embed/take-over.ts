@@ -11,10 +11,10 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { ApplyLoop } from '../server/state/apply-loop.ts';
 import type { Compactor } from '../server/state/compactor.ts';
-import type { DurableLog } from '../server/log/durable-log.ts';
+import type { DurableLog } from '../server/raft/durable-log.ts';
 import type { Flusher } from '../server/state/flusher.ts';
-import type { RaftNode } from '../server/log/raft-node.ts';
-import { isDiskFull } from './disk-full.ts';
+import type { RaftNode } from '../server/raft/raft-node.ts';
+import { isDiskFull } from '../storage/disk-full.ts';
 import { discardIncoming, importIncoming, type IncomingParts } from './incoming-snapshot.ts';
 
 /** The database while it is built. */

@@ -21,9 +21,9 @@ import type { Caller } from './callers/caller.ts';
 import type { StallDetector } from './disk/stall-detector.ts';
 import type { JobRunner } from './job-runner.ts';
 import type { PeerCalls, PeerTransport } from './peers/peer-transport.ts';
-import type { Proposals } from './log/proposals.ts';
-import type { RaftNode } from './log/raft-node.ts';
-import type { RequestIds } from './log/request-ids.ts';
+import type { Proposals } from './raft/proposals.ts';
+import type { RaftNode } from './raft/raft-node.ts';
+import type { RequestIds } from './raft/request-ids.ts';
 import type { Readers } from './state/readers.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
 

@@ -60,7 +60,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     name: 'after a snapshot a member has the leases from before',
     edits: [
       {
-        file: 'src/embed/state-machines.ts',
+        file: 'src/server/state/state-machines.ts',
         before: "  lessor.load(rows(buffer, 'lease'));\n  alarms.reload",
         after: '  alarms.reload',
       },

@@ -128,12 +128,12 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'confirm(state, read);',
   }),
   mutation('a read does not wait until its index is applied', {
-    file: 'src/server/log/read-rounds.ts',
+    file: 'src/server/raft/read-rounds.ts',
     before: 'this.#parts.whenApplied(index, () => {',
     after: 'this.#parts.whenApplied(0, () => {',
   }),
   mutation('what a deposed leader wanted ended is passed on to the next one', {
-    file: 'src/server/log/raft-node.ts',
+    file: 'src/server/raft/raft-node.ts',
     before: 'return term === undefined || (this.isLeader && this.term === term);',
     after: 'return term === term;',
   }),
@@ -228,7 +228,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'file.tryLock();\n      return file;',
   }),
   mutation('a member that was removed stays', {
-    file: 'src/embed/membership.ts',
+    file: 'src/server/raft/membership.ts',
     before: "logger.warn('this member was removed from the cluster');",
     after: 'return;',
   }),

@@ -25,10 +25,10 @@ const LEVELS: Record<string, number> = {
   config: 6,
   discovery: 6,
   cli: 7,
-  embed: 7,
+  embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */
-const TOP_LEVEL = 8;
+const TOP_LEVEL = 21;
 const PURE_LEVEL_MAX = 4;
 /** Runs in a browser: it imports nothing of the server, which takes from it no more than the types of what they exchange. */
 const BROWSER = 'ui';

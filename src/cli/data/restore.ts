@@ -15,7 +15,7 @@ import {
 import { join, relative, resolve, sep } from 'node:path';
 import { NodeFileSystem } from '../../platform/node-file-system.ts';
 import { sha1 } from '../../platform/sha1.ts';
-import { bootstrap, type Bootstrap } from '../../server/log/bootstrap.ts';
+import { bootstrap, type Bootstrap } from '../../server/raft/bootstrap.ts';
 import { startProgress } from '../progress.ts';
 import { BACKUP_WORK, UNFINISHED } from '../../storage/restore-work.ts';
 import { writeRestored } from './restored-database.ts';

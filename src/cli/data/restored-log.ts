@@ -4,7 +4,7 @@ import { Cluster } from '../../membership/cluster.ts';
 import { NodeClock } from '../../platform/node-clock.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import { silentLogger } from '../../ports/logger.ts';
-import type { Bootstrap } from '../../server/log/bootstrap.ts';
+import type { Bootstrap } from '../../server/raft/bootstrap.ts';
 import { encodeLegacyStore } from '../../server/peers/legacy-store.ts';
 import { writeSnapFile } from '../../storage/snap/snap-files.ts';
 import { createWal } from '../../storage/wal/open.ts';

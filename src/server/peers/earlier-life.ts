@@ -11,7 +11,7 @@
  */
 import type { Member } from '../../membership/member.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { FOUNDING_TERM } from '../log/bootstrap.ts';
+import { FOUNDING_TERM } from '../raft/bootstrap.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
 import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
 

@@ -16,7 +16,7 @@ import { MessageType } from '../../gen/raftpb.ts';
 import type { HashKv } from '../../mvcc/hash-kv.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
-import { differing } from '../duties/corruption-rules.ts';
+import { differing } from '../background/corruption-rules.ts';
 import { EarlierLife, type Finding } from './earlier-life.ts';
 import type { PeerCalls } from './peer-transport.ts';
 

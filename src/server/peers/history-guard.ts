@@ -21,7 +21,7 @@ import type { Cluster } from '../../membership/cluster.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { isFromLeader } from '../../raft/messages.ts';
-import type { RaftNode } from '../log/raft-node.ts';
+import type { RaftNode } from '../raft/raft-node.ts';
 import type { PeerCalls, PeerTransport } from './peer-transport.ts';
 
 export interface HistoryConflict {

@@ -8,9 +8,9 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { newMessage } from '../../raft/messages.ts';
 import type { LogPosition, ProgressStatus } from '../../raft/types.ts';
-import type { DurableLog, EntryReader } from '../log/durable-log.ts';
+import type { DurableLog, EntryReader } from '../raft/durable-log.ts';
 import type { PeerTransport } from './peer-transport.ts';
-import type { RaftNode } from '../log/raft-node.ts';
+import type { RaftNode } from '../raft/raft-node.ts';
 
 /** One message carries entries of about this size. */
 const MESSAGE_BYTES = 1024 ** 2;

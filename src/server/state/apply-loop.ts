@@ -10,7 +10,7 @@ import { legacyCommandOf } from '../../apply/legacy-command.ts';
 import { decodeInternalRaftRequest } from '../../gen/raft-internal.ts';
 import { EntryType, type Entry } from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Proposals, ReadEntry } from '../log/proposals.ts';
+import type { Proposals, ReadEntry } from '../raft/proposals.ts';
 
 /** How long applying may hold the loop before others get a turn. */
 const SLICE_MS = 5;

@@ -1,6 +1,6 @@
 import { decodeEntry, decodeHardState, type Entry } from '../../gen/raftpb.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
-import type { EntryReader } from '../../server/log/durable-log.ts';
+import type { EntryReader } from '../../server/raft/durable-log.ts';
 import { WalCorruptError, WalError } from './errors.ts';
 import { RecordType } from './format.ts';
 import { listSegments, segmentOf } from './recovery.ts';

@@ -1,6 +1,6 @@
 import { EntryType, type Entry, type HardState } from '../../gen/raftpb.ts';
 import type { Snapshot as SnapshotMark } from '../../gen/walpb.ts';
-import { FOUNDING_TERM } from '../../server/log/bootstrap.ts';
+import { FOUNDING_TERM } from '../../server/raft/bootstrap.ts';
 
 /** Where the kept entries begin. */
 export interface LogStart {

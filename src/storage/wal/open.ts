@@ -1,7 +1,7 @@
 import { encodeMetadata, type MetadataInit } from '../../gen/etcdserver.ts';
 import type { HardState } from '../../gen/raftpb.ts';
 import { encodeSnapshot } from '../../gen/walpb.ts';
-import type { RecoveredLog } from '../../server/log/durable-log.ts';
+import type { RecoveredLog } from '../../server/raft/durable-log.ts';
 import { WalError } from './errors.ts';
 import { RecordType, SEGMENT_BYTES, TEMP_SUFFIX, segmentName, type SegmentName } from './format.ts';
 import type { KeptWindow } from './log-assembler.ts';

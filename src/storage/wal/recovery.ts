@@ -6,7 +6,7 @@ import { decodeMetadata, type Metadata } from '../../gen/etcdserver.ts';
 import { decodeEntry, decodeHardState } from '../../gen/raftpb.ts';
 import { decodeSnapshot } from '../../gen/walpb.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
-import type { RecoveredLog } from '../../server/log/durable-log.ts';
+import type { RecoveredLog } from '../../server/raft/durable-log.ts';
 import { WalError } from './errors.ts';
 import { RecordType, parseSegmentName, type SegmentName } from './format.ts';
 import { LogAssembler, type KeptWindow } from './log-assembler.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { encodeHardState, type EntryInit, type HardState } from '../../gen/raftpb.ts';
 import { encodeSnapshot } from '../../gen/walpb.ts';
-import type { AppendMode, DurableLog, EntryReader, LogDone, SnapshotMarkInit } from '../../server/log/durable-log.ts';
+import type { AppendMode, DurableLog, EntryReader, LogDone, SnapshotMarkInit } from '../../server/raft/durable-log.ts';
 import { EntryCursor } from './entry-cursor.ts';
 import { WalError, WalFailedError } from './errors.ts';
 import { RecordType, SEGMENT_BYTES, segmentName, type SegmentName } from './format.ts';

@@ -16,7 +16,7 @@ import { decodeMember, type Member as ClusterMember } from '../../../src/members
 import { HttpPeerTransport } from '../../../src/peer/http-peer-transport.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { bootstrap } from '../../../src/server/log/bootstrap.ts';
+import { bootstrap } from '../../../src/server/raft/bootstrap.ts';
 import type {
   MemberProgress,
   PeerHandler,

@@ -9,7 +9,7 @@ import { decodePutRequest, encodePutRequest } from '../../../src/gen/rpc.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { NodeFileSystem } from '../../../src/platform/node-file-system.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import type { RecoveredLog } from '../../../src/server/log/durable-log.ts';
+import type { RecoveredLog } from '../../../src/server/raft/durable-log.ts';
 import { writeSnapFile } from '../../../src/storage/snap/snap-files.ts';
 import { StoredSnapshots } from '../../support/stored-snapshots.ts';
 import { RecordType } from '../../../src/storage/wal/format.ts';

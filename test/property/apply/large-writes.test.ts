@@ -7,7 +7,7 @@ import { SimpleTokens } from '../../../src/auth/simple-tokens.ts';
 import { EMPTY, fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { ServerConfig } from '../../../src/config/server-config.ts';
-import { readStateMachines } from '../../../src/embed/state-machines.ts';
+import { readStateMachines } from '../../../src/server/state/state-machines.ts';
 import {
   decodeTxnRequest,
   encodeDeleteRangeResponse,

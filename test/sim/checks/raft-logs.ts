@@ -13,7 +13,7 @@ import {
   type Message,
 } from '../../../src/gen/raftpb.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
-import { FOUNDING_TERM } from '../../../src/server/log/bootstrap.ts';
+import { FOUNDING_TERM } from '../../../src/server/raft/bootstrap.ts';
 import type { ReferenceCluster } from '../model/reference-cluster.ts';
 import type { SimNode, SimProcess } from '../world/sim-node.ts';
 import { require } from '../world/violation.ts';

@@ -3,7 +3,7 @@ import type { Random } from '../../../src/base/random.ts';
 import type { BackendImage, BackendView, Batch, StoredBackend } from '../../../src/mvcc/backend.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { isImage } from '../../support/memory-image.ts';
-import { readWhole } from '../../../src/embed/whole-files.ts';
+import { readWhole } from '../../../src/storage/atomic-files.ts';
 import type { FileSystem } from '../../../src/ports/file-system.ts';
 import type { Machine } from './machine.ts';
 import type { Marks } from './marks.ts';

@@ -10,7 +10,7 @@ import { WireError } from '../../../src/base/wire.ts';
 import { encodeRequest } from '../../../src/gen/etcdserver.ts';
 import { decodeInternalRaftRequest, encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
 import { encodePutRequest, encodeTxnRequest } from '../../../src/gen/rpc.ts';
-import { decodeConfState } from '../../../src/server/log/conf-state.ts';
+import { decodeConfState } from '../../../src/server/raft/conf-state.ts';
 
 const put = encodePutRequest({ key: utf8Encode('k'), value: utf8Encode('v'), lease: 7n });
 const txn = encodeTxnRequest({ success: [{ requestPut: { key: utf8Encode('k') } }] });

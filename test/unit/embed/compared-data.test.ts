@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { joinedByLog } from '../../../src/embed/compared-data.ts';
 import { encodeConfChange, EntryType } from '../../../src/gen/raftpb.ts';
-import { FOUNDING_TERM } from '../../../src/server/log/bootstrap.ts';
+import { FOUNDING_TERM } from '../../../src/server/raft/bootstrap.ts';
 import { DATA_DIR, DataDirectory, WAL_DIR } from './data-directory.ts';
 
 async function founded(founder: bigint): Promise<DataDirectory> {

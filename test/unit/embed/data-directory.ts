@@ -1,13 +1,13 @@
 /** A member's data directory in memory, with log and database, as one process after the other finds it. */
 import { putUint64BE } from '../../../src/base/bytes.ts';
 import { utf8Encode } from '../../../src/base/utf8.ts';
-import { stampApplied } from '../../../src/embed/applied-state.ts';
+import { stampApplied } from '../../../src/server/state/applied-state.ts';
 import { openMemberState, type MemberState, type Platform } from '../../../src/embed/member-state.ts';
 import type { ConfState, EntryInit, HardState, SnapshotMetadata } from '../../../src/gen/raftpb.ts';
 import type { StoredBackend } from '../../../src/mvcc/backend.ts';
 import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { encodeConfState } from '../../../src/server/log/conf-state.ts';
+import { encodeConfState } from '../../../src/server/raft/conf-state.ts';
 import { NO_PEERS } from '../../../src/server/peers/no-peers.ts';
 import type { PeerNetwork } from '../../../src/server/peers/peer-transport.ts';
 import { DatabaseWriter } from '../../../src/storage/bbolt/database-writer.ts';

@@ -10,7 +10,7 @@ import { encodeMember } from '../../../src/membership/member.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { encodeConfState } from '../../../src/server/log/conf-state.ts';
+import { encodeConfState } from '../../../src/server/raft/conf-state.ts';
 import { DatabaseWriter } from '../../../src/storage/bbolt/database-writer.ts';
 import { PAGE_BYTES } from '../../../src/storage/bbolt/format.ts';
 import { isGuard } from '../../../src/storage/bbolt/guard.ts';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import type { MemberState } from '../../../src/embed/member-state.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { bootstrap, type Bootstrap } from '../../../src/server/log/bootstrap.ts';
+import { bootstrap, type Bootstrap } from '../../../src/server/raft/bootstrap.ts';
 import { createWal } from '../../../src/storage/wal/open.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { closeState, confStateOf, DATABASE_DIR, DataDirectory, WAL_DIR } from './data-directory.ts';

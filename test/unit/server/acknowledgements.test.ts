@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MessageType } from '../../../src/gen/raftpb.ts';
 import { newMessage } from '../../../src/raft/messages.ts';
-import { Acknowledgements } from '../../../src/server/log/acknowledgements.ts';
+import { Acknowledgements } from '../../../src/server/raft/acknowledgements.ts';
 
 const ACCEPTED = { ...newMessage(MessageType.MsgAppResp, 1n), term: 2, index: 7 };
 const COMMIT_ONLY = { hardState: { term: 2, vote: 1n, commit: 7 }, mustSync: false, messagesAfterAppend: [ACCEPTED] };

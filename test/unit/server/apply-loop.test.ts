@@ -7,7 +7,7 @@ import { EntryType, encodeConfChange, type Entry } from '../../../src/gen/raftpb
 import { encodeRequest } from '../../../src/gen/etcdserver.ts';
 import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
 import { ApplyLoop } from '../../../src/server/state/apply-loop.ts';
-import { Proposals } from '../../../src/server/log/proposals.ts';
+import { Proposals } from '../../../src/server/raft/proposals.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const OK: ApplyResult = { response: { header: { revision: 9 } }, error: undefined, raisesNoSpace: false };

@@ -5,7 +5,7 @@ import { EntryType, type Entry } from '../../../src/gen/raftpb.ts';
 import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
 import { ApplyLoop } from '../../../src/server/state/apply-loop.ts';
 import { ApplyPace } from '../../../src/server/state/apply-pace.ts';
-import { Proposals } from '../../../src/server/log/proposals.ts';
+import { Proposals } from '../../../src/server/raft/proposals.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const MB = 1024 ** 2;

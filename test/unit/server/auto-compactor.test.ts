@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import type { Command } from '../../../src/apply/command.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { AutoCompactor, type AutoCompactorParts } from '../../../src/server/duties/auto-compactor.ts';
-import type { AutoCompaction } from '../../../src/server/duties/compaction-schedule.ts';
+import { AutoCompactor, type AutoCompactorParts } from '../../../src/server/background/auto-compactor.ts';
+import type { AutoCompaction } from '../../../src/server/background/compaction-schedule.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const MINUTE_MS = 60_000;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Command } from '../../../src/apply/command.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { ClusterVersionKeeper, type ClusterVersionKeeperParts } from '../../../src/server/duties/cluster-version.ts';
+import { ClusterVersionKeeper, type ClusterVersionKeeperParts } from '../../../src/server/background/cluster-version.ts';
 import { NO_DOWNGRADE } from '../../../src/membership/versions.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 

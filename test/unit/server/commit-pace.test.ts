@@ -1,6 +1,6 @@
 /** When followers are told of a commit: with entries that come soon, or at once, or a moment later. */
 import { beforeEach, expect, test } from 'vitest';
-import { CommitPace } from '../../../src/server/log/commit-pace.ts';
+import { CommitPace } from '../../../src/server/raft/commit-pace.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 let clock: ManualClock;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { decodeConfState, encodeConfState } from '../../../src/server/log/conf-state.ts';
+import { decodeConfState, encodeConfState } from '../../../src/server/raft/conf-state.ts';
 
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 

@@ -5,7 +5,7 @@ import {
   SOMEBODY,
   suspectOf,
   type PeerHash,
-} from '../../../src/server/duties/corruption-rules.ts';
+} from '../../../src/server/background/corruption-rules.ts';
 
 const SELF = 1n;
 const own = { hash: 7, hashRevision: 10, compactRevision: 4, revision: 10 };

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { EMPTY } from '../../../src/base/bytes.ts';
 import { ConfChangeType, decodeConfChange, encodeConfChange, EntryType, type Entry } from '../../../src/gen/raftpb.ts';
 import { decodeMember } from '../../../src/membership/member.ts';
-import { forceNewCluster, type ForcedClusterInput } from '../../../src/server/log/forced-cluster.ts';
+import { forceNewCluster, type ForcedClusterInput } from '../../../src/server/raft/forced-cluster.ts';
 
 const { ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode } = ConfChangeType;
 const NOBODY = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };

@@ -1,7 +1,7 @@
 /** A lease never ends before its time, whoever leads: what a leader that was replaced without knowing it must not do. */
 import { describe, expect, test } from 'vitest';
 import { SELF } from '../../../src/server/callers/caller.ts';
-import { LeaseKeeper } from '../../../src/server/duties/lease-keeper.ts';
+import { LeaseKeeper } from '../../../src/server/background/lease-keeper.ts';
 import { ClusterRig, ELECTION_MS } from './support/node-rig.ts';
 
 const LEASE = 77n;

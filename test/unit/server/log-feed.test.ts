@@ -3,10 +3,10 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { Entry, Message } from '../../../src/gen/raftpb.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import type { ProgressStatus } from '../../../src/raft/types.ts';
-import type { DurableLog } from '../../../src/server/log/durable-log.ts';
+import type { DurableLog } from '../../../src/server/raft/durable-log.ts';
 import { LogFeed } from '../../../src/server/peers/log-feed.ts';
 import type { PeerTransport } from '../../../src/server/peers/peer-transport.ts';
-import type { RaftNode } from '../../../src/server/log/raft-node.ts';
+import type { RaftNode } from '../../../src/server/raft/raft-node.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const FOLLOWER = 7n;

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { ConfState } from '../../../src/gen/raftpb.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
-import type { DurableLog, LogDone, SnapshotMarkInit } from '../../../src/server/log/durable-log.ts';
-import { LogKeeper } from '../../../src/server/log/log-keeper.ts';
+import type { DurableLog, LogDone, SnapshotMarkInit } from '../../../src/server/raft/durable-log.ts';
+import { LogKeeper } from '../../../src/server/raft/log-keeper.ts';
 
 const CONF_STATE: ConfState = { voters: [1n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import { MeasuredReads, type ReadKind } from '../../../src/server/api/measured-reads.ts';
-import { Proposals } from '../../../src/server/log/proposals.ts';
-import { ReadRounds } from '../../../src/server/log/read-rounds.ts';
-import { RequestIds } from '../../../src/server/log/request-ids.ts';
+import { Proposals } from '../../../src/server/raft/proposals.ts';
+import { ReadRounds } from '../../../src/server/raft/read-rounds.ts';
+import { RequestIds } from '../../../src/server/raft/request-ids.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { ClusterRig, ELECTION_MS } from './support/node-rig.ts';
 

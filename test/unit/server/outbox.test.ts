@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Message } from '../../../src/gen/raftpb.ts';
 import { newMessage } from '../../../src/raft/messages.ts';
-import { Outbox } from '../../../src/server/log/outbox.ts';
+import { Outbox } from '../../../src/server/raft/outbox.ts';
 
 function numbered(...numbers: number[]): Message[] {
   return numbers.map((number) => ({ ...newMessage(4, 2n), index: number }));

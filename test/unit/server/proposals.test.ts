@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { etcdError } from '../../../src/base/etcd-error.ts';
-import { Proposals } from '../../../src/server/log/proposals.ts';
-import { RequestIds } from '../../../src/server/log/request-ids.ts';
+import { Proposals } from '../../../src/server/raft/proposals.ts';
+import { RequestIds } from '../../../src/server/raft/request-ids.ts';
 
 const none = { kind: 'none' } as const;
 const ONE = new Uint8Array([1]);

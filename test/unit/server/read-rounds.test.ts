@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ReadRounds } from '../../../src/server/log/read-rounds.ts';
-import { RequestIds } from '../../../src/server/log/request-ids.ts';
+import { ReadRounds } from '../../../src/server/raft/read-rounds.ts';
+import { RequestIds } from '../../../src/server/raft/request-ids.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const TIMEOUT_MS = 7000;

@@ -5,7 +5,7 @@ import { AlarmType } from '../../../src/gen/rpc.ts';
 import { Cluster } from '../../../src/membership/cluster.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { ServerCore, type CoreParts } from '../../../src/server/core.ts';
-import { SpaceKeeper, type SpaceKeeperParts } from '../../../src/server/duties/space-keeper.ts';
+import { SpaceKeeper, type SpaceKeeperParts } from '../../../src/server/background/space-keeper.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const { NOSPACE } = AlarmType;

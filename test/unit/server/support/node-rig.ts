@@ -12,11 +12,11 @@ import { AuthStore } from '../../../../src/auth/auth-store.ts';
 import { Authenticator } from '../../../../src/server/callers/authenticator.ts';
 import { ApplyLoop } from '../../../../src/server/state/apply-loop.ts';
 import { ServerCore, type CoreParts, type Server } from '../../../../src/server/core.ts';
-import type { DurableLog, LogDone } from '../../../../src/server/log/durable-log.ts';
+import type { DurableLog, LogDone } from '../../../../src/server/raft/durable-log.ts';
 import { LeaseApi } from '../../../../src/server/api/lease-api.ts';
-import { Proposals } from '../../../../src/server/log/proposals.ts';
-import { RaftNode } from '../../../../src/server/log/raft-node.ts';
-import { RequestIds } from '../../../../src/server/log/request-ids.ts';
+import { Proposals } from '../../../../src/server/raft/proposals.ts';
+import { RaftNode } from '../../../../src/server/raft/raft-node.ts';
+import { RequestIds } from '../../../../src/server/raft/request-ids.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 export const TICK_MS = 100;

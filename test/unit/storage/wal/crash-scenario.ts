@@ -1,7 +1,7 @@
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { Entry, HardState } from '../../../../src/gen/raftpb.ts';
 import { silentLogger } from '../../../../src/ports/logger.ts';
-import type { RecoveredLog } from '../../../../src/server/log/durable-log.ts';
+import type { RecoveredLog } from '../../../../src/server/raft/durable-log.ts';
 import { createWal, openWal, walExists } from '../../../../src/storage/wal/open.ts';
 import type { Wal } from '../../../../src/storage/wal/wal.ts';
 import { ManualLoop } from '../../../support/manual-loop.ts';

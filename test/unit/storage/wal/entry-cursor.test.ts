@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { EntryInit } from '../../../../src/gen/raftpb.ts';
 import { silentLogger } from '../../../../src/ports/logger.ts';
-import type { EntryReader } from '../../../../src/server/log/durable-log.ts';
+import type { EntryReader } from '../../../../src/server/raft/durable-log.ts';
 import { createWal } from '../../../../src/storage/wal/open.ts';
 import { HELD_FILES_MAX } from '../../../../src/storage/wal/wal.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';

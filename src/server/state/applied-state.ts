@@ -1,12 +1,12 @@
 /** Up to where a database holds the log: rows that go to disk together with the changes up to there. */
-import { getUint64BE, putUint64BE } from '../base/bytes.ts';
-import { utf8Encode } from '../base/utf8.ts';
-import type { ConfState } from '../gen/raftpb.ts';
-import { storedStorageVersion } from '../membership/versions.ts';
-import type { Reader } from '../mvcc/backend.ts';
-import { APPLIED } from '../mvcc/meta.ts';
-import type { WriteBuffer } from '../mvcc/write-buffer.ts';
-import { decodeConfState, encodeConfState } from '../server/log/conf-state.ts';
+import { getUint64BE, putUint64BE } from '../../base/bytes.ts';
+import { utf8Encode } from '../../base/utf8.ts';
+import type { ConfState } from '../../gen/raftpb.ts';
+import { storedStorageVersion } from '../../membership/versions.ts';
+import type { Reader } from '../../mvcc/backend.ts';
+import { APPLIED } from '../../mvcc/meta.ts';
+import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
+import { decodeConfState, encodeConfState } from '../raft/conf-state.ts';
 
 export interface AppliedState {
   readonly index: number;

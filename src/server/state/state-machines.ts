@@ -1,14 +1,13 @@
 /** What a member keeps in its database beside the log, read from it. */
-import { Alarms } from '../apply/alarms.ts';
-import { AuthStore } from '../auth/auth-store.ts';
-import type { ServerConfig } from '../config/server-config.ts';
-import { leaseTableKey } from '../lease/lease-table.ts';
-import { Lessor } from '../lease/lessor.ts';
-import { Cluster } from '../membership/cluster.ts';
-import { persistsCheckpoints } from '../membership/versions.ts';
-import type { Reader, Table } from '../mvcc/backend.ts';
-import { MvccStore } from '../mvcc/store.ts';
-import type { WriteBuffer } from '../mvcc/write-buffer.ts';
+import { Alarms } from '../../apply/alarms.ts';
+import { AuthStore } from '../../auth/auth-store.ts';
+import { leaseTableKey } from '../../lease/lease-table.ts';
+import { Lessor } from '../../lease/lessor.ts';
+import { Cluster } from '../../membership/cluster.ts';
+import { persistsCheckpoints } from '../../membership/versions.ts';
+import type { Reader, Table } from '../../mvcc/backend.ts';
+import { MvccStore } from '../../mvcc/store.ts';
+import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
 
 const REVOKE_RETRY_MS = 7000;
 
@@ -20,10 +19,16 @@ export interface StateMachines {
   readonly auth: AuthStore;
 }
 
+export interface StateMachineOptions {
+  readonly electionMs: number;
+  readonly leaseCheckpointMs: number;
+  readonly featureGates: { readonly LeaseCheckpointPersist: boolean };
+}
+
 /** Throws where a row cannot be what it should be. */
 export function readStateMachines(
   buffer: WriteBuffer,
-  config: Pick<ServerConfig, 'electionMs' | 'leaseCheckpointMs' | 'featureGates'>,
+  config: StateMachineOptions,
 ): StateMachines {
   const store = new MvccStore(buffer);
   const cluster = new Cluster({

@@ -1,7 +1,7 @@
 /** What a change of the members does when its entry is applied: in Raft, in the database, and towards the peers. */
 import { describe, expect, test } from 'vitest';
 import { EMPTY } from '../../../src/base/bytes.ts';
-import { Membership } from '../../../src/embed/membership.ts';
+import { Membership } from '../../../src/server/raft/membership.ts';
 import { ConfChangeType, type ConfChange } from '../../../src/gen/raftpb.ts';
 import { Cluster, type ClusterTables } from '../../../src/membership/cluster.ts';
 import { encodeMember, encodePromotion, type Member } from '../../../src/membership/member.ts';

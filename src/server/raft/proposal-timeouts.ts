@@ -1,8 +1,8 @@
 /** Why a proposal timed out, as far as this member can tell (etcd-behaviour §2.14). */
-import { etcdError, type EtcdError } from '../base/etcd-error.ts';
-import type { Cluster } from '../membership/cluster.ts';
-import type { PeerTransport } from '../server/peers/peer-transport.ts';
-import type { RaftNode } from '../server/log/raft-node.ts';
+import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
+import type { Cluster } from '../../membership/cluster.ts';
+import type { PeerTransport } from '../peers/peer-transport.ts';
+import type { RaftNode } from './raft-node.ts';
 
 export interface ProposalTimeoutsParts {
   readonly memberId: bigint;

@@ -1,11 +1,11 @@
 /** Carries out changes of the members when their entries are applied: in Raft, in the database, and towards the peers. */
-import { EtcdError } from '../base/etcd-error.ts';
-import { ConfChangeType, type ConfChange, type ConfState } from '../gen/raftpb.ts';
-import type { Cluster, MemberChange } from '../membership/cluster.ts';
-import { decodeMember, type Member } from '../membership/member.ts';
-import type { Clock } from '../ports/clock.ts';
-import type { Logger } from '../ports/logger.ts';
-import type { PeerTransport } from '../server/peers/peer-transport.ts';
+import { EtcdError } from '../../base/etcd-error.ts';
+import { ConfChangeType, type ConfChange, type ConfState } from '../../gen/raftpb.ts';
+import type { Cluster, MemberChange } from '../../membership/cluster.ts';
+import { decodeMember, type Member } from '../../membership/member.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { PeerTransport } from '../peers/peer-transport.ts';
 
 export interface MembershipParts {
   readonly memberId: bigint;
