@@ -27,8 +27,8 @@ import nodeOptions from './node-options.json' with { type: 'json' };
 const WORKERS = [
   'platform/bcrypt-worker.ts',
   'embed/import-worker.ts',
-  'embed/reader-worker.ts',
-  'embed/archive-worker.ts',
+  'workers/reader-worker.ts',
+  'workers/archive-worker.ts',
 ];
 
 const root = join(import.meta.dirname, '..');

@@ -6,7 +6,7 @@ import { openBackup } from './embed/backup.ts';
 import { findFounders } from './embed/founders.ts';
 import { FrontEnd } from './embed/front-end.ts';
 import { importInThread } from './embed/import-database.ts';
-import { openReaderThreads } from './embed/reader-threads.ts';
+import { openReaderThreads } from './workers/reader-threads.ts';
 import { Listeners } from './embed/listeners.ts';
 import { LocalMember } from './embed/local-member.ts';
 import type { Platform } from './embed/member-state.ts';

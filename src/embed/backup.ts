@@ -48,7 +48,7 @@ export async function openBackup(
   const { backup, dataDir } = config;
   if (backup === undefined) return undefined;
   const { BackupWriter: Writer } = await import('../backup/writer.ts');
-  const { ArchiveThread } = await import('./archive-thread.ts');
+  const { ArchiveThread } = await import('../workers/archive-thread.ts');
   const { keyId, readEncryptionKey } = await import('../backup/key.ts');
   const { registerBackupMetrics } = await import('../observability/backup-metrics.ts');
   const key = backup.keyFile === '' ? undefined : readEncryptionKey(backup.keyFile);

@@ -8,7 +8,7 @@ import { RangeResponseBuilder } from '../../src/apply/range-response-builder.ts'
 import { must } from '../../src/base/assert.ts';
 import { concatBytes, fromBinaryString } from '../../src/base/bytes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
-import { ReaderThreads } from '../../src/embed/reader-threads.ts';
+import { ReaderThreads } from '../../src/workers/reader-threads.ts';
 import { decodeRangeResponse } from '../../src/gen/rpc.ts';
 import type { RangeQuery } from '../../src/mvcc/range.ts';
 import { silentLogger } from '../../src/ports/logger.ts';

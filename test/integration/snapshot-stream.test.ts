@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { fromBinaryString } from '../../src/base/bytes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
-import { ReaderThreads } from '../../src/embed/reader-threads.ts';
+import { ReaderThreads } from '../../src/workers/reader-threads.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeFileSystem } from '../../src/platform/node-file-system.ts';
 import { silentLogger } from '../../src/ports/logger.ts';

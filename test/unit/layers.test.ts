@@ -25,6 +25,7 @@ const LEVELS: Record<string, number> = {
   config: 6,
   discovery: 6,
   cli: 7,
+  workers: 7,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { objectText, type GenerationName } from '../../../src/backup/names.ts';
 import { openObjectStore } from '../../../src/backup/open-store.ts';
 import { readObject } from '../../../src/backup/read-chain.ts';
-import { ArchiveThread } from '../../../src/embed/archive-thread.ts';
+import { ArchiveThread } from '../../../src/workers/archive-thread.ts';
 
 const generation: GenerationName = { number: 1, tag: '0badcafe', key: 'plain' };
 const name = (index: number): string =>

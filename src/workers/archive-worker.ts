@@ -1,4 +1,4 @@
-/** The thread that src/embed/archive-thread.ts starts. Its own file, because threads begin with one. */
+/** The thread that src/workers/archive-thread.ts starts. Its own file, because threads begin with one. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../base/thrown.ts';
 import { NodeClock } from '../platform/node-clock.ts';

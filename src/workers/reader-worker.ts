@@ -1,4 +1,4 @@
-/** The thread that src/embed/reader-threads.ts starts. Its own file, because threads begin with one. */
+/** The thread that src/workers/reader-threads.ts starts. Its own file, because threads begin with one. */
 import { parentPort } from 'node:worker_threads';
 import { handedAnswerJob } from '../apply/range-answer-job.ts';
 import { BlockPool } from '../base/block-pool.ts';
@@ -10,7 +10,7 @@ import { SnapshotPiecesJob } from '../storage/bbolt/snapshot-pieces-job.ts';
 import { PageCache } from '../storage/lmdb/page-cache.ts';
 import { PageView } from '../storage/lmdb/page-view.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
-import { taskJob } from './distant-tasks.ts';
+import { taskJob } from './reader-tasks.ts';
 import {
   PORTIONS_AHEAD,
   PORTION_BYTES,
