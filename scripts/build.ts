@@ -26,7 +26,7 @@ import nodeOptions from './node-options.json' with { type: 'json' };
 /** Files of src that threads begin with. */
 const WORKERS = [
   'platform/bcrypt-worker.ts',
-  'embed/import-worker.ts',
+  'migrate/import-worker.ts',
   'workers/reader-worker.ts',
   'workers/archive-worker.ts',
 ];

@@ -5,7 +5,7 @@ import type { ServerConfig } from './config/server-config.ts';
 import { openBackup } from './embed/backup.ts';
 import { findFounders } from './embed/founders.ts';
 import { FrontEnd } from './embed/front-end.ts';
-import { importInThread } from './embed/import-database.ts';
+import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
 import { Listeners } from './embed/listeners.ts';
 import { LocalMember } from './embed/local-member.ts';

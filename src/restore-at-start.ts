@@ -14,7 +14,7 @@ import { removeUnfinished } from './cli/data/restore.ts';
 import type { RestoreFromConfig } from './config/backup-config.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { clearMemberDir, isBlank } from './embed/blank-directory.ts';
-import { freeName } from './embed/etcd-aside.ts';
+import { freeName } from './migrate/etcd-aside.ts';
 import { listWithin } from './embed/list-within.ts';
 import { directoryAccess } from './embed/offline-member.ts';
 import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from './embed/restore-records.ts';

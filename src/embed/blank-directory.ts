@@ -14,7 +14,7 @@ import { openLmdbBackend } from '../storage/lmdb/backend.ts';
 import { walExists } from '../storage/wal/open.ts';
 import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import { readApplied } from '../server/state/applied-state.ts';
-import { ETCDS } from './foreign-data.ts';
+import { ETCDS } from '../migrate/foreign-data.ts';
 import { refuseLostDatabase } from './lost-database.ts';
 
 const DATABASE = 'quorate.mdb';

@@ -16,9 +16,9 @@ import { BackgroundSync } from '../storage/background-sync.ts';
 import { DatabaseReader } from '../storage/bbolt/database-reader.ts';
 import { commit } from '../storage/bbolt/fill-database.ts';
 import { StreamWriter } from '../storage/stream-writer.ts';
-import { appliedIndexOf } from './applied-index.ts';
+import { appliedIndexOf } from '../migrate/applied-index.ts';
 import { readApplied } from '../server/state/applied-state.ts';
-import type { ImportDatabase } from './import-database.ts';
+import type { ImportDatabase } from '../migrate/import-database.ts';
 import { copySparseInSteps } from '../storage/atomic-files.ts';
 
 /** Tells which snapshot counts. Written last: where it is, that snapshot's database is complete. */

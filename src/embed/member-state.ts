@@ -17,12 +17,12 @@ import type { ServerConfig } from '../config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import { readApplied, type AppliedState } from '../server/state/applied-state.ts';
 import { defragAtStart } from './defrag-at-start.ts';
-import { keepEtcdOut } from './etcd-aside.ts';
+import { keepEtcdOut } from '../migrate/etcd-aside.ts';
 import { mayForce, noteForced } from './forced-start.ts';
-import { checkIdentity, hasEtcdData } from './foreign-data.ts';
+import { checkIdentity, hasEtcdData } from '../migrate/foreign-data.ts';
 import { listedFounders, type FindFounders } from './founders.ts';
 import { refuseDiverged } from './history-conflict.ts';
-import { importHere, type ImportDatabase } from './import-database.ts';
+import { importHere, type ImportDatabase } from '../migrate/import-database.ts';
 import { openLogAtSnapshot } from './awaited-snapshot.ts';
 import {
   discardIncoming,
@@ -202,7 +202,7 @@ async function openDatabase(parts: StateParts, dir: string): Promise<StoredBacke
   const { files, openBackend } = platform;
   const path = join(dir, 'quorate.mdb');
   if (hasEtcdData(files, dir, path)) {
-    const { takeEtcdData } = await import('./etcd-data.ts');
+    const { takeEtcdData } = await import('../migrate/etcd-data.ts');
     const monotonicMs = (): number => clock.monotonicMs();
     const { open, importDatabase } = importMeans(platform);
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));

@@ -21,7 +21,7 @@ import { NO_PEERS } from '../server/peers/no-peers.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockedPlaces } from '../storage/directory-lock.ts';
 import { openLmdbBackend } from '../storage/lmdb/backend.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
-import { MARKER } from './foreign-data.ts';
+import { MARKER } from '../migrate/foreign-data.ts';
 import { LocalMember } from './local-member.ts';
 import type { MemberParts } from './member-parts.ts';
 import { openMemberState, type MemberState } from './member-state.ts';

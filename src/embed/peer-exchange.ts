@@ -12,7 +12,7 @@ import type { Database } from './database.ts';
 import { DatabaseImages } from './database-images.ts';
 import { firstContact } from './first-contacts.ts';
 import type { FollowedVersion } from './followed-version.ts';
-import { checkIdentity } from './foreign-data.ts';
+import { checkIdentity } from '../migrate/foreign-data.ts';
 import { handleConflict } from './history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from './incoming-snapshot.ts';
 import type { MemberParts } from './member-parts.ts';

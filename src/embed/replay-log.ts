@@ -12,7 +12,7 @@ import type { DurableLog, SnapshotMarkInit } from '../server/raft/durable-log.ts
 import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
 import { createWal, openWal } from '../storage/wal/open.ts';
 import type { WalOptions } from '../storage/wal/wal-options.ts';
-import { removeOriginal } from './etcd-aside.ts';
+import { removeOriginal } from '../migrate/etcd-aside.ts';
 import { LocalMember } from './local-member.ts';
 import type { MemberParts } from './member-parts.ts';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { removeRestoreWork } from '../storage/restore-work.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
-import { removeOriginal } from './etcd-aside.ts';
+import { removeOriginal } from '../migrate/etcd-aside.ts';
 import type { OpenedLog } from './open-log.ts';
 import { ALL, isAutomaticRestore, readImportCopy, writeSuperseded } from './restore-records.ts';
 

@@ -26,6 +26,7 @@ const LEVELS: Record<string, number> = {
   discovery: 6,
   cli: 7,
   workers: 7,
+  migrate: 7,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { fromBinaryString, putUint64BE } from '../../../src/base/bytes.ts';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 // Members read it when they need it, which would take real time in the middle of a run.
-import '../../../src/embed/etcd-data.ts';
+import '../../../src/migrate/etcd-data.ts';
 import { encodeKeyValue } from '../../../src/gen/mvccpb.ts';
 import { encodeMember } from '../../../src/membership/member.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
