@@ -31,7 +31,7 @@ import {
   incomingMetadata,
   removeLeftovers,
   type IncomingParts,
-} from './incoming-snapshot.ts';
+} from '../snapshot/incoming-snapshot.ts';
 import { refuseLostDatabase } from './lost-database.ts';
 import { markTaken, openLog, type OpenedLog } from './open-log.ts';
 import { StartTraces } from './start-traces.ts';
@@ -51,7 +51,7 @@ export interface MemberState extends OpenedLog, StateMachines {
   readonly applied: AppliedState;
   /** Set as long as this member has not got back the log that it lost. */
   readonly rejoining: RejoiningOptions | undefined;
-  /** A leader's snapshot that the log begins at, and that has to take the database's place: see take-over.ts. */
+  /** A leader's snapshot that the log begins at, and that has to take the database's place: see install.ts. */
   readonly awaited: SnapshotMetadata | undefined;
   readonly walProgress: WriteProgress;
   /** Where a temporary copy of the database may be put. */

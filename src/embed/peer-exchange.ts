@@ -9,18 +9,18 @@ import { PeerService, type PeerServiceParts } from '../server/peers/peer-service
 import { SnapshotDispatch } from '../server/peers/snapshot-dispatch.ts';
 import { appliedNow, type Consensus } from './consensus.ts';
 import type { Database } from './database.ts';
-import { DatabaseImages } from './database-images.ts';
+import { DatabaseImages } from '../snapshot/database-images.ts';
 import { firstContact } from './first-contacts.ts';
 import type { FollowedVersion } from './followed-version.ts';
 import { checkIdentity } from '../migrate/foreign-data.ts';
 import { handleConflict } from './history-conflict.ts';
-import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from './incoming-snapshot.ts';
+import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from '../snapshot/incoming-snapshot.ts';
 import type { MemberParts } from './member-parts.ts';
 import { importMeans, type MemberState } from './member-state.ts';
 import { ProposalTimeouts } from '../server/raft/proposal-timeouts.ts';
 import type { Services } from './services.ts';
 import { reloadStateMachines } from '../server/state/state-machines.ts';
-import { TakeOver } from './take-over.ts';
+import { TakeOver } from '../snapshot/install.ts';
 
 export interface PeerExchange {
   /** What the other members reach. */

@@ -10,7 +10,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     name: 'a stored snapshot is removed before its database stands',
     edits: [
       {
-        file: 'src/embed/take-over.ts',
+        file: 'src/snapshot/install.ts',
         before: '    await this.#replace(metadata);\n    discardIncoming(files, dir, metadata);\n',
         after: '    discardIncoming(files, dir, metadata);\n    await this.#replace(metadata);\n',
       },
@@ -20,7 +20,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     name: 'the database of a leader is moved into place before it counts',
     edits: [
       {
-        file: 'src/embed/incoming-snapshot.ts',
+        file: 'src/snapshot/incoming-snapshot.ts',
         before: '    files.link(source, target);\n',
         after: '    files.rename(source, target);\n',
       },
@@ -29,7 +29,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
   {
     name: 'a member passes for the leader whose database it has taken',
     edits: [
-      { file: 'src/embed/incoming-snapshot.ts', before: "    batch.delete('meta', MEMBER_IDENTITY);\n", after: '' },
+      { file: 'src/snapshot/incoming-snapshot.ts', before: "    batch.delete('meta', MEMBER_IDENTITY);\n", after: '' },
     ],
   },
   {
@@ -40,7 +40,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     name: 'of what waits for a snapshot, the entries that have left the memory are left out',
     edits: [
       {
-        file: 'src/embed/take-over.ts',
+        file: 'src/snapshot/install.ts',
         before: 'const reader = log.read(from);',
         after: 'const reader = log.read(from + 1);',
       },

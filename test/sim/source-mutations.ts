@@ -158,7 +158,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
       after: `snapshot.metadata = { ...snapshot.metadata, index: snapshot.metadata.index + 1 };
       transport.sendSnapshot({ ...message, snapshot }, `,
     },
-    { file: 'src/embed/incoming-snapshot.ts', before: 'if (index !== metadata.index)', after: 'if (false)' },
+    { file: 'src/snapshot/incoming-snapshot.ts', before: 'if (index !== metadata.index)', after: 'if (false)' },
   ),
   mutation('a restored log goes back to the entries before the snapshot', {
     file: 'src/storage/wal/log-assembler.ts',

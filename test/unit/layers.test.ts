@@ -27,6 +27,7 @@ const LEVELS: Record<string, number> = {
   cli: 7,
   workers: 7,
   migrate: 7,
+  snapshot: 8,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */

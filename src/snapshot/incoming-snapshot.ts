@@ -1,6 +1,6 @@
 /**
  * A snapshot from the leader on disk. It is stored before the log begins at it, and stays until a database that was made of it
- * has taken the place of the old one (take-over.ts): whatever interrupts that, it can begin again.
+ * has taken the place of the old one (install.ts): whatever interrupts that, it can begin again.
  */
 import { must } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
