@@ -17,7 +17,7 @@ import { clearMemberDir, isBlank } from './embed/blank-directory.ts';
 import { freeName } from './migrate/etcd-aside.ts';
 import { listWithin } from './embed/list-within.ts';
 import { directoryAccess } from './embed/offline-member.ts';
-import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from './embed/restore-records.ts';
+import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from './bootstrap/restore-records.ts';
 import type { Member } from './membership/member.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
 import type { Logger } from './ports/logger.ts';

@@ -3,7 +3,7 @@ import type { ApplyLoop } from '../server/state/apply-loop.ts';
 import type { ServerCore } from '../server/core.ts';
 import type { RaftNode } from '../server/raft/raft-node.ts';
 import type { SnapshotSource } from '../server/state/snapshot-source.ts';
-import type { MemberState } from './member-state.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
 
 interface Parts {
   readonly state: Pick<MemberState, 'log' | 'store'>;

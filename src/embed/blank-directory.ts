@@ -15,7 +15,7 @@ import { walExists } from '../storage/wal/open.ts';
 import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 import { ETCDS } from '../migrate/foreign-data.ts';
-import { refuseLostDatabase } from './lost-database.ts';
+import { refuseLostDatabase } from '../bootstrap/lost-database.ts';
 
 const DATABASE = 'quorate.mdb';
 /** A snapshot from a leader, of quorate or of etcd, or a database that is being built from one. */

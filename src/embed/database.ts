@@ -10,7 +10,7 @@ import { DatabaseSnapshots } from '../storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '../server/state/applied-state.ts';
 import { appliedNow, type Consensus } from './consensus.ts';
 import type { MemberParts } from './member-parts.ts';
-import type { MemberState } from './member-state.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
 import { compactionMetrics } from './metrics.ts';
 import type { Services } from './services.ts';
 

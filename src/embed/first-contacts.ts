@@ -2,7 +2,7 @@
 import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
 import { FirstContact, type FirstContactParts } from '../server/peers/first-contact.ts';
 import { membersIn } from '../server/raft/members-in-log.ts';
-import type { MemberState } from './member-state.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
 
 /** Undefined where this member has gone on from what it began with, or joined a cluster that there was. */
 export function firstContact(

@@ -11,7 +11,7 @@ import type { DurableLog } from '../server/raft/durable-log.ts';
 import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { WalError } from '../storage/wal/errors.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
-import type { MemberState } from './member-state.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
 
 /** Call before the member starts. undefined unless it is the only voter: any other member catches up from its leader. */
 export function soleVoterHistory(state: MemberState, files: FileSystem, walDir: string): LocalHistory | undefined {

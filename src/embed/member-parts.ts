@@ -9,8 +9,8 @@ import type { Clock } from '../ports/clock.ts';
 import type { FixedSlices } from '../server/state/apply-loop.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import type { AuthPlatform } from './auth.ts';
-import type { FindFounders } from './founders.ts';
-import type { Platform } from './member-state.ts';
+import type { FindFounders } from '../bootstrap/initial-members.ts';
+import type { Platform } from '../bootstrap/member-state.ts';
 
 export interface MemberParts {
   readonly config: ServerConfig;

@@ -24,7 +24,7 @@ import { listSegments } from '../storage/wal/recovery.ts';
 import { MARKER } from '../migrate/foreign-data.ts';
 import { LocalMember } from './local-member.ts';
 import type { MemberParts } from './member-parts.ts';
-import { openMemberState, type MemberState } from './member-state.ts';
+import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
 

@@ -6,7 +6,7 @@ import { Raft } from '../raft/raft.ts';
 import type { CoreLimits } from '../server/core.ts';
 import type { LeaderDutiesOptions } from '../server/background/leader-duties.ts';
 import type { LogKeeperOptions } from '../server/raft/log-keeper.ts';
-import type { MemberState } from './member-state.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
 
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 ** 2;
 const MESSAGE_BYTES_MAX = 1024 ** 2;

@@ -7,7 +7,7 @@ import type { Raft } from '../raft/raft.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import { roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
-import { markRolledBack, removeRejoiningMark } from './rejoining-mark.ts';
+import { markRolledBack, removeRejoiningMark } from '../bootstrap/rejoining-mark.ts';
 
 const RETRY_MS = 200;
 

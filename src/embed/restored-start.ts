@@ -4,8 +4,8 @@ import { removeRestoreWork } from '../storage/restore-work.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
-import type { OpenedLog } from './open-log.ts';
-import { ALL, isAutomaticRestore, readImportCopy, writeSuperseded } from './restore-records.ts';
+import type { OpenedLog } from '../bootstrap/open-log.ts';
+import { ALL, isAutomaticRestore, readImportCopy, writeSuperseded } from '../bootstrap/restore-records.ts';
 
 /**
  * Call on every start, with the directory locked and before the member campaigns. An operator's restore is recognised by its WAL, because

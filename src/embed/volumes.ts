@@ -4,7 +4,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { LookAtVolume } from '../ports/volume.ts';
 import { VolumeGuard } from '../server/state/volume-guard.ts';
-import type { MemberState, Platform } from './member-state.ts';
+import type { MemberState, Platform } from '../bootstrap/member-state.ts';
 
 /** undefined where the platform does not say what is free. */
 export function volumeGuard(

@@ -1,4 +1,4 @@
-/** The files in `member/` that decide what a member does about a conflicting history; embed/history-conflict.ts acts on them. */
+/** The files in `member/` that decide what a member does about a conflicting history; bootstrap/history-conflict.ts acts on them. */
 import { dirname, join } from 'node:path';
 import type { FileSystem } from '../ports/file-system.ts';
 

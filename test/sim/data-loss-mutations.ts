@@ -14,7 +14,7 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'a diverged member serves again after a restart',
-    'src/embed/history-conflict.ts',
+    'src/bootstrap/history-conflict.ts',
     'if (!files.exists(path)) return;',
     'if (path.length > 0) return;',
   ),
@@ -26,7 +26,7 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'a member that joins votes before its peers confirm that it has never run',
-    'src/embed/join-cluster.ts',
+    'src/bootstrap/join-cluster.ts',
     'const isNew = await isConfirmedNew(check, found, deps);',
     'const isNew: boolean | undefined = true;',
   ),

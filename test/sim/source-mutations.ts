@@ -205,19 +205,19 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'if (state.term > 0) return true;',
   }),
   mutation('a member that lost its log forgets that at its next start', {
-    file: 'src/embed/rejoining-mark.ts',
+    file: 'src/bootstrap/rejoining-mark.ts',
     before: 'if (!files.exists(path)) return undefined;',
     after: 'if (path.length > 0) return undefined;',
   }),
   mutation(
     'a member without its database starts on half a log',
     {
-      file: 'src/embed/lost-database.ts',
+      file: 'src/bootstrap/lost-database.ts',
       before: 'if (!isWhole) throw',
       after: 'if (!isWhole && false) throw',
     },
     {
-      file: 'src/embed/open-log.ts',
+      file: 'src/bootstrap/open-log.ts',
       before: 'if (appliedIndex === 0 && start.index > 0) throw new Error(lostDatabase(dataDir, dir));',
       after: 'if (appliedIndex === 0) return;',
     },

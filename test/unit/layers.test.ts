@@ -28,6 +28,7 @@ const LEVELS: Record<string, number> = {
   workers: 7,
   migrate: 7,
   snapshot: 8,
+  bootstrap: 9,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */

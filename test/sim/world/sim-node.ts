@@ -2,7 +2,7 @@
 import type { ServerConfig } from '../../../src/config/server-config.ts';
 import { LocalMember } from '../../../src/embed/local-member.ts';
 import type { MemberParts } from '../../../src/embed/member-parts.ts';
-import type { Platform } from '../../../src/embed/member-state.ts';
+import type { Platform } from '../../../src/bootstrap/member-state.ts';
 import type { Member } from '../../../src/membership/member.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
 import type { RootLogger } from '../../../src/observability/logger.ts';

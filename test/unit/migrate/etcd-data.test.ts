@@ -2,8 +2,8 @@
 import { expect, describe, test } from 'vitest';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { MemberState } from '../../../src/embed/member-state.ts';
-import { markTaken } from '../../../src/embed/open-log.ts';
+import type { MemberState } from '../../../src/bootstrap/member-state.ts';
+import { markTaken } from '../../../src/bootstrap/open-log.ts';
 import { ConfChangeType, encodeConfChange, type ConfState, type EntryInit } from '../../../src/gen/raftpb.ts';
 import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
 import { encodeMember } from '../../../src/membership/member.ts';
@@ -16,7 +16,7 @@ import { PAGE_BYTES } from '../../../src/storage/bbolt/format.ts';
 import { isGuard } from '../../../src/storage/bbolt/guard.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
-import { DATABASE_DIR, DATA_DIR, DataDirectory, WAL_DIR, closeState, confStateOf, uint64 } from '../embed/data-directory.ts';
+import { DATABASE_DIR, DATA_DIR, DataDirectory, WAL_DIR, closeState, confStateOf, uint64 } from '../bootstrap/data-directory.ts';
 
 const DATABASE = `${DATABASE_DIR}/db`;
 const SNAP = `${DATABASE_DIR}/0000000000000001-0000000000000003.snap`;

@@ -2,10 +2,10 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { commitIncoming, incomingMetadata, storeIncoming } from '../../../src/snapshot/incoming-snapshot.ts';
-import type { MemberState } from '../../../src/embed/member-state.ts';
+import type { MemberState } from '../../../src/bootstrap/member-state.ts';
 import type { HardState } from '../../../src/gen/raftpb.ts';
 import { Raft } from '../../../src/raft/raft.ts';
-import { DataDirectory, DATABASE_DIR, closeState, confStateOf, inPieces, leaderSnapshot } from '../embed/data-directory.ts';
+import { DataDirectory, DATABASE_DIR, closeState, confStateOf, inPieces, leaderSnapshot } from '../bootstrap/data-directory.ts';
 
 const OLD = confStateOf(1n, 2n);
 const NEW = confStateOf(1n, 2n, 3n);

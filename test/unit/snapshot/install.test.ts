@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { commitIncoming, storeIncoming } from '../../../src/snapshot/incoming-snapshot.ts';
 import { LocalMember } from '../../../src/embed/local-member.ts';
-import type { Platform } from '../../../src/embed/member-state.ts';
+import type { Platform } from '../../../src/bootstrap/member-state.ts';
 import { MessageType, type Message } from '../../../src/gen/raftpb.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
 import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
@@ -14,7 +14,7 @@ import { NO_PEERS } from '../../../src/server/peers/no-peers.ts';
 import type { PeerHandler, PeerNetwork } from '../../../src/server/peers/peer-transport.ts';
 import { ProcessFiles } from '../../sim/world/process-files.ts';
 import { config } from '../config/run.ts';
-import { DATA_DIR, DATABASE_DIR, DataDirectory, confStateOf, inPieces, leaderSnapshot } from '../embed/data-directory.ts';
+import { DATA_DIR, DATABASE_DIR, DataDirectory, confStateOf, inPieces, leaderSnapshot } from '../bootstrap/data-directory.ts';
 
 const OLD = confStateOf(1n, 2n);
 const NEW = confStateOf(1n, 2n, 3n);

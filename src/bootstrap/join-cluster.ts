@@ -13,7 +13,7 @@ import type { InitialMember } from '../server/raft/bootstrap.ts';
 import { EarlierLife } from '../server/peers/earlier-life.ts';
 import { newest, roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerMembers } from '../server/peers/peer-transport.ts';
-import type { Founders } from './founders.ts';
+import type { Founders } from './initial-members.ts';
 
 /** Under write load a follower is often a few entries behind for a moment, so the first retries come quickly. */
 const RETRY_MS_MIN = 5;

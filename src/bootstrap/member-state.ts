@@ -20,7 +20,7 @@ import { defragAtStart } from './defrag-at-start.ts';
 import { keepEtcdOut } from '../migrate/etcd-aside.ts';
 import { mayForce, noteForced } from './forced-start.ts';
 import { checkIdentity, hasEtcdData } from '../migrate/foreign-data.ts';
-import { listedFounders, type FindFounders } from './founders.ts';
+import { listedFounders, type FindFounders } from './initial-members.ts';
 import { refuseDiverged } from './history-conflict.ts';
 import { importHere, type ImportDatabase } from '../migrate/import-database.ts';
 import { openLogAtSnapshot } from './awaited-snapshot.ts';

@@ -1,7 +1,7 @@
 /** A log that begins with a restored snapshot: its entries do not give what the snapshot held. */
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import type { MemberState } from '../../../src/embed/member-state.ts';
+import type { MemberState } from '../../../src/bootstrap/member-state.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { bootstrap, type Bootstrap } from '../../../src/server/raft/bootstrap.ts';
 import { createWal } from '../../../src/storage/wal/open.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { defragAtStart } from '../../../src/embed/defrag-at-start.ts';
+import { defragAtStart } from '../../../src/bootstrap/defrag-at-start.ts';
 import type { Backend } from '../../../src/mvcc/backend.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 

@@ -13,7 +13,7 @@ import type { PeerCalls, PeerNetwork } from '../server/peers/peer-transport.ts';
 import { keepHistory } from '../storage/history-marks.ts';
 import { createWal, openWal, walExists } from '../storage/wal/open.ts';
 import { forgetComparison } from './compared-data.ts';
-import type { Founders, FindFounders } from './founders.ts';
+import type { Founders, FindFounders } from './initial-members.ts';
 import { prepareJoin } from './join-cluster.ts';
 import { lostDatabase } from './lost-database.ts';
 import { markRejoining, rejoiningMark, removeRejoiningMark } from './rejoining-mark.ts';

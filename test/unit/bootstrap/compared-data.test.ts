@@ -1,6 +1,6 @@
 /** Whether a member joined by the log alone is read from the log's first file, which may be on its way out. */
 import { expect, test } from 'vitest';
-import { joinedByLog } from '../../../src/embed/compared-data.ts';
+import { joinedByLog } from '../../../src/bootstrap/compared-data.ts';
 import { encodeConfChange, EntryType } from '../../../src/gen/raftpb.ts';
 import { FOUNDING_TERM } from '../../../src/server/raft/bootstrap.ts';
 import { DATA_DIR, DataDirectory, WAL_DIR } from './data-directory.ts';

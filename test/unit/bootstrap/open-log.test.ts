@@ -1,6 +1,6 @@
 /** Where a member's log comes from: founded, joined, or opened again. */
 import { describe, expect, test } from 'vitest';
-import type { MemberState } from '../../../src/embed/member-state.ts';
+import type { MemberState } from '../../../src/bootstrap/member-state.ts';
 import { ConfChangeType, decodeConfChange, encodeConfChange, type EntryInit } from '../../../src/gen/raftpb.ts';
 import { encodeMember } from '../../../src/membership/member.ts';
 import { NO_PEERS } from '../../../src/server/peers/no-peers.ts';

@@ -5,7 +5,7 @@ import {
   markRolledBack,
   rejoiningMark,
   removeRejoiningMark,
-} from '../../../src/embed/rejoining-mark.ts';
+} from '../../../src/bootstrap/rejoining-mark.ts';
 import { DATA_DIR, DataDirectory } from './data-directory.ts';
 
 test.each([

@@ -2,7 +2,7 @@
 import { putUint64BE } from '../../../src/base/bytes.ts';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { stampApplied } from '../../../src/server/state/applied-state.ts';
-import { openMemberState, type MemberState, type Platform } from '../../../src/embed/member-state.ts';
+import { openMemberState, type MemberState, type Platform } from '../../../src/bootstrap/member-state.ts';
 import type { ConfState, EntryInit, HardState, SnapshotMetadata } from '../../../src/gen/raftpb.ts';
 import type { StoredBackend } from '../../../src/mvcc/backend.ts';
 import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
