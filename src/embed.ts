@@ -13,7 +13,7 @@ import type { Platform } from './bootstrap/member-state.ts';
 import { collectServerMetrics } from './embed/metrics.ts';
 import { Monitoring } from './embed/monitoring.ts';
 import { httpPeerNetwork } from './embed/peer-network.ts';
-import { completeRestore } from './embed/restored-start.ts';
+import { completeRestore } from './restore/restored-start.ts';
 import { logSettings } from './embed/settings-log.ts';
 import { secureEndpoints } from './embed/secure-endpoints.ts';
 import type { StaleDataCheck } from './embed/stale-data-check.ts';

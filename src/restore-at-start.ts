@@ -13,9 +13,9 @@ import { IncompleteBackup, restoreBackup, type Restored } from './cli/data/resto
 import { removeUnfinished } from './cli/data/restore.ts';
 import type { RestoreFromConfig } from './config/backup-config.ts';
 import type { ServerConfig } from './config/server-config.ts';
-import { clearMemberDir, isBlank } from './embed/blank-directory.ts';
+import { clearMemberDir, isBlank } from './restore/blank-directory.ts';
 import { freeName } from './migrate/etcd-aside.ts';
-import { listWithin } from './embed/list-within.ts';
+import { listWithin } from './restore/list-within.ts';
 import { directoryAccess } from './embed/offline-member.ts';
 import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from './bootstrap/restore-records.ts';
 import type { Member } from './membership/member.ts';

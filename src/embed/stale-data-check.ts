@@ -14,8 +14,8 @@ import type { RestoreFromConfig } from '../config/backup-config.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
-import { listWithin } from './list-within.ts';
-import { soleVoterHistory } from './local-history.ts';
+import { listWithin } from '../restore/list-within.ts';
+import { soleVoterHistory } from '../restore/local-history.ts';
 import type { LocalMember } from './local-member.ts';
 import { ALL, isAutomaticRestore, readSuperseded, writeSuperseded, type MemberDir } from '../bootstrap/restore-records.ts';
 

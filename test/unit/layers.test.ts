@@ -29,6 +29,7 @@ const LEVELS: Record<string, number> = {
   migrate: 7,
   snapshot: 8,
   bootstrap: 9,
+  restore: 10,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */
