@@ -2,21 +2,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from './config/version.ts';
 import type { ServerConfig } from './config/server-config.ts';
-import { openBackup } from './embed/backup.ts';
+import { openBackup } from './member/backup.ts';
 import { findFounders } from './bootstrap/initial-members.ts';
 import { FrontEnd } from './embed/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
 import { Listeners } from './embed/listeners.ts';
-import { LocalMember } from './embed/local-member.ts';
+import { LocalMember } from './member/local-member.ts';
 import type { Platform } from './bootstrap/member-state.ts';
-import { collectServerMetrics } from './embed/metrics.ts';
+import { collectServerMetrics } from './member/metrics/metrics.ts';
 import { Monitoring } from './embed/monitoring.ts';
-import { httpPeerNetwork } from './embed/peer-network.ts';
+import { httpPeerNetwork } from './member/peer-network.ts';
 import { completeRestore } from './restore/restored-start.ts';
-import { logSettings } from './embed/settings-log.ts';
+import { logSettings } from './member/metrics/settings-log.ts';
 import { secureEndpoints } from './embed/secure-endpoints.ts';
-import type { StaleDataCheck } from './embed/stale-data-check.ts';
+import type { StaleDataCheck } from './member/stale-data-check.ts';
 import { transportClass, type TransportName } from './embed/transport-class.ts';
 import type { CallTracer } from './observability/call-tracer.ts';
 import { createEtcdMetrics } from './observability/etcd-metrics.ts';
@@ -155,7 +155,7 @@ async function staleDataCheck(
   { logger, onFatal }: StartParts,
 ): Promise<StaleDataCheck | undefined> {
   if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
-  const loaded = await import('./embed/stale-data-check.ts');
+  const loaded = await import('./member/stale-data-check.ts');
   return new loaded.StaleDataCheck({ config, files, logger: logger.child('backup'), onFatal });
 }
 

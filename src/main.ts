@@ -11,7 +11,7 @@ import { parseCommandLine } from './config/command-line.ts';
 import type { ConfigWarning } from './config/config-warning.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { type RunningServer, startServer, type TransportName } from './embed.ts';
-import { finishBackupMs } from './embed/backup.ts';
+import { finishBackupMs } from './member/backup.ts';
 import { createLogger, type RootLogger } from './observability/logger.ts';
 import { readyNotifier } from './platform/service-manager.ts';
 

@@ -1,6 +1,6 @@
 /**
  * `--restore-from` for a sole member without data: it restores the backup's newest state, or refuses to start. Only an absent backup permits
- * a bootstrap, because an empty cluster would become the backup's newest generation. embed/stale-data-check.ts covers a member with data.
+ * a bootstrap, because an empty cluster would become the backup's newest generation. member/stale-data-check.ts covers a member with data.
  */
 import { join } from 'node:path';
 import type { Generation } from './backup/catalog.ts';

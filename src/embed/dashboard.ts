@@ -22,7 +22,7 @@ import type { Server } from '../server/core.ts';
 import type { MaintenanceApi } from '../server/api/maintenance-api.ts';
 import type { KvApi } from '../server/api/kv-api.ts';
 import type { StatusView } from '../ui/cluster-view.ts';
-import { BackupOverview, type ListBackup } from './backup-overview.ts';
+import { BackupOverview, type ListBackup } from '../member/backup-overview.ts';
 
 /** What the dashboard shows of this member. */
 type ShownServer = Pick<

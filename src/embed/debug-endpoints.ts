@@ -3,7 +3,7 @@ import { addProfiles } from '../http/debug/profiles.ts';
 import { varsHandler } from '../http/debug/vars.ts';
 import type { Routes } from '../http/routes.ts';
 import { descriptorLimit } from '../observability/process-metrics.ts';
-import type { LocalMember } from './local-member.ts';
+import type { LocalMember } from '../member/local-member.ts';
 import { redactArguments } from './redact-arguments.ts';
 
 export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfiles: boolean): void {

@@ -6,7 +6,7 @@ import { logLevelHandler } from '../http/log-level.ts';
 import type { Routes } from '../http/routes.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import { SELF } from '../server/callers/caller.ts';
-import type { LocalMember } from './local-member.ts';
+import type { LocalMember } from '../member/local-member.ts';
 
 const CLOSED = 'authentication is off: the log level changes for everybody with --open-log-level, or for nobody';
 

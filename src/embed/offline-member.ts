@@ -22,8 +22,8 @@ import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockedPlaces } from
 import { openLmdbBackend } from '../storage/lmdb/backend.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { MARKER } from '../migrate/foreign-data.ts';
-import { LocalMember } from './local-member.ts';
-import type { MemberParts } from './member-parts.ts';
+import { LocalMember } from '../member/local-member.ts';
+import type { MemberParts } from '../member/member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';

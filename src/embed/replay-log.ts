@@ -13,8 +13,8 @@ import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.
 import { createWal, openWal } from '../storage/wal/open.ts';
 import type { WalOptions } from '../storage/wal/wal-options.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
-import { LocalMember } from './local-member.ts';
-import type { MemberParts } from './member-parts.ts';
+import { LocalMember } from '../member/local-member.ts';
+import type { MemberParts } from '../member/member-deps.ts';
 
 /** A member that starts has all entries in memory that its database lacks: a long log is applied in parts. */
 const PART_BYTES = 32 * 1024 * 1024;

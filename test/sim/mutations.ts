@@ -2,7 +2,7 @@
  * Mistakes that are put into a member from outside, through its ports or by replacing a method, one at a time: the simulator
  * has to find each of them. What it would not find here, it would not find in the code.
  */
-import type { LocalMember } from '../../src/embed/local-member.ts';
+import type { LocalMember } from '../../src/member/local-member.ts';
 import type { Backend, BackendView, Table } from '../../src/mvcc/backend.ts';
 import { type Batch, WriteBatch } from '../../src/mvcc/backend.ts';
 import type { MvccEvent } from '../../src/mvcc/event.ts';

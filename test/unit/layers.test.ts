@@ -30,6 +30,7 @@ const LEVELS: Record<string, number> = {
   snapshot: 8,
   bootstrap: 9,
   restore: 10,
+  member: 11,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */

@@ -1,7 +1,7 @@
 /** A machine, and the member that runs on it: the real one, over a simulated disk, database and clock. */
 import type { ServerConfig } from '../../../src/config/server-config.ts';
-import { LocalMember } from '../../../src/embed/local-member.ts';
-import type { MemberParts } from '../../../src/embed/member-parts.ts';
+import { LocalMember } from '../../../src/member/local-member.ts';
+import type { MemberParts } from '../../../src/member/member-deps.ts';
 import type { Platform } from '../../../src/bootstrap/member-state.ts';
 import type { Member } from '../../../src/membership/member.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { commitIncoming, storeIncoming } from '../../../src/snapshot/incoming-snapshot.ts';
-import { LocalMember } from '../../../src/embed/local-member.ts';
+import { LocalMember } from '../../../src/member/local-member.ts';
 import type { Platform } from '../../../src/bootstrap/member-state.ts';
 import { MessageType, type Message } from '../../../src/gen/raftpb.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';

@@ -26,7 +26,7 @@ import { makeConsensus, type Consensus } from './consensus.ts';
 import { makeDatabase, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { MemberParts } from './member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
 import { publish } from './publish.ts';

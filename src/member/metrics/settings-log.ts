@@ -1,10 +1,10 @@
 /** The line with which an etcd says how it was configured: operators and tests read the settings in force from it. */
 import { join } from 'node:path';
-import { goDuration } from '../base/go-duration.ts';
-import type { ServerConfig } from '../config/server-config.ts';
-import type { UrlAddress } from '../config/url-address.ts';
-import { ETCD_COMPAT_VERSION } from '../config/version.ts';
-import type { Logger } from '../ports/logger.ts';
+import { goDuration } from '../../base/go-duration.ts';
+import type { ServerConfig } from '../../config/server-config.ts';
+import type { UrlAddress } from '../../config/url-address.ts';
+import { ETCD_COMPAT_VERSION } from '../../config/version.ts';
+import type { Logger } from '../../ports/logger.ts';
 
 export function logSettings(logger: Logger, config: ServerConfig): void {
   const urls = (list: readonly UrlAddress[]): string[] => list.map(({ text }) => text);

@@ -1,5 +1,5 @@
 /** A request in a line of the log, in the manner of etcd's: keys and sizes, never values or anything of auth's. */
-import type { Command } from '../apply/command.ts';
+import type { Command } from '../../apply/command.ts';
 
 const KEY_BYTES_MAX = 128;
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Generation } from '../../../src/backup/catalog.ts';
-import { BackupOverview, type ListBackup } from '../../../src/embed/backup-overview.ts';
+import { BackupOverview, type ListBackup } from '../../../src/member/backup-overview.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 

@@ -4,7 +4,7 @@ import type { Cluster } from '../membership/cluster.ts';
 import { shortVersion, tooOldFor } from '../membership/versions.ts';
 import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
 import type { LogKeeper } from '../server/raft/log-keeper.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { MemberParts } from './member-deps.ts';
 
 export class FollowedVersion {
   readonly #cluster: Cluster;

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { BackedUpMember } from '../../../src/backup/member-log.ts';
 import { parseCommandLine } from '../../../src/config/command-line.ts';
-import { openBackup } from '../../../src/embed/backup.ts';
+import { openBackup } from '../../../src/member/backup.ts';
 import type { RootLogger } from '../../../src/observability/logger.ts';
 import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';

@@ -1,8 +1,8 @@
 /** What is measured of applying, and said of it where it takes long. */
-import type { Command } from '../apply/command.ts';
-import { goDuration } from '../base/go-duration.ts';
-import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
-import type { Logger } from '../ports/logger.ts';
+import type { Command } from '../../apply/command.ts';
+import { goDuration } from '../../base/go-duration.ts';
+import type { EtcdMetrics } from '../../observability/etcd-metrics.ts';
+import type { Logger } from '../../ports/logger.ts';
 import { CellsByKind, operationName } from './request-durations.ts';
 import { requestText } from './request-text.ts';
 

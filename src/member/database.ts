@@ -9,9 +9,9 @@ import { handOver } from '../server/api/leadership.ts';
 import { DatabaseSnapshots } from '../storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '../server/state/applied-state.ts';
 import { appliedNow, type Consensus } from './consensus.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { MemberParts } from './member-deps.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
-import { compactionMetrics } from './metrics.ts';
+import { compactionMetrics } from './metrics/metrics.ts';
 import type { Services } from './services.ts';
 
 /** What waits in memory decides how long garbage collections take: large enough for efficient commits, no larger. */

@@ -3,7 +3,7 @@ import { Applier } from '../apply/applier.ts';
 import { EntryType, decodeConfChange, type Entry } from '../gen/raftpb.ts';
 import type { ConfChangeOutcome, EntryHandler } from '../server/state/apply-loop.ts';
 import { ApplyPace } from '../server/state/apply-pace.ts';
-import { ApplyObserver } from './apply-observer.ts';
+import { ApplyObserver } from './metrics/apply-observer.ts';
 import { PENDING_BYTES_MAX } from './database.ts';
 import type { Membership } from '../server/raft/membership.ts';
 import type { PeerExchangeParts } from './peer-exchange.ts';

@@ -1,7 +1,7 @@
 /** How long requests took, by kind and outcome (etcd-behaviour §7.1). */
-import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
-import type { HistogramCell } from '../observability/instruments.ts';
-import type { ReadDurations as ReadDurationsPort, ReadKind } from '../server/api/measured-reads.ts';
+import type { EtcdMetrics } from '../../observability/etcd-metrics.ts';
+import type { HistogramCell } from '../../observability/instruments.ts';
+import type { ReadDurations as ReadDurationsPort, ReadKind } from '../../server/api/measured-reads.ts';
 
 export class ReadDurations implements ReadDurationsPort {
   readonly #requests: CellsByKind;

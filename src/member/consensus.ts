@@ -12,7 +12,7 @@ import { RaftNode } from '../server/raft/raft-node.ts';
 import { RequestIds } from '../server/raft/request-ids.ts';
 import type { AppliedState } from '../server/state/applied-state.ts';
 import { comparedBefore, LACKING } from '../bootstrap/compared-data.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { MemberParts } from './member-deps.ts';
 import { logMemoryBytes, type MemberState } from '../bootstrap/member-state.ts';
 import { Membership } from '../server/raft/membership.ts';
 import { logKeeperOptions, newRaft, requestMs } from './raft-settings.ts';

@@ -1,15 +1,15 @@
 /** Gives the metrics that follow from the state of the server their values when they are scraped. */
-import type { FeatureGates } from '../config/feature-gates.ts';
-import { GATE_STAGES } from '../config/feature-gates.ts';
-import { AlarmType } from '../gen/rpc.ts';
-import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
-import type { MetricRegistry } from '../observability/metric-registry.ts';
-import type { Clock } from '../ports/clock.ts';
-import type { ClusterApi } from '../server/api/cluster-api.ts';
-import type { CompactionMetrics } from '../server/state/compactor.ts';
-import type { Server } from '../server/core.ts';
-import { DISK_WRITERS } from '../server/disk/stall-detector.ts';
-import type { WatchHub } from '../watch/watch-hub.ts';
+import type { FeatureGates } from '../../config/feature-gates.ts';
+import { GATE_STAGES } from '../../config/feature-gates.ts';
+import { AlarmType } from '../../gen/rpc.ts';
+import type { EtcdMetrics } from '../../observability/etcd-metrics.ts';
+import type { MetricRegistry } from '../../observability/metric-registry.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { ClusterApi } from '../../server/api/cluster-api.ts';
+import type { CompactionMetrics } from '../../server/state/compactor.ts';
+import type { Server } from '../../server/core.ts';
+import { DISK_WRITERS } from '../../server/disk/stall-detector.ts';
+import type { WatchHub } from '../../watch/watch-hub.ts';
 import { CellsByKind, operationName } from './request-durations.ts';
 
 /** The parts of a member that count what happens in them. */

@@ -21,7 +21,7 @@ import { probeDisk } from '../storage/disk-probe.ts';
 import { DEFAULT_WATCH_HUB_OPTIONS, WatchHub } from '../watch/watch-hub.ts';
 import { authParts, type AuthPlatform } from './auth.ts';
 import { newRandom, type Consensus } from './consensus.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { MemberParts } from './member-deps.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 import { coreLimits, leaderDuties, requestMs } from './raft-settings.ts';
 import { volumeGuard } from './volumes.ts';
