@@ -101,7 +101,7 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
   const platform = nodePlatform();
   const network = httpPeerNetwork(config, { clock, logger, metrics, names, tls: tls.peer });
   if (config.restoreFrom !== undefined) {
-    const { restoreAtStart } = await import('./restore-at-start.ts');
+    const { restoreAtStart } = await import('./offline/restore-at-start.ts');
     await restoreAtStart(config, config.restoreFrom, logger.child('restore'));
   }
   const staleCheck = await staleDataCheck(config, platform, parts);

@@ -40,7 +40,7 @@ if (isSubcommand(args)) {
         out: (text) => process.stdout.write(`${text}\n`),
         error: (text) => process.stderr.write(`${text}\n`),
       },
-      async () => (await import('./embed/offline-member.ts')).directoryAccess,
+      async () => (await import('./offline/offline-member.ts')).directoryAccess,
     ),
   );
 }

@@ -31,6 +31,7 @@ const LEVELS: Record<string, number> = {
   bootstrap: 9,
   restore: 10,
   member: 11,
+  offline: 12,
   embed: 20,
 };
 /** main.ts and embed.ts put the rest of level 7 together. */

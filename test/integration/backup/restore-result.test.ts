@@ -7,7 +7,7 @@ import { openObjectStore } from '../../../src/backup/open-store.ts';
 import { listBackup } from '../../../src/backup/read-chain.ts';
 import type { Target } from '../../../src/backup/target.ts';
 import { restoreBackup, type Restored } from '../../../src/cli/data/restore-backup.ts';
-import { directoryAccess } from '../../../src/embed/offline-member.ts';
+import { directoryAccess } from '../../../src/offline/offline-member.ts';
 import { until } from '../../support/until.ts';
 import { hashOfDirectory } from './backup-place.ts';
 import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';

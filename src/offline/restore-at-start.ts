@@ -3,25 +3,25 @@
  * a bootstrap, because an empty cluster would become the backup's newest generation. member/stale-data-check.ts covers a member with data.
  */
 import { join } from 'node:path';
-import type { Generation } from './backup/catalog.ts';
-import { keyId, readBackupKey, type BackupKey } from './backup/key.ts';
-import { supersede } from './backup/lineage.ts';
-import { openObjectStore } from './backup/open-store.ts';
-import { redactUrl } from './backup/redact-url.ts';
-import { messageOf } from './base/thrown.ts';
-import { IncompleteBackup, restoreBackup, type Restored } from './cli/data/restore-backup.ts';
-import { removeUnfinished } from './cli/data/restore.ts';
-import type { RestoreFromConfig } from './config/backup-config.ts';
-import type { ServerConfig } from './config/server-config.ts';
-import { clearMemberDir, isBlank } from './restore/blank-directory.ts';
-import { freeName } from './migrate/etcd-aside.ts';
-import { listWithin } from './restore/list-within.ts';
-import { directoryAccess } from './embed/offline-member.ts';
-import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from './bootstrap/restore-records.ts';
-import type { Member } from './membership/member.ts';
-import { NodeFileSystem } from './platform/node-file-system.ts';
-import type { Logger } from './ports/logger.ts';
-import { removeRestoreWork } from './storage/restore-work.ts';
+import type { Generation } from '../backup/catalog.ts';
+import { keyId, readBackupKey, type BackupKey } from '../backup/key.ts';
+import { supersede } from '../backup/lineage.ts';
+import { openObjectStore } from '../backup/open-store.ts';
+import { redactUrl } from '../backup/redact-url.ts';
+import { messageOf } from '../base/thrown.ts';
+import { IncompleteBackup, restoreBackup, type Restored } from '../cli/data/restore-backup.ts';
+import { removeUnfinished } from '../cli/data/restore.ts';
+import type { RestoreFromConfig } from '../config/backup-config.ts';
+import type { ServerConfig } from '../config/server-config.ts';
+import { clearMemberDir, isBlank } from '../restore/blank-directory.ts';
+import { freeName } from '../migrate/etcd-aside.ts';
+import { listWithin } from '../restore/list-within.ts';
+import { directoryAccess } from './offline-member.ts';
+import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from '../bootstrap/restore-records.ts';
+import type { Member } from '../membership/member.ts';
+import { NodeFileSystem } from '../platform/node-file-system.ts';
+import type { Logger } from '../ports/logger.ts';
+import { removeRestoreWork } from '../storage/restore-work.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
 /** In --restore-key-files: accept an unencrypted generation. */
