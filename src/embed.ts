@@ -4,20 +4,20 @@ import { ETCD_COMPAT_VERSION } from './config/version.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { openBackup } from './member/backup.ts';
 import { findFounders } from './bootstrap/initial-members.ts';
-import { FrontEnd } from './embed/front-end.ts';
+import { FrontEnd } from './frontend/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
-import { Listeners } from './embed/listeners.ts';
+import { Listeners } from './frontend/listeners.ts';
 import { LocalMember } from './member/local-member.ts';
 import type { Platform } from './bootstrap/member-state.ts';
 import { collectServerMetrics } from './member/metrics/metrics.ts';
-import { Monitoring } from './embed/monitoring.ts';
+import { Monitoring } from './frontend/monitoring.ts';
 import { httpPeerNetwork } from './member/peer-network.ts';
 import { completeRestore } from './restore/restored-start.ts';
 import { logSettings } from './member/metrics/settings-log.ts';
-import { secureEndpoints } from './embed/secure-endpoints.ts';
+import { secureEndpoints } from './frontend/secure-endpoints.ts';
 import type { StaleDataCheck } from './member/stale-data-check.ts';
-import { transportClass, type TransportName } from './embed/transport-class.ts';
+import { transportClass, type TransportName } from './frontend/transport-class.ts';
 import type { CallTracer } from './observability/call-tracer.ts';
 import { createEtcdMetrics } from './observability/etcd-metrics.ts';
 import type { RootLogger } from './observability/logger.ts';
@@ -32,7 +32,7 @@ import { NodeFileSystem } from './platform/node-file-system.ts';
 import { HELD_BYTES_MAX, HeldBytes } from './server/callers/held-bytes.ts';
 import { openLmdbBackend } from './storage/lmdb/backend.ts';
 
-export type { TransportName } from './embed/transport-class.ts';
+export type { TransportName } from './frontend/transport-class.ts';
 
 /** How long calls under way get to end when the server stops; the process has to be gone after 1.5 s. */
 const STOP_GRACE_MS = 800;

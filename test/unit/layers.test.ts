@@ -32,10 +32,10 @@ const LEVELS: Record<string, number> = {
   restore: 10,
   member: 11,
   offline: 12,
-  embed: 20,
+  frontend: 12,
 };
-/** main.ts and embed.ts put the rest of level 7 together. */
-const TOP_LEVEL = 21;
+/** The entry points: the files at the top of src, and those in src/entry that load them. */
+const TOP_LEVEL = 13;
 const PURE_LEVEL_MAX = 4;
 /** Runs in a browser: it imports nothing of the server, which takes from it no more than the types of what they exchange. */
 const BROWSER = 'ui';
@@ -154,7 +154,7 @@ describe('layers', () => {
   test('the check itself finds an upward import, an impure one and a stray lmdb', () => {
     expect(violation({ file: 'base/x.ts', target: '../mvcc/backend.ts' })).toContain('not from a lower level');
     expect(violation({ file: 'raft/x.ts', target: 'node:fs' })).toContain('levels 0 to 4');
-    expect(violation({ file: 'embed/x.ts', target: '../storage/lmdb/native.ts' })).toContain('only src/storage/lmdb');
+    expect(violation({ file: 'member/x.ts', target: '../storage/lmdb/native.ts' })).toContain('only src/storage/lmdb');
     expect(violation({ file: 'server/x.ts', target: '../base/bytes.ts' })).toBeUndefined();
   });
 

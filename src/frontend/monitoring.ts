@@ -16,7 +16,7 @@ import { scrapes } from '../observability/scrape-metrics.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { HeldBytes } from '../server/callers/held-bytes.ts';
 import { HealthFromStart } from './health.ts';
-import { HttpAlone } from './http-alone.ts';
+import { HttpAlone } from './http-only-server.ts';
 import type { Sinks } from './listeners.ts';
 import type { TransportClass } from './transport-class.ts';
 

@@ -39,7 +39,7 @@ import type { ListBackup } from '../member/backup-overview.ts';
 import { addDebugEndpoints } from './debug-endpoints.ts';
 import type { RunningDashboard } from './dashboard.ts';
 import { ServerHealth } from './health.ts';
-import { HttpAlone } from './http-alone.ts';
+import { HttpAlone } from './http-only-server.ts';
 import { LazyGateway } from './json-gateway.ts';
 import { ReadDurations } from '../member/metrics/request-durations.ts';
 import type { ClientSinks } from './listeners.ts';

@@ -2,7 +2,7 @@ import { createServer, type Server } from 'node:net';
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ServerConfig } from '../../../src/config/server-config.ts';
-import { Monitoring } from '../../../src/embed/monitoring.ts';
+import { Monitoring } from '../../../src/frontend/monitoring.ts';
 import type { HealthSource } from '../../../src/http/health-source.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
 import type { RootLogger } from '../../../src/observability/logger.ts';

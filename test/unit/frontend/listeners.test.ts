@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { parseUrlAddress } from '../../../src/config/url-address.ts';
 import type { ServerConfig } from '../../../src/config/server-config.ts';
-import { Listeners } from '../../../src/embed/listeners.ts';
+import { Listeners } from '../../../src/frontend/listeners.ts';
 
 const quiet = { debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 let listeners: Listeners;
