@@ -3,7 +3,7 @@
  * be found from there, for LMDB. docs/adr/0006-start.md says why they are these:
  *
  * - quorate.bin: the command, a shell script; yarn would have Node run it if it had another ending, or none
- * - quorate.mjs: what Node starts (src/launch.ts); it reads the next
+ * - quorate.mjs: what Node starts (src/entry/launch.ts); it reads the next
  * - quorate.library.cjs: what `import 'quorate'` reads, with its types; it reads the next, too
  * - quorate.program-<hash>.js: all of src, and a cache with the code that V8 makes of it
  * - quorate.<group>-<hash>.cjs: packages that are seldom needed, read when they are
@@ -74,11 +74,11 @@ for (const worker of WORKERS) {
   partFiles[part] = writeNamed(part, 'js', `(async function(require,quorateUrl,quorateParts){'use strict';${text}})`);
 }
 const script = await bundled({
-  entryPoints: [source('program.ts')],
+  entryPoints: [source('entry/program.ts')],
   plugins: [embeddedUiAssets, builtInModules, latePackages(root)],
   define: { 'import.meta.url': 'quorateUrl', PART_FILES: JSON.stringify(partFiles) },
 });
-// As src/load-program.ts calls it.
+// As src/entry/load-program.ts calls it.
 const program = writeNamed(
   'program',
   'js',
@@ -86,7 +86,7 @@ const program = writeNamed(
 );
 const assignments = Object.entries(nodeEnvironment).map(([variable, value]) => `${variable}=${value}`);
 const launcher = await bundled({
-  entryPoints: [source('launch.ts')],
+  entryPoints: [source('entry/launch.ts')],
   define: { PROGRAM_FILE: JSON.stringify(program) },
   banner: { js: `#!/usr/bin/env -S ${[...assignments, 'node', ...nodeOptions].join(' ')}` },
 });

@@ -60,7 +60,7 @@ export interface StartParts {
 type Opened = (() => unknown)[];
 
 /** Resolves when client requests can succeed. Rejects with an Error of one clear line when it cannot start, and leaves nothing open. */
-export async function startServer(config: ServerConfig, parts: StartParts): Promise<RunningServer> {
+export async function runServer(config: ServerConfig, parts: StartParts): Promise<RunningServer> {
   const opened: Opened = [];
   try {
     return await openServer(config, parts, opened);
@@ -74,6 +74,9 @@ export async function startServer(config: ServerConfig, parts: StartParts): Prom
     throw error;
   }
 }
+
+/** The name under which releases export it. The package's `startServer` is the one in public-api.ts. */
+export { runServer as startServer };
 
 /** Of the memory that there is, this much may wait for slow clients and long answers. */
 const HELD_SHARE = 0.25;

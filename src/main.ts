@@ -10,7 +10,7 @@ import { isSubcommand } from './cli/subcommands.ts';
 import { parseCommandLine } from './config/command-line.ts';
 import type { ConfigWarning } from './config/config-warning.ts';
 import type { ServerConfig } from './config/server-config.ts';
-import { type RunningServer, startServer, type TransportName } from './embed.ts';
+import { type RunningServer, runServer, type TransportName } from './embed.ts';
 import { finishBackupMs } from './member/backup.ts';
 import { createLogger, type RootLogger } from './observability/logger.ts';
 import { readyNotifier } from './platform/service-manager.ts';
@@ -78,7 +78,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   const { NOTIFY_SOCKET: address = '' } = process.env;
   const notifyReady = address === '' ? undefined : readyNotifier(address);
   try {
-    server = await startServer(config, { logger, onFatal, onRemoved, transport: transportName() });
+    server = await runServer(config, { logger, onFatal, onRemoved, transport: transportName() });
   } catch (error) {
     const text = messageOf(error);
     logger.fatal('failed to start', { error: text });

@@ -1,5 +1,5 @@
 /** What `import 'quorate'` and `require('quorate')` load. Nothing of the server is read before one is started. */
-import { type LoadedProgram, loadProgram } from './load-program.ts';
+import { type LoadedProgram, loadProgram } from './entry/load-program.ts';
 import type * as api from './public-api.ts';
 
 /** Set by scripts/build.ts. */

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { encodePutRequest, encodeRangeRequest, encodeTxnRequest } from '../../src/gen/rpc.ts';
-import { loadProgram } from '../../src/load-program.ts';
+import { loadProgram } from '../../src/entry/load-program.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { UnaryClient } from '../../src/rpc/unary-client.ts';
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Etcd3 } from 'etcd3';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { startServer } from '../../src/embedded-server.ts';
+import { startServer } from '../../src/entry/embedded-server.ts';
 import { documentedExamples } from '../package/documented-examples.ts';
 
 const REPO = join(import.meta.dirname, '../..');

@@ -55,7 +55,7 @@ interface Import {
 
 function folderOf(path: string): string {
   const [first, ...rest] = path.split('/');
-  return rest.length === 0 ? '' : (first ?? '');
+  return rest.length === 0 || first === 'entry' ? '' : (first ?? '');
 }
 
 function levelOf(path: string): number {

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
-import type { startServer } from './public-api.ts';
+import type { startServer } from '../public-api.ts';
 
 export interface Program {
   /** Reads the command line of this process and does what it says. Resolves when that is over, or, to true, when a server serves. */

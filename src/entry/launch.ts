@@ -1,8 +1,8 @@
 /** The first file of the command: everything that takes time to load comes after it. */
-import './platform/debug-signal.ts';
-import './platform/end-signals.ts';
+import '../platform/debug-signal.ts';
+import '../platform/end-signals.ts';
 import { setFlagsFromString } from 'node:v8';
-import { versionText } from './config/version.ts';
+import { versionText } from '../config/version.ts';
 import { loadProgram } from './load-program.ts';
 
 /** Set by scripts/build.ts. */

@@ -3,8 +3,8 @@
  * because only scripts can be read with a code cache; load-program.ts runs it and hands it `quorateProgram`.
  */
 import type { Program } from './load-program.ts';
-import { openParts } from './platform/bundle-parts.ts';
-import { loadFileLockAddon } from './platform/file-lock.ts';
+import { openParts } from '../platform/bundle-parts.ts';
+import { loadFileLockAddon } from '../platform/file-lock.ts';
 
 declare const quorateProgram: Program;
 /** Set by scripts/build.ts. */
@@ -12,7 +12,7 @@ declare const PART_FILES: Readonly<Record<string, string>>;
 
 quorateProgram.command = async () => {
   openInstalledFiles();
-  const { isServing } = await import('./main.ts');
+  const { isServing } = await import('../main.ts');
   return isServing();
 };
 quorateProgram.startServer = async (options) => {

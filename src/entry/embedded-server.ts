@@ -1,14 +1,14 @@
 /** Servers inside somebody else's process: nothing here ends it, listens to its signals or reads its environment. */
-import { asError } from './base/thrown.ts';
+import { asError } from '../base/thrown.ts';
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseCommandLine } from './config/command-line.ts';
-import { startServer as startConfigured, type RunningServer } from './embed.ts';
-import { createLogger } from './observability/logger.ts';
-import type * as api from './public-api.ts';
+import { parseCommandLine } from '../config/command-line.ts';
+import { runServer, type RunningServer } from '../embed.ts';
+import { createLogger } from '../observability/logger.ts';
+import type * as api from '../public-api.ts';
 
 const HOST = '127.0.0.1';
 /** A free port may be somebody else's by the time it is used. */
@@ -152,7 +152,7 @@ class EmbeddedMember implements api.Member {
     const command = parseCommandLine(words, {}, noFile);
     if (command.kind !== 'run') throw new Error(command.kind === 'error' ? command.line : 'not a server');
     const output = { write: (line: string) => this.#onLog?.(line.trimEnd()), flush: () => undefined };
-    return startConfigured(command.config, {
+    return runServer(command.config, {
       logger: createLogger(command.config.log, output),
       onFatal: (what, error) => this.#end(new Error(`${this.name}: ${what}: ${error.message}`, { cause: error })),
       onRemoved: () => this.#end(undefined),
