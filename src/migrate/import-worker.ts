@@ -5,7 +5,7 @@ import { NodeFileSystem } from '../platform/node-file-system.ts';
 import { BackgroundSync } from '../storage/background-sync.ts';
 import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
 import { fillDatabase } from '../storage/bbolt/fill-database.ts';
-import { NewDataFile } from '../storage/lmdb/new-data-file.ts';
+import { NewDataFile } from '../storage/lmdb/loader/new-data-file.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import type { ImportMessage, ImportTask } from './import-database.ts';
 

@@ -7,8 +7,8 @@ import { packedState } from '../mvcc/packed-layer.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { Job } from '../ports/job.ts';
 import { SnapshotPiecesJob } from '../storage/bbolt/snapshot-pieces-job.ts';
-import { PageCache } from '../storage/lmdb/page-cache.ts';
-import { PageView } from '../storage/lmdb/page-view.ts';
+import { PageCache } from '../storage/lmdb/reader/page-cache.ts';
+import { PageView } from '../storage/lmdb/reader/page-view.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
 import { taskJob } from './reader-tasks.ts';
 import {

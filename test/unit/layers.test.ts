@@ -42,7 +42,7 @@ const BROWSER = 'ui';
 const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
 const EXCHANGED = 'ui/cluster-view.ts';
 /** Speak to LMDB itself. */
-const NATIVE_LMDB: ReadonlySet<string> = new Set(['storage/lmdb/addon.ts', 'storage/lmdb/native.ts']);
+const NATIVE_LMDB: ReadonlySet<string> = new Set(['storage/lmdb/native/addon.ts', 'storage/lmdb/native/native.ts']);
 /** import/export … from '…', import '…' and import('…'); statements start a line, as the formatter leaves them. */
 const IMPORT =
   /^(?:import|export)\b[^'";]*\bfrom\s+['"]([^'"]+)['"]|^import\s+['"]([^'"]+)['"]|\bimport\(\s*['"]([^'"]+)['"]/gm;
@@ -154,7 +154,7 @@ describe('layers', () => {
   test('the check itself finds an upward import, an impure one and a stray lmdb', () => {
     expect(violation({ file: 'base/x.ts', target: '../mvcc/backend.ts' })).toContain('not from a lower level');
     expect(violation({ file: 'raft/x.ts', target: 'node:fs' })).toContain('levels 0 to 4');
-    expect(violation({ file: 'member/x.ts', target: '../storage/lmdb/native.ts' })).toContain('only src/storage/lmdb');
+    expect(violation({ file: 'member/x.ts', target: '../storage/lmdb/native/native.ts' })).toContain('only src/storage/lmdb');
     expect(violation({ file: 'server/x.ts', target: '../base/bytes.ts' })).toBeUndefined();
   });
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fillDatabase } from '../../storage/bbolt/fill-database.ts';
 import { MvccStore } from '../../mvcc/store.ts';
 import { WriteBuffer } from '../../mvcc/write-buffer.ts';
-import { NewDataFile } from '../../storage/lmdb/new-data-file.ts';
+import { NewDataFile } from '../../storage/lmdb/loader/new-data-file.ts';
 import { startProgress } from '../progress.ts';
 import type { Fact } from '../write-out.ts';
 import { withDatabase } from './snapshot-file.ts';

@@ -16,7 +16,7 @@ import { sharePages, type SharedPages } from './shared-pages.ts';
 import { LmdbView } from './view.ts';
 import { WarmUp } from './warm-up.ts';
 import { hearWriteErrors } from './write-errors.ts';
-import { WriteInstructions } from './write-instructions.ts';
+import { WriteInstructions } from './native/write-instructions.ts';
 import { adoptDataFile, cutDataFile, fileBytes, openDataFile, rewriteDataFile } from './data-file.ts';
 import type { DataFileOptions, Rewriting, RewrittenFile } from './data-file.ts';
 

@@ -4,8 +4,8 @@ import { EMPTY, compareBytes, copyBytes } from '../../base/bytes.ts';
 import type { Batch, Operations, Table } from '../../mvcc/backend.ts';
 import type { Environment } from './environment.ts';
 import { LongKeyWriter, isLongKey, nextNodeId } from './long-keys.ts';
-import { RawCursors } from './raw-cursor.ts';
-import { WriteInstructions } from './write-instructions.ts';
+import { RawCursors } from './native/raw-cursor.ts';
+import { WriteInstructions } from './native/write-instructions.ts';
 
 /** A slice ends at whichever comes first: about a third of a millisecond of work. */
 const SLICE_ROWS_MAX = 1024;

@@ -14,8 +14,8 @@ import {
   keyBuffer,
   native,
   nativeError,
-} from './native.ts';
-import type { NativeDbi, NativeEnv, NativeStat, NativeTxn } from './native.ts';
+} from './native/native.ts';
+import type { NativeDbi, NativeEnv, NativeStat, NativeTxn } from './native/native.ts';
 
 /** Where the parts of keys that are too long for LMDB live; see long-keys.ts. */
 export const LONG_KEYS = 'longKeys';

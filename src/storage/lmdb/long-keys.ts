@@ -10,10 +10,10 @@ import { assert, must } from '../../base/assert.ts';
 import { concatBytes, getUint64BE, putUint64BE, toBinaryString } from '../../base/bytes.ts';
 import { LONG_KEYS } from './environment.ts';
 import type { Environment, StoredTable } from './environment.ts';
-import type { NativeTxn } from './native.ts';
-import { RawCursors, getRow } from './raw-cursor.ts';
+import type { NativeTxn } from './native/native.ts';
+import { RawCursors, getRow } from './native/raw-cursor.ts';
 import type { StoredRows } from './stored-rows.ts';
-import type { WriteInstructions } from './write-instructions.ts';
+import type { WriteInstructions } from './native/write-instructions.ts';
 
 /** Three such keys fit on a page of 4 KiB; LMDB wants at least two. */
 export const CHUNK_BYTES = 1024;

@@ -4,7 +4,7 @@
  */
 import { getUint32BE } from '../../base/bytes.ts';
 import { REVISION_BYTES } from '../../mvcc/revision.ts';
-import type { RawCursor, RawCursors } from './raw-cursor.ts';
+import type { RawCursor, RawCursors } from './native/raw-cursor.ts';
 
 export class NextRows {
   readonly #cursors: RawCursors;

@@ -5,10 +5,10 @@ import { LmdbCursor } from './cursor.ts';
 import type { Environment } from './environment.ts';
 import { lastRow } from './last-row.ts';
 import { getLong, isLongKey } from './long-keys.ts';
-import { lendValue, nativeGet, takeValue } from './native.ts';
-import type { NativeTxn } from './native.ts';
+import { lendValue, nativeGet, takeValue } from './native/native.ts';
+import type { NativeTxn } from './native/native.ts';
 import { NextRows } from './next-rows.ts';
-import { RawCursors } from './raw-cursor.ts';
+import { RawCursors } from './native/raw-cursor.ts';
 
 export class LmdbView implements BackendView {
   readonly environment: Environment;

@@ -6,7 +6,7 @@ import { must } from '../../../src/base/assert.ts';
 import type { BackendView } from '../../../src/mvcc/backend.ts';
 import { mapSizeBytes } from '../../../src/storage/lmdb/address-space.ts';
 import { LmdbBackend } from '../../../src/storage/lmdb/backend.ts';
-import { PageView } from '../../../src/storage/lmdb/page-view.ts';
+import { PageView } from '../../../src/storage/lmdb/reader/page-view.ts';
 import { sharePages, type SharedPages } from '../../../src/storage/lmdb/shared-pages.ts';
 import { backendConformance } from './suite.ts';
 

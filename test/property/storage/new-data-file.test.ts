@@ -7,7 +7,7 @@ import { compareBytes, fromBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { WriteBatch, type Backend, type Batch, type Table } from '../../../src/mvcc/backend.ts';
 import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
-import { NewDataFile } from '../../../src/storage/lmdb/new-data-file.ts';
+import { NewDataFile } from '../../../src/storage/lmdb/loader/new-data-file.ts';
 import { auditPages } from '../../../src/storage/lmdb/page-audit.ts';
 import { commitBatch, scan, withView, type Rows } from '../../conformance/backend/support.ts';
 import { toHex } from '../../support/hex.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { LargeValues } from '../../../../src/storage/lmdb/large-values.ts';
-import { PageCache } from '../../../../src/storage/lmdb/page-cache.ts';
-import { PageFile } from '../../../../src/storage/lmdb/page-file.ts';
+import { LargeValues } from '../../../../src/storage/lmdb/reader/large-values.ts';
+import { PageCache } from '../../../../src/storage/lmdb/reader/page-cache.ts';
+import { PageFile } from '../../../../src/storage/lmdb/reader/page-file.ts';
 import { LARGE_VALUE_START } from '../../../../src/storage/lmdb/tree-pages.ts';
 
 const PAGE_BYTES = 4096;

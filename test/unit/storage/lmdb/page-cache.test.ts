@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type LmdbBackend, openLmdbBackend } from '../../../../src/storage/lmdb/backend.ts';
-import { PageCache } from '../../../../src/storage/lmdb/page-cache.ts';
-import { PageView } from '../../../../src/storage/lmdb/page-view.ts';
-import { PageFile } from '../../../../src/storage/lmdb/page-file.ts';
+import { PageCache } from '../../../../src/storage/lmdb/reader/page-cache.ts';
+import { PageView } from '../../../../src/storage/lmdb/reader/page-view.ts';
+import { PageFile } from '../../../../src/storage/lmdb/reader/page-file.ts';
 import { commit } from '../../../conformance/backend/support.ts';
 
 const ROWS = 2000;

@@ -9,8 +9,8 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { TABLES, WriteBatch, type Table } from '../../../../src/mvcc/backend.ts';
 import { openLmdbBackend } from '../../../../src/storage/lmdb/backend.ts';
-import { NewDataFile } from '../../../../src/storage/lmdb/new-data-file.ts';
-import { TableLoader } from '../../../../src/storage/lmdb/table-loader.ts';
+import { NewDataFile } from '../../../../src/storage/lmdb/loader/new-data-file.ts';
+import { TableLoader } from '../../../../src/storage/lmdb/loader/table-loader.ts';
 import { commitBatch } from '../../../conformance/backend/support.ts';
 
 /** Per table: each key in hexadecimal with the SHA-256 of its value, in key order. */

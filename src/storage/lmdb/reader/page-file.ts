@@ -5,7 +5,7 @@
  * LMDB maps the file; where that was cut short meanwhile, a look at the map would end the process, while a read fails.
  */
 import type { KnownPages, PageCache } from './page-cache.ts';
-import { readFully } from './page-format.ts';
+import { readFully } from '../page-format.ts';
 
 /** Of the pages that follow one that was asked for, so many are read with it where reading goes on from the last. */
 const AHEAD_PAGES = 14;

@@ -5,12 +5,12 @@
  * Nobody has the file open, and it counts for nothing before it is synced as a whole: the newest commit is changed in its place.
  */
 import { closeSync, openSync } from 'node:fs';
-import { assert, must } from '../../base/assert.ts';
-import { compareBytes, getUint64LE, putUint16LE, putUint64LE } from '../../base/bytes.ts';
-import type { Table } from '../../mvcc/backend.ts';
-import { GatheringFile } from '../gathering-file.ts';
-import { PageAppender, TreeWriter, type PageSink } from '../tree-writer.ts';
-import { readNewestCommit, writeLastPage, type StoredCommit } from './file-header.ts';
+import { assert, must } from '../../../base/assert.ts';
+import { compareBytes, getUint64LE, putUint16LE, putUint64LE } from '../../../base/bytes.ts';
+import type { Table } from '../../../mvcc/backend.ts';
+import { GatheringFile } from '../../gathering-file.ts';
+import { PageAppender, TreeWriter, type PageSink } from '../../tree-writer.ts';
+import { readNewestCommit, writeLastPage, type StoredCommit } from '../file-header.ts';
 import { PageBuilder } from './page-builder.ts';
 import {
   DB_BRANCH_PAGES,
@@ -21,8 +21,8 @@ import {
   DB_ROWS,
   readFully,
   writeFully,
-} from './page-format.ts';
-import { isBranchPage, keyLength, keyStart, nodeAt, nodeCount, tableNameIn } from './tree-pages.ts';
+} from '../page-format.ts';
+import { isBranchPage, keyLength, keyStart, nodeAt, nodeCount, tableNameIn } from '../tree-pages.ts';
 
 export class TableLoader {
   readonly #fd: number;

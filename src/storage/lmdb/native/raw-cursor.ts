@@ -1,7 +1,7 @@
 /** A cursor over a stored table as LMDB sees it: keys no longer than LMDB allows. */
-import { assert } from '../../base/assert.ts';
-import type { Borrower } from '../../mvcc/backend.ts';
-import type { Environment, StoredTable } from './environment.ts';
+import { assert } from '../../../base/assert.ts';
+import type { Borrower } from '../../../mvcc/backend.ts';
+import type { Environment, StoredTable } from '../environment.ts';
 import {
   BACKWARD,
   FORWARD,
@@ -20,7 +20,7 @@ import {
   valueBytes,
 } from './native.ts';
 import type { NativeCursor, NativeTxn } from './native.ts';
-import type { StoredCursor, StoredRows } from './stored-rows.ts';
+import type { StoredCursor, StoredRows } from '../stored-rows.ts';
 
 /** The value of a stored row. */
 export function getRow(

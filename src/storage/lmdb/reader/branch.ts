@@ -1,5 +1,5 @@
 /** A branch page that is kept to be searched again and again. */
-import { childPage, compareNode, keyLength, keyStart, nodeAt, nodeCount } from './tree-pages.ts';
+import { childPage, compareNode, keyLength, keyStart, nodeAt, nodeCount } from '../tree-pages.ts';
 
 const WORD_BYTES = 4;
 /** A branch gets its words when it is searched so often. Making them takes as long as many searches without. */

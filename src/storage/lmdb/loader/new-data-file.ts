@@ -2,9 +2,9 @@
  * A data file that is made and filled. As long as rows come in the order of their tables they are laid out in pages (table-loader.ts); from the
  * first one on that has to find its place, LMDB does the rest. Nothing is synced: the file is, as a whole, before it counts.
  */
-import { steppedBy, type Batch, type Operations, type Table } from '../../mvcc/backend.ts';
-import { openLmdbBackend, type LmdbBackend } from './backend.ts';
-import { isLongKey } from './long-keys.ts';
+import { steppedBy, type Batch, type Operations, type Table } from '../../../mvcc/backend.ts';
+import { openLmdbBackend, type LmdbBackend } from '../backend.ts';
+import { isLongKey } from '../long-keys.ts';
 import { TableLoader } from './table-loader.ts';
 
 export class NewDataFile {

@@ -9,10 +9,10 @@
  *
  * Sizes are bytes. A negative result is an LMDB error code, or a negated errno.
  */
-import { messageOf } from '../../base/thrown.ts';
-import { compareBytesAt } from '../../base/bytes.ts';
-import { Slab } from '../../base/slab.ts';
-import type { Borrower } from '../../mvcc/backend.ts';
+import { messageOf } from '../../../base/thrown.ts';
+import { compareBytesAt } from '../../../base/bytes.ts';
+import { Slab } from '../../../base/slab.ts';
+import type { Borrower } from '../../../mvcc/backend.ts';
 import { getSystemErrorName } from 'node:util';
 import { loadAddon } from './addon.ts';
 

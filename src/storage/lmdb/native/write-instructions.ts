@@ -10,7 +10,7 @@
  * Padding: the next word pair starts at (end of key + 16) rounded down to a multiple of 8, and the value length is the
  * word before it. After the end the writer sets a word in front of the end mark, so nothing starts at offset 0.
  */
-import { copyBytes } from '../../base/bytes.ts';
+import { copyBytes } from '../../../base/bytes.ts';
 import { native } from './native.ts';
 
 const PUT = 15;

@@ -1,7 +1,7 @@
 /** Fills one branch or leaf page of an LMDB data file after the other. For the layout see page-format.ts. */
-import { assert } from '../../base/assert.ts';
-import { EMPTY, putUint16LE, putUint32LE, putUint64LE } from '../../base/bytes.ts';
-import type { PageKind, PageSink } from '../tree-writer.ts';
+import { assert } from '../../../base/assert.ts';
+import { EMPTY, putUint16LE, putUint32LE, putUint64LE } from '../../../base/bytes.ts';
+import type { PageKind, PageSink } from '../../tree-writer.ts';
 import {
   HEADER_BYTES,
   LARGE_VALUE_BYTES,
@@ -13,7 +13,7 @@ import {
   PAGE_OVERFLOW,
   UPPER_AT,
   writePageHeader,
-} from './page-format.ts';
+} from '../page-format.ts';
 
 /** The place of a node in its page, at the front. */
 const PLACE_BYTES = 2;

@@ -1,11 +1,11 @@
 /** A cursor over one tree of an LMDB data file, read from its pages. */
-import { assert } from '../../base/assert.ts';
-import { Slab } from '../../base/slab.ts';
-import type { Borrower } from '../../mvcc/backend.ts';
+import { assert } from '../../../base/assert.ts';
+import { Slab } from '../../../base/slab.ts';
+import type { Borrower } from '../../../mvcc/backend.ts';
 import { Branch } from './branch.ts';
 import { LargeValues } from './large-values.ts';
 import { type PageFile, PageWindow } from './page-file.ts';
-import type { StoredCursor } from './stored-rows.ts';
+import type { StoredCursor } from '../stored-rows.ts';
 import {
   compareNode,
   isBranchPage,
@@ -16,7 +16,7 @@ import {
   nodeCount,
   valueLength,
   valuePage,
-} from './tree-pages.ts';
+} from '../tree-pages.ts';
 
 /** Deeper than any tree that fits into a file. */
 const DEPTH_MAX = 32;

@@ -2,20 +2,20 @@
  * One commit of a data file, read from its pages: by threads that have no LMDB of their own. The thread that has keeps a view of the same
  * commit open meanwhile.
  */
-import { assert } from '../../base/assert.ts';
-import { getUint64LE } from '../../base/bytes.ts';
-import type { BackendView, Borrower, Cursor, Table } from '../../mvcc/backend.ts';
-import { LmdbCursor } from './cursor.ts';
-import type { StoredTable } from './environment.ts';
-import { lastRow } from './last-row.ts';
-import { getLong, isLongKey } from './long-keys.ts';
+import { assert } from '../../../base/assert.ts';
+import { getUint64LE } from '../../../base/bytes.ts';
+import type { BackendView, Borrower, Cursor, Table } from '../../../mvcc/backend.ts';
+import { LmdbCursor } from '../cursor.ts';
+import type { StoredTable } from '../environment.ts';
+import { lastRow } from '../last-row.ts';
+import { getLong, isLongKey } from '../long-keys.ts';
 import { PageCache } from './page-cache.ts';
 import { PageFile } from './page-file.ts';
-import { DB_ROOT } from './page-format.ts';
-import type { StoredPages } from './shared-pages.ts';
-import type { StoredCursor, StoredRows } from './stored-rows.ts';
+import { DB_ROOT } from '../page-format.ts';
+import type { StoredPages } from '../shared-pages.ts';
+import type { StoredCursor, StoredRows } from '../stored-rows.ts';
 import { TreeCursor } from './tree-cursor.ts';
-import { tableNameIn } from './tree-pages.ts';
+import { tableNameIn } from '../tree-pages.ts';
 
 /** The root of a table without rows has all bits set. */
 const NO_PAGE_MIN = 2 ** 48;

@@ -1,8 +1,8 @@
 /** Reads values that have pages of their own. They all go into one buffer, because new memory for each costs more than reading it. */
-import { EMPTY } from '../../base/bytes.ts';
-import type { Borrower } from '../../mvcc/backend.ts';
+import { EMPTY } from '../../../base/bytes.ts';
+import type { Borrower } from '../../../mvcc/backend.ts';
 import type { PageFile } from './page-file.ts';
-import { LARGE_VALUE_START } from './tree-pages.ts';
+import { LARGE_VALUE_START } from '../tree-pages.ts';
 
 /** Where values lie one behind the other in the file, each read is twice as long as the one before, up to this. */
 const AHEAD_BYTES_MAX = 120 * 1024;
