@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from './config/version.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { openBackup } from './member/backup.ts';
-import { findFounders } from './bootstrap/initial-members.ts';
+import { findInitialCluster } from './bootstrap/initial-members.ts';
 import { FrontEnd } from './frontend/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
@@ -29,7 +29,7 @@ import { memoryLimitBytes } from './platform/memory-limit.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { volumeSpace } from './platform/volume.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
-import { HELD_BYTES_MAX, HeldBytes } from './server/callers/held-bytes.ts';
+import { MEMORY_BUDGET_BYTES_MAX, MemoryBudget } from './server/callers/memory-budget.ts';
 import { openLmdbBackend } from './storage/lmdb/backend.ts';
 
 export type { TransportName } from './frontend/transport-class.ts';
@@ -60,10 +60,10 @@ export interface StartParts {
 type Opened = (() => unknown)[];
 
 /** Resolves when client requests can succeed. Rejects with an Error of one clear line when it cannot start, and leaves nothing open. */
-export async function runServer(config: ServerConfig, parts: StartParts): Promise<RunningServer> {
+export async function runServer(config: ServerConfig, deps: StartParts): Promise<RunningServer> {
   const opened: Opened = [];
   try {
-    return await openServer(config, parts, opened);
+    return await openServer(config, deps, opened);
   } catch (error) {
     for (const close of opened.reverse()) {
       // Whatever hangs then must not keep the reason from being told.
@@ -83,8 +83,8 @@ const HELD_SHARE = 0.25;
 
 function ignore(): void {}
 
-async function openServer(config: ServerConfig, parts: StartParts, opened: Opened): Promise<RunningServer> {
-  const { logger, onFatal } = parts;
+async function openServer(config: ServerConfig, deps: StartParts, opened: Opened): Promise<RunningServer> {
+  const { logger, onFatal } = deps;
   logSettings(logger.child('server'), config);
   const clock = new NodeClock();
   const registry = new MetricRegistry();
@@ -96,8 +96,8 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
   const tls = await secureEndpoints(config, { clock, logger, lookup: names.lookup });
   const listeners = await Listeners.bind(config, tls.client, listenerLogger);
   opened.push(() => listeners.close());
-  const transport = await transportClass(parts.transport ?? 'h2');
-  const held = new HeldBytes(clock, Math.min(HELD_BYTES_MAX, memoryLimitBytes() * HELD_SHARE));
+  const transport = await transportClass(deps.transport ?? 'h2');
+  const held = new MemoryBudget(clock, Math.min(MEMORY_BUDGET_BYTES_MAX, memoryLimitBytes() * HELD_SHARE));
   const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, held });
   opened.push(() => monitoring.stop(0));
   listeners.openToProbes(monitoring.sinks);
@@ -107,9 +107,9 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
     const { restoreAtStart } = await import('./offline/restore-at-start.ts');
     await restoreAtStart(config, config.restoreFrom, logger.child('restore'));
   }
-  const staleCheck = await staleDataCheck(config, platform, parts);
+  const staleCheck = await staleDataCheck(config, platform, deps);
   const backup = await openBackup(config, { clock, logger, registry, staleCheck });
-  const { onRemoved } = parts;
+  const { onRemoved } = deps;
   const callbacks = { onFatal, onRemoved };
   const member = await LocalMember.open({
     config,
@@ -120,7 +120,7 @@ async function openServer(config: ServerConfig, parts: StartParts, opened: Opene
     metrics,
     ...callbacks,
     backup: backup?.makeWriter,
-    findFounders: () => findFounders(config, { clock, logger }),
+    findInitialCluster: () => findInitialCluster(config, { clock, logger }),
   });
   opened.push(() => member.stop());
   await completeRestore(platform.files, config.dataDir, member.state);

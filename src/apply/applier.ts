@@ -28,21 +28,21 @@ import type { WriteTxn } from '../mvcc/write-txn.ts';
 import type { Job } from '../ports/job.ts';
 import { type Work, WorkJob } from '../ports/work.ts';
 import type { Alarms } from './alarms.ts';
-import { applyAuth, authInfoOf, type AuthParts, type AuthResponses, type EntryOrigin } from './auth-command.ts';
+import { applyAuth, authInfoOf, type AuthDeps, type AuthResponses, type EntryOrigin } from './auth-command.ts';
 import { authorize } from './authorize.ts';
 import type { Command } from './command.ts';
 import { applyDeleteRange, applyPut, applyTxn } from './kv.ts';
-import type { PiecedAnswer } from './pieced-answer.ts';
+import type { SegmentedResponse } from './segmented-response.ts';
 import { LEASE_COST_BYTES, isCompactionMark, putCost, txnCost } from './quota-cost.ts';
 import { deleteRangeWork, revokeWork, txnWork } from './staged-kv.ts';
 import { LARGE_WRITE_KEYS, isLargeWrite } from './write-size.ts';
 
-export interface ApplierParts {
+export interface ApplierDeps {
   readonly store: MvccStore;
   readonly lessor: Lessor;
   readonly alarms: Alarms;
   readonly cluster: Cluster;
-  readonly auth: AuthParts;
+  readonly auth: AuthDeps;
   /** Whether the database may still grow by so many bytes. A member's own matter: the entry is applied either way. */
   readonly hasRoom: (costBytes: number) => boolean;
   /** All events of one revision, in order, once per revision. */
@@ -63,8 +63,8 @@ export interface ApplierParts {
 export interface Responses extends AuthResponses {
   range: RangeResponseInit;
   put: PutResponseInit;
-  deleteRange: DeleteRangeResponseInit | PiecedAnswer;
-  txn: TxnResponseInit | PiecedAnswer;
+  deleteRange: DeleteRangeResponseInit | SegmentedResponse;
+  txn: TxnResponseInit | SegmentedResponse;
   compaction: CompactionResponseInit;
   leaseGrant: LeaseGrantResponseInit;
   leaseRevoke: LeaseRevokeResponseInit;
@@ -88,12 +88,12 @@ export interface EntryJob extends Job<ApplyResult> {
 }
 
 export class Applier {
-  readonly #parts: ApplierParts;
+  readonly #deps: ApplierDeps;
   readonly #leaseExists: (id: bigint) => boolean;
 
-  constructor(parts: ApplierParts) {
-    this.#parts = parts;
-    this.#leaseExists = (id) => parts.lessor.has(id);
+  constructor(deps: ApplierDeps) {
+    this.#deps = deps;
+    this.#leaseExists = (id) => deps.lessor.has(id);
   }
 
   /**
@@ -107,13 +107,12 @@ export class Applier {
   apply(command: Command, nowMs: number, index: number, origin: EntryOrigin | undefined): ApplyResult | EntryJob {
     try {
       this.#refuseUnderAlarm(command);
-      const { store } = this.#parts.auth;
-      if (store.enabled) authorize(store, this.#parts.store, authInfoOf(origin), command);
+      const { store } = this.#deps.auth;
+      if (store.enabled) authorize(store, this.#deps.store, authInfoOf(origin), command);
       const hasRoom = this.#hasRoomFor(command);
       const work = this.#largeWork(command);
       if (work !== undefined) return new WorkJob(this.#runLarge(work, hasRoom));
-      if (command.kind === 'compaction' && this.#parts.isHistoryOwed?.() === true)
-        return this.#delayed(command.request);
+      if (command.kind === 'compaction' && this.#deps.isHistoryOwed?.() === true) return this.#delayed(command.request);
       return this.#resultOf(this.#run(command, nowMs, index), hasRoom);
     } catch (error) {
       return refusalOf(error);
@@ -122,13 +121,13 @@ export class Applier {
 
   #resultOf(response: AnyResponse | undefined, hasRoom: boolean): ApplyResult {
     if (hasRoom) return { response, error: undefined, raisesNoSpace: false };
-    return { response, error: etcdError('NoSpace'), raisesNoSpace: !this.#parts.alarms.isActive(AlarmType.NOSPACE) };
+    return { response, error: etcdError('NoSpace'), raisesNoSpace: !this.#deps.alarms.isActive(AlarmType.NOSPACE) };
   }
 
   /** undefined for what is done within one step. */
   #largeWork(command: Command): LargeWork | undefined {
-    const { store, lessor } = this.#parts;
-    if (!isLargeWrite(store, command, this.#parts.largeWriteKeys ?? LARGE_WRITE_KEYS)) return undefined;
+    const { store, lessor } = this.#deps;
+    if (!isLargeWrite(store, command, this.#deps.largeWriteKeys ?? LARGE_WRITE_KEYS)) return undefined;
     switch (command.kind) {
       case 'deleteRange':
         return { run: (txn) => deleteRangeWork(txn, command.request) };
@@ -154,7 +153,7 @@ export class Applier {
     };
     let result: ApplyResult | undefined;
     return {
-      isBlocked: () => this.#parts.isHistoryOwed?.() === true,
+      isBlocked: () => this.#deps.isHistoryOwed?.() === true,
       step: () => {
         result ??= compact();
         return true;
@@ -165,7 +164,7 @@ export class Applier {
   }
 
   *#runLarge({ run, onPublish }: LargeWork, hasRoom: boolean): Work<ApplyResult> {
-    const txn = this.#parts.store.beginStaged();
+    const txn = this.#deps.store.beginStaged();
     let isPublished = false;
     try {
       const pieces = yield* run(txn);
@@ -175,7 +174,7 @@ export class Applier {
       txn.publish();
       onPublish?.();
       const { revision, span } = txn;
-      if (span !== undefined) this.#parts.onLargeRevision(revision, span.first, span.last);
+      if (span !== undefined) this.#deps.onLargeRevision(revision, span.first, span.last);
       return this.#resultOf({ header: { revision: txn.revision }, pieces }, hasRoom);
     } catch (error) {
       return refusalOf(error);
@@ -185,19 +184,19 @@ export class Applier {
   }
 
   #refuseUnderAlarm(command: Command): void {
-    const { alarms } = this.#parts;
+    const { alarms } = this.#deps;
     if (alarms.isActive(AlarmType.CORRUPT) && isRefusedWhenCorrupt(command)) throw etcdError('Corrupt');
     if (alarms.isActive(AlarmType.NOSPACE) && costOf(command) > 0) throw etcdError('NoSpace');
   }
 
   #hasRoomFor(command: Command): boolean {
     const cost = costOf(command);
-    if (cost === 0 || this.#parts.hasRoom(cost)) return true;
+    if (cost === 0 || this.#deps.hasRoom(cost)) return true;
     return command.kind === 'txn' && isCompactionMark(command.request);
   }
 
   #run(command: Command, nowMs: number, index: number): AnyResponse | undefined {
-    const { store, cluster } = this.#parts;
+    const { store, cluster } = this.#deps;
     switch (command.kind) {
       case 'put':
         return this.#write((txn) => applyPut(txn, this.#leaseExists, command.request));
@@ -218,14 +217,14 @@ export class Applier {
       case 'leaseCheckpoint':
         for (const { ID, remainingTTL } of command.request.checkpoints) {
           // It may have been revoked since.
-          if (this.#parts.lessor.has(ID)) this.#parts.lessor.checkpoint(ID, remainingTTL);
+          if (this.#deps.lessor.has(ID)) this.#deps.lessor.checkpoint(ID, remainingTTL);
         }
         return undefined;
       case 'alarm':
         return this.#alarm(command.request);
       case 'clusterVersionSet':
         cluster.setVersion(command.request.ver);
-        this.#parts.onVersionChanged();
+        this.#deps.onVersionChanged();
         return undefined;
       case 'memberAttrSet': {
         const { memberID, memberAttributes } = command.request;
@@ -235,41 +234,41 @@ export class Applier {
       case 'downgradeInfoSet': {
         const { enabled, ver } = command.request;
         cluster.setDowngrade(enabled ? { isEnabled: true, targetVersion: ver } : NO_DOWNGRADE);
-        this.#parts.onVersionChanged();
+        this.#deps.onVersionChanged();
         return undefined;
       }
       case 'none':
         return undefined;
       default:
-        return applyAuth(this.#parts.auth, command, { revision: store.currentRev }, index, nowMs);
+        return applyAuth(this.#deps.auth, command, { revision: store.currentRev }, index, nowMs);
     }
   }
 
   /** Runs `work` in a write txn. Where it throws, it must have thrown before its first write. */
   #write<T>(work: (txn: WriteTxn) => T): T {
-    const txn = this.#parts.store.begin();
+    const txn = this.#deps.store.begin();
     try {
       return work(txn);
     } finally {
       const events = txn.end();
-      if (events.length > 0) this.#parts.onEvents(txn.revision, events);
+      if (events.length > 0) this.#deps.onEvents(txn.revision, events);
     }
   }
 
   #compact(request: CompactionRequest): CompactionResponseInit {
-    this.#parts.store.compact(request.revision);
-    this.#parts.onCompaction(request.revision);
-    return { header: { revision: this.#parts.store.currentRev } };
+    this.#deps.store.compact(request.revision);
+    this.#deps.onCompaction(request.revision);
+    return { header: { revision: this.#deps.store.currentRev } };
   }
 
   #grant(request: LeaseGrantRequest, nowMs: number): LeaseGrantResponseInit {
-    const TTL = this.#parts.lessor.grant(request.ID, request.TTL, nowMs);
-    return { header: { revision: this.#parts.store.currentRev }, ID: request.ID, TTL };
+    const TTL = this.#deps.lessor.grant(request.ID, request.TTL, nowMs);
+    return { header: { revision: this.#deps.store.currentRev }, ID: request.ID, TTL };
   }
 
   /** The attached keys go in one revision, in key order. */
   #revoke(request: LeaseRevokeRequest): LeaseRevokeResponseInit {
-    const { store, lessor } = this.#parts;
+    const { store, lessor } = this.#deps;
     const keys = lessor.revoke(request.ID);
     this.#write((txn) => {
       for (const key of keys) txn.deleteRange(key, EMPTY);
@@ -278,7 +277,7 @@ export class Applier {
   }
 
   #alarm(request: AlarmRequest): AlarmResponseInit {
-    const { alarms, store } = this.#parts;
+    const { alarms, store } = this.#deps;
     const header = { revision: store.currentRev };
     switch (request.action) {
       case AlarmAction.GET:
@@ -286,12 +285,12 @@ export class Applier {
       case AlarmAction.ACTIVATE: {
         if (request.alarm === AlarmType.NONE) return { header };
         const alarm = alarms.activate(request.memberID, request.alarm);
-        this.#parts.onAlarmsChanged();
+        this.#deps.onAlarmsChanged();
         return { header, alarms: [alarm] };
       }
       case AlarmAction.DEACTIVATE: {
         const alarm = alarms.deactivate(request.memberID, request.alarm);
-        this.#parts.onAlarmsChanged();
+        this.#deps.onAlarmsChanged();
         return { header, alarms: alarm === undefined ? [] : [alarm] };
       }
       default:

@@ -64,7 +64,7 @@ export function isAuthCommand(command: { readonly kind: string }): command is Au
   return command.kind.startsWith('auth');
 }
 
-export interface AuthParts {
+export interface AuthDeps {
   readonly store: AuthStore;
   readonly tokens: SimpleTokens;
   /** The bcrypt hash in an entry: decodes base64. */
@@ -103,18 +103,18 @@ export function authorizeAuth(store: AuthStore, who: AuthInfo, command: AuthComm
 
 /** `header` has only the revision. Throws EtcdError. */
 export function applyAuth(
-  parts: AuthParts,
+  deps: AuthDeps,
   command: AuthCommand,
   header: { readonly revision: number },
   index: number,
   nowMs: number,
 ): AuthResponses[AuthKind] {
-  const { store } = parts;
+  const { store } = deps;
   switch (command.kind) {
     case 'authStatus':
       return { header, enabled: store.enabled, authRevision: store.revision };
     case 'authenticate':
-      return { header, token: authenticate(parts, command.request, index, nowMs) };
+      return { header, token: authenticate(deps, command.request, index, nowMs) };
     case 'authUserGet':
       return { header, roles: store.rolesOf(command.request.name) };
     case 'authUserList':
@@ -124,14 +124,14 @@ export function applyAuth(
     case 'authRoleList':
       return { header, roles: store.roleNames() };
     default:
-      change(parts, command);
+      change(deps, command);
       return { header };
   }
 }
 
 /** The password was checked by the member that proposed this. The token is empty where none goes through the log. */
 function authenticate(
-  { store, tokens }: AuthParts,
+  { store, tokens }: AuthDeps,
   { name, simpleToken: prefix }: InternalAuthenticateRequest,
   index: number,
   nowMs: number,
@@ -150,8 +150,8 @@ type ChangeKind = Exclude<
   'authStatus' | 'authenticate' | 'authUserGet' | 'authUserList' | 'authRoleGet' | 'authRoleList'
 >;
 
-function change(parts: AuthParts, { kind, request }: AuthCommand & { readonly kind: ChangeKind }): void {
-  const { store, tokens } = parts;
+function change(deps: AuthDeps, { kind, request }: AuthCommand & { readonly kind: ChangeKind }): void {
+  const { store, tokens } = deps;
   switch (kind) {
     case 'authEnable':
       return store.enable();
@@ -159,12 +159,12 @@ function change(parts: AuthParts, { kind, request }: AuthCommand & { readonly ki
       store.disable();
       return tokens.clear();
     case 'authUserAdd':
-      return store.addUser(request.name, request.options?.noPassword === true ? undefined : hashIn(parts, request));
+      return store.addUser(request.name, request.options?.noPassword === true ? undefined : hashIn(deps, request));
     case 'authUserDelete':
       store.deleteUser(request.name);
       return tokens.invalidateUser(request.name);
     case 'authUserChangePassword':
-      store.changePassword(request.name, hashIn(parts, request));
+      store.changePassword(request.name, hashIn(deps, request));
       return tokens.invalidateUser(request.name);
     case 'authUserGrantRole':
       return store.grantRole(request.user, request.role);
@@ -182,7 +182,7 @@ function change(parts: AuthParts, { kind, request }: AuthCommand & { readonly ki
 }
 
 function hashIn(
-  { hashOf, hashNow }: AuthParts,
+  { hashOf, hashNow }: AuthDeps,
   { password, hashedPassword }: AuthUserAddRequest | AuthUserChangePasswordRequest,
 ): Uint8Array {
   return hashedPassword === '' && password !== '' ? hashNow(password) : hashOf(hashedPassword);

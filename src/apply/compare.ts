@@ -2,7 +2,7 @@
 import { compareBytes } from '../base/bytes.ts';
 import { decodeKeyValue } from '../gen/mvccpb.ts';
 import { CompareResult, CompareTarget, type Compare, type RangeRequest } from '../gen/rpc.ts';
-import type { Borrower } from '../mvcc/backend.ts';
+import type { ValueVisitor } from '../mvcc/backend.ts';
 import type { KeyVersion } from '../mvcc/key-index.ts';
 import { rangeOf } from './range-of.ts';
 
@@ -42,7 +42,7 @@ export function holds(compare: Compare, reader: CompareReader): boolean {
 }
 
 /** A comparison that is shown the keys of its range, one by one. */
-export class RangeComparison implements Borrower {
+export class RangeComparison implements ValueVisitor {
   readonly #compare: Compare;
   #keys = 0;
   #allHold = true;

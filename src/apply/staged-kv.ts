@@ -3,7 +3,7 @@
  * changes in the same order.
  */
 import { toBinaryString } from '../base/bytes.ts';
-import { PieceWriter } from '../base/piece-writer.ts';
+import { SegmentWriter } from '../base/segment-writer.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import {
   encodeDeleteRangeResponse,
@@ -16,7 +16,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from '../gen/rpc.ts';
-import { BYTES_PER_UNIT } from '../mvcc/borrowers.ts';
+import { BYTES_PER_UNIT } from '../mvcc/visitors.ts';
 import { RangeJob } from '../mvcc/range.ts';
 import type { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
@@ -33,8 +33,8 @@ import {
   type Path,
   type Step,
 } from './kv.ts';
-import { writeOpAnswer } from './pieced-answer.ts';
-import { RangeAnswerJob } from './range-answer-job.ts';
+import { writeOpResponse } from './segmented-response.ts';
+import { RangeResponseJob } from './range-response-job.ts';
 import { rangeOf } from './range-of.ts';
 import { RangeResponseBuilder } from './range-response-builder.ts';
 
@@ -51,11 +51,11 @@ const LOOKS_PER_UNIT = 16;
 
 /** The answer but for its header. */
 export function* deleteRangeWork(txn: StagedTxn, request: DeleteRangeRequest): Work<Uint8Array[]> {
-  const prevKvs = new PieceWriter();
-  const borrower = {
+  const prevKvs = new SegmentWriter();
+  const visitor = {
     take: (bytes: Uint8Array, start: number, end: number) => prevKvs.field(PREV_KVS_TAG, bytes, start, end),
   };
-  const deleted = yield* txn.deleteRangeWork(request.key, request.rangeEnd, request.prevKv ? borrower : undefined);
+  const deleted = yield* txn.deleteRangeWork(request.key, request.rangeEnd, request.prevKv ? visitor : undefined);
   return [encodeDeleteRangeResponse({ deleted }), ...prevKvs.finish()];
 }
 
@@ -149,22 +149,22 @@ class EarlierWrites {
 }
 
 function* runPath(txn: StagedTxn, path: Path): Work<Uint8Array[]> {
-  const answers = new PieceWriter();
+  const answers = new SegmentWriter();
   for (const step of path.steps) {
     const before = answers.heldBytes;
     const { tag, pieces } = yield* runStep(txn, step);
-    writeOpAnswer(answers, tag, pieces);
+    writeOpResponse(answers, tag, pieces);
     yield 1 + Math.max(0, answers.heldBytes - before) / BYTES_PER_UNIT;
   }
   return answers.finish();
 }
 
-interface OpAnswer {
+interface OpResponse {
   readonly tag: number;
   readonly pieces: readonly Uint8Array[];
 }
 
-function* runStep(txn: StagedTxn, { op, nested }: Step): Work<OpAnswer> {
+function* runStep(txn: StagedTxn, { op, nested }: Step): Work<OpResponse> {
   if (nested !== undefined) {
     const answers = yield* runPath(txn, nested);
     // The header of a nested txn's answer is there, and empty.
@@ -187,7 +187,7 @@ function* rangeWork(txn: StagedTxn, request: RangeRequest): Work<readonly Uint8A
   if (request.rangeEnd.length === 0) return [encodeRangeResponse(applyRange(txn, request))];
   txn.countRange();
   const { builder, count, more } = yield* workOf(
-    new RangeAnswerJob(new RangeResponseBuilder(), (borrower) => new RangeJob(txn, request, { borrower })),
+    new RangeResponseJob(new RangeResponseBuilder(), (visitor) => new RangeJob(txn, request, { visitor })),
   );
   return builder.answer({ revision: txn.revision }, count, more);
 }

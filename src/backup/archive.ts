@@ -4,7 +4,7 @@ import type { Generation } from './catalog.ts';
 import {
   mergeLogs,
   removeOld,
-  type HousekeepingParts,
+  type HousekeepingDeps,
   type MergePeriods,
   type MergeResult,
   type Remains,
@@ -13,7 +13,7 @@ import {
 import type { BackupKey } from './key.ts';
 import type { GenerationName } from './names.ts';
 import type { ObjectStore, OpenStore } from './object-store.ts';
-import { Patience } from './patience.ts';
+import { IdleTimeout } from './idle-timeout.ts';
 import { listBackup, nameWithin } from './read-chain.ts';
 import { seal, unseal, type ObjectCodec } from './sealed.ts';
 import { untilAborted } from './until-aborted.ts';
@@ -39,7 +39,7 @@ export interface Archive {
 
 export type Content = readonly Uint8Array[] | AsyncIterable<Uint8Array>;
 
-export interface ArchiveParts {
+export interface ArchiveDeps {
   readonly openStore: OpenStore;
   readonly key: BackupKey | undefined;
   readonly clock: Clock;
@@ -52,15 +52,15 @@ const PATIENCE_MS = 60_000;
 
 /** Does it on the thread that asks. */
 export class StoreArchive implements Archive {
-  readonly #parts: ArchiveParts;
+  readonly #deps: ArchiveDeps;
   readonly #codec: ObjectCodec;
   /** One at a time: each that hangs keeps a thread of Node's pool. */
   #opening: Promise<ObjectStore> | undefined;
   #store: ObjectStore | undefined;
 
-  constructor(parts: ArchiveParts) {
-    this.#parts = parts;
-    this.#codec = parts.codec ?? { seal, unseal };
+  constructor(deps: ArchiveDeps) {
+    this.#deps = deps;
+    this.#codec = deps.codec ?? { seal, unseal };
   }
 
   list(signal: AbortSignal): Promise<Generation[]> {
@@ -70,7 +70,7 @@ export class StoreArchive implements Archive {
   }
 
   async write(name: string, content: Content, signal: AbortSignal): Promise<number> {
-    const { key } = this.#parts;
+    const { key } = this.#deps;
     let bytes = 0;
     const counted = async function* (chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
       for await (const chunk of chunks) {
@@ -104,12 +104,12 @@ export class StoreArchive implements Archive {
     await this.#store?.close();
   }
 
-  #housekeeping(store: ObjectStore, patience: Patience): HousekeepingParts {
-    return { source: { store, key: this.#parts.key, signal: patience.signal }, codec: this.#codec, patience };
+  #housekeeping(store: ObjectStore, patience: IdleTimeout): HousekeepingDeps {
+    return { source: { store, key: this.#deps.key, signal: patience.signal }, codec: this.#codec, patience };
   }
 
-  async #patiently<T>(signal: AbortSignal, run: (store: ObjectStore, patience: Patience) => Promise<T>): Promise<T> {
-    const patience = new Patience(this.#parts.clock, PATIENCE_MS, signal);
+  async #patiently<T>(signal: AbortSignal, run: (store: ObjectStore, patience: IdleTimeout) => Promise<T>): Promise<T> {
+    const patience = new IdleTimeout(this.#deps.clock, PATIENCE_MS, signal);
     try {
       const store = await untilAborted(this.#open(), patience.signal);
       patience.moved();
@@ -121,7 +121,7 @@ export class StoreArchive implements Archive {
 
   /** Where it fails, the next call tries again. */
   #open(): Promise<ObjectStore> {
-    this.#opening ??= this.#parts.openStore().then(
+    this.#opening ??= this.#deps.openStore().then(
       (store) => (this.#store = store),
       (error: unknown) => {
         this.#opening = undefined;

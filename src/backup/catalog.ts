@@ -2,14 +2,14 @@
 import { GenerationAge, type Observation } from './ages.ts';
 import { parseClockRecord, type ClockRecord } from './clock-records.ts';
 import type { StoredObject } from './object-store.ts';
-import { generationText, parseObjectName, type GenerationName, type Moment } from './names.ts';
+import { generationText, parseObjectName, type GenerationName, type RestorePoint } from './names.ts';
 import type { TimeCut } from './time-cut.ts';
 import { elapsedAtIndex, lastTimeMs, timelineOf } from './timeline.ts';
 
 export interface StoredSnapshot {
   readonly name: string;
   readonly bytes: number;
-  readonly end: Moment;
+  readonly end: RestorePoint;
 }
 
 export interface StoredLog extends StoredSnapshot {
@@ -34,7 +34,7 @@ export interface Chain {
   readonly snapshot: StoredSnapshot;
   readonly logs: readonly StoredLog[];
   /** The end of the last object. */
-  readonly end: Moment;
+  readonly end: RestorePoint;
   /** Set for a restore to a point in time. The reader passes each batch through cutBatch(). */
   readonly cut?: TimeCut;
 }
@@ -123,7 +123,7 @@ export function newestOf<T extends { readonly generation: Generation }>(items: r
   for (const item of items.toSorted((a, b) => byAge(a.generation, b.generation))) {
     const timeline = timelineOf(item.generation);
     // By the last entry, not the last stamp: a copy that only idles has no newer state.
-    const { index = 0, timeMs: endMs = 0 } = lastMoment(item.generation) ?? {};
+    const { index = 0, timeMs: endMs = 0 } = lastRestorePoint(item.generation) ?? {};
     const steadyMs = timeline.originMs + elapsedAtIndex(timeline, index);
     if (Math.max(endMs, steadyMs) >= (newest?.endMs ?? 0)) newest = { item, endMs };
   }
@@ -131,8 +131,8 @@ export function newestOf<T extends { readonly generation: Generation }>(items: r
 }
 
 /** The latest moment of which anything is there, whether it can be restored or not. */
-export function lastMoment({ snapshots, logs }: Generation): Moment | undefined {
-  return [...snapshots, ...logs].reduce<Moment | undefined>(
+export function lastRestorePoint({ snapshots, logs }: Generation): RestorePoint | undefined {
+  return [...snapshots, ...logs].reduce<RestorePoint | undefined>(
     (last, { end }) => (last === undefined || end.index > last.index ? end : last),
     undefined,
   );

@@ -52,7 +52,7 @@ class FolderStore implements ObjectStore {
     };
     const file = await this.#turn.take(signal, () => this.#open(temporary, dir), letGo);
     try {
-      for await (const chunk of chunks) await call(() => writeWhole(file, chunk));
+      for await (const chunk of chunks) await call(() => writeFileAtomic(file, chunk));
       await call(async () => {
         await file.sync();
         await file.close();
@@ -189,7 +189,7 @@ class Turn {
   }
 }
 
-async function writeWhole(file: FileHandle, chunk: Uint8Array): Promise<void> {
+async function writeFileAtomic(file: FileHandle, chunk: Uint8Array): Promise<void> {
   for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at, chunk.length - at)).bytesWritten;
 }
 

@@ -12,17 +12,17 @@ import {
 } from './catalog.ts';
 import { generationText, objectText, type GenerationName } from './names.ts';
 import { ObjectMissing } from './object-store.ts';
-import type { Patience } from './patience.ts';
+import type { IdleTimeout } from './idle-timeout.ts';
 import { listBackup, nameWithin, type BackupSource } from './read-chain.ts';
 import { SealError, type ObjectCodec } from './sealed.ts';
 
 /** Objects become one only up to this size together: a restore to a moment within reads all of it. */
 const MERGED_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface HousekeepingParts {
+export interface HousekeepingDeps {
   readonly source: BackupSource;
   readonly codec: ObjectCodec;
-  readonly patience: Patience;
+  readonly patience: IdleTimeout;
 }
 
 export interface RemovalRules extends RetentionRules {
@@ -67,16 +67,16 @@ export interface MergeResult {
  * `own`: the generation that this member writes. This needs no free space, so it helps when there is none. Other members may do the same
  * concurrently: what is removed is never the only copy. Nothing is removed if the listing lacks something that the writer wrote.
  */
-export async function removeOld(parts: HousekeepingParts, own: GenerationName, rules: RemovalRules): Promise<Remains> {
-  let listing = await checkedListing(parts, own, rules);
+export async function removeOld(deps: HousekeepingDeps, own: GenerationName, rules: RemovalRules): Promise<Remains> {
+  let listing = await checkedListing(deps, own, rules);
   // While another member merges, a listing may have neither the parts nor the merged object.
-  if (!listing.isComplete) listing = await checkedListing(parts, own, rules);
+  if (!listing.isComplete) listing = await checkedListing(deps, own, rules);
   const { generations, wholeTo, unlisted, isComplete } = listing;
   if (!isComplete) return { removed: 0, wholeTo, ...(unlisted !== undefined && { unlisted }) };
   const generation = find(generations, own);
   const redundant = generation === undefined ? [] : [...coveredLogs(generation), ...repeatedIdleRecords(generation)];
   const old = expired(generations, own, rules);
-  await remove(parts, new Set([...redundant, ...old]));
+  await remove(deps, new Set([...redundant, ...old]));
   return { removed: old.length, wholeTo };
 }
 
@@ -88,7 +88,7 @@ interface CheckedListing {
 }
 
 async function checkedListing(
-  { source, patience }: HousekeepingParts,
+  { source, patience }: HousekeepingDeps,
   own: GenerationName,
   rules: RemovalRules,
 ): Promise<CheckedListing> {
@@ -127,11 +127,11 @@ function repeatedIdleRecords({ clockRecords = [] }: Generation): StoredClockReco
  * objects are removed together at the end: a concurrent reader has to list the backup again only once.
  */
 export async function mergeLogs(
-  parts: HousekeepingParts,
+  deps: HousekeepingDeps,
   own: GenerationName,
   rules: MergePeriods,
 ): Promise<MergeResult> {
-  const generation = find(await listBackup(parts.source, () => parts.patience.moved()), own);
+  const generation = find(await listBackup(deps.source, () => deps.patience.moved()), own);
   const runs = generation === undefined ? [] : finishedRuns(generation, { ...rules, bytesMax: MERGED_BYTES_MAX });
   const verifiedIndex = Math.max(rules.verifiedIndex ?? 0, generation?.snapshots.at(-1)?.end.index ?? 0);
   const merged: StoredLog[] = [];
@@ -140,14 +140,14 @@ export async function mergeLogs(
   try {
     for (let run = waiting.shift(); run !== undefined; run = waiting.shift()) {
       if (run.length === 1 && (run[0] as StoredLog).end.index <= verifiedIndex) continue;
-      const outcome = await mergeOrVerify(parts, own, run);
+      const outcome = await mergeOrVerify(deps, own, run);
       if (outcome === 'merged') merged.push(...run);
       if (typeof outcome === 'string') continue;
       damaged.push(outcome);
       waiting.unshift(...without(run, [outcome.name]));
     }
   } finally {
-    await remove(parts, merged);
+    await remove(deps, merged);
   }
   return { merged: merged.length, verifiedIndex: runs.at(-1)?.at(-1)?.end.index ?? 0, damaged };
 }
@@ -167,7 +167,7 @@ function find(generations: readonly Generation[], own: GenerationName): Generati
 }
 
 async function remove(
-  { source, patience }: HousekeepingParts,
+  { source, patience }: HousekeepingDeps,
   objects: Iterable<{ readonly name: string }>,
 ): Promise<void> {
   for (const { name } of objects) {
@@ -178,7 +178,7 @@ async function remove(
 
 /** `kept`: the run is a single intact object, or another member has merged it first. */
 async function mergeOrVerify(
-  { source: { store, key, signal }, codec, patience }: HousekeepingParts,
+  { source: { store, key, signal }, codec, patience }: HousekeepingDeps,
   generation: GenerationName,
   run: readonly StoredLog[],
 ): Promise<'merged' | 'kept' | DamagedLog> {

@@ -9,8 +9,8 @@
  * - A later generation continues the member's history if it extends the same log (after a key rotation or a gap), or if it belongs to a
  *   restored cluster. A listing does not say what a cluster was restored from, so every restored one counts.
  */
-import { lastMoment, type Generation } from './catalog.ts';
-import type { Mark, Moment } from './names.ts';
+import { lastRestorePoint, type Generation } from './catalog.ts';
+import type { Mark, RestorePoint } from './names.ts';
 
 /** The member's data before it starts. */
 export interface LocalHistory {
@@ -46,7 +46,7 @@ export interface Conflict {
    */
   readonly kind: 'ahead' | 'continued' | 'empty';
   readonly generation: string;
-  readonly end: Moment;
+  readonly end: RestorePoint;
 }
 
 /** How a generation relates to the WAL. `unknown`: none of its marks is at an index that the WAL holds. */
@@ -54,14 +54,16 @@ type Relation = 'contained' | 'ahead' | 'foreign' | 'unknown';
 
 interface Span {
   readonly text: string;
-  readonly start: Moment;
-  readonly end: Moment;
+  readonly start: RestorePoint;
+  readonly end: RestorePoint;
   /** Ascending by index. */
   readonly marks: readonly Mark[];
 }
 
 export function supersede(generations: readonly Generation[]): Superseded {
-  return Object.fromEntries(generations.map((generation) => [generation.text, lastMoment(generation)?.index ?? 0]));
+  return Object.fromEntries(
+    generations.map((generation) => [generation.text, lastRestorePoint(generation)?.index ?? 0]),
+  );
 }
 
 /** `generations`: oldest first. Resolves to the conflict with the newest generation that has one. */
@@ -111,7 +113,7 @@ function conflictKind(
  * A bootstrapped cluster starts at revision 1, gains at most one revision per entry, and gains none from its first three entries (membership,
  * election, member attributes). A restore keeps or raises the revision and restarts the index at 1.
  */
-function beginsRestored({ index, revision }: Pick<Moment, 'index' | 'revision'>): boolean {
+function beginsRestored({ index, revision }: Pick<RestorePoint, 'index' | 'revision'>): boolean {
   return revision > Math.max(1, index - 2);
 }
 

@@ -5,9 +5,9 @@ import type { EntryReader } from '../server/raft/durable-log.ts';
 import type { DatabaseSnapshot } from '../server/state/snapshot-source.ts';
 import { BatchWriter } from './batches.ts';
 import { markOf } from './recent-entries.ts';
-import type { Mark, Moment } from './names.ts';
+import type { Mark, RestorePoint } from './names.ts';
 
-export interface AppliedMoment {
+export interface AppliedPoint {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
@@ -18,7 +18,7 @@ export interface BackedUpMember {
   readonly isLeading: boolean;
   /** The commit index if Raft has elected this member, even if it cannot apply anything; otherwise undefined. */
   readonly leaderCommitIndex?: number | undefined;
-  applied(): AppliedMoment;
+  applied(): AppliedPoint;
   /** Resolves when everything is applied that was committed when it was called, by whomever. */
   catchUp(): Promise<void>;
   /** The entries after this index, from the disk; throws where they are not kept any more. */
@@ -62,7 +62,7 @@ export async function hasMark(member: BackedUpMember, mark: Mark | undefined, cl
 }
 
 /** Whether the member's log contains the moment. The mark alone does not prove it: a rolled-back disk may lack the elections after it. */
-export async function hasMoment(member: BackedUpMember, end: Moment, clock: Clock): Promise<boolean> {
+export async function hasMoment(member: BackedUpMember, end: RestorePoint, clock: Clock): Promise<boolean> {
   if (!(await hasMark(member, end.mark, clock))) return false;
   return end.index === end.mark?.index || (await appliedEntry(member, end.index, clock))?.term === end.term;
 }

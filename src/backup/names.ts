@@ -13,7 +13,7 @@ export interface Mark {
 }
 
 /** A moment of the cluster's history: what it holds is everything up to and including the entry `index` of the log. */
-export interface Moment {
+export interface RestorePoint {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
@@ -37,8 +37,8 @@ export interface GenerationName {
 }
 
 export type ObjectName =
-  | { readonly kind: 'snapshot'; readonly generation: GenerationName; readonly end: Moment }
-  | { readonly kind: 'log'; readonly generation: GenerationName; readonly first: number; readonly end: Moment };
+  | { readonly kind: 'snapshot'; readonly generation: GenerationName; readonly end: RestorePoint }
+  | { readonly kind: 'log'; readonly generation: GenerationName; readonly first: number; readonly end: RestorePoint };
 
 const INDEX_DIGITS = 16;
 const NUMBER_DIGITS = 8;

@@ -2,10 +2,10 @@
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { GenerationAge } from './ages.ts';
-import { lastMoment, newestChain, type Generation } from './catalog.ts';
+import { lastRestorePoint, newestChain, type Generation } from './catalog.ts';
 import { JUMP_TOLERANCE_MS } from './clock-records.ts';
-import { hasMoment, type AppliedMoment, type BackedUpMember } from './member-log.ts';
-import { generationText, type GenerationName, type Moment } from './names.ts';
+import { hasMoment, type AppliedPoint, type BackedUpMember } from './member-log.ts';
+import { generationText, type GenerationName, type RestorePoint } from './names.ts';
 import { StampClock, type Predecessor } from './stamp-clock.ts';
 import { lastTimeMs, timelineOf } from './timeline.ts';
 
@@ -16,7 +16,7 @@ export interface BackupPosition {
   readonly generation: GenerationName;
   readonly stamps: StampClock;
   /** Up to where the backup is written. undefined: a snapshot must come next. */
-  end: Moment | undefined;
+  end: RestorePoint | undefined;
   /** Monotonic time since which no object was stamped with the index of `end`. */
   endSeenMs: number;
   /** The newest snapshot, if the log follows it intact and without a gap. */
@@ -26,7 +26,7 @@ export interface BackupPosition {
   /** The name of the last log object that this member wrote. */
   lastLog?: string;
   /** Set once a later term has begun: the last state of `term`, beyond which this writer must not stamp. */
-  final?: AppliedMoment & Pick<Moment, 'mark'>;
+  final?: AppliedPoint & Pick<RestorePoint, 'mark'>;
 }
 
 export interface BaseSnapshot {
@@ -83,7 +83,7 @@ export class PositionFinder {
   async #ownOf(generations: readonly Generation[]): Promise<Generation | undefined> {
     const { keyId, member, clock } = this.#deps;
     for (const generation of generations.filter(({ name }) => name.key === keyId).reverse()) {
-      const end = lastMoment(generation);
+      const end = lastRestorePoint(generation);
       // After a long pause the log may not reach back to the mark.
       const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
       if (end !== undefined && (isKnown || (await hasMoment(member, end, clock)))) return generation;
@@ -93,7 +93,7 @@ export class PositionFinder {
 
   #resume(generations: readonly Generation[], generation: Generation, term: number): BackupPosition {
     const { member, clock, logger } = this.#deps;
-    const end = lastMoment(generation) as Moment;
+    const end = lastRestorePoint(generation) as RestorePoint;
     logger.info('going on with the backup', { generation: generation.text, from: end.index });
     const number = nextNumber(generations);
     if (generation.name.number < number - 1) {
@@ -129,7 +129,7 @@ export class PositionFinder {
     logger.info('beginning a backup', { generation: generationText(generation) });
     // If an earlier generation ends in the future, a start record makes this one the newer all the same.
     const timeMs = generations.reduce(
-      (latest, before) => Math.max(latest, lastMoment(before)?.timeMs ?? 0, lastTimeMs(timelineOf(before)) ?? 0),
+      (latest, before) => Math.max(latest, lastRestorePoint(before)?.timeMs ?? 0, lastTimeMs(timelineOf(before)) ?? 0),
       0,
     );
     const stamps = new StampClock(clock, member.applied(), { timeMs, earliestMs: timeMs, latestMs: Infinity });

@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../ports/clock.ts';
 import { JUMP_TOLERANCE_MS, type ClockEvent, type ClockRecord, type Stamp } from './clock-records.ts';
-import type { AppliedMoment } from './member-log.ts';
+import type { AppliedPoint } from './member-log.ts';
 
 /** What a new writer knows about the last time in the backup. */
 export interface Predecessor {
@@ -33,7 +33,7 @@ export class StampClock {
   #first: Stamp | undefined;
   #pending: ClockRecord | undefined;
 
-  constructor(clock: Clock, applied: AppliedMoment, predecessor: Predecessor | undefined) {
+  constructor(clock: Clock, applied: AppliedPoint, predecessor: Predecessor | undefined) {
     this.#clock = clock;
     const { wallMs, monotonicMs } = this.#read();
     this.#offsetMs = wallMs - monotonicMs;
@@ -53,7 +53,7 @@ export class StampClock {
   }
 
   /** undefined: a record is pending, perhaps as a result of this call. */
-  stamp(applied: AppliedMoment): Stamp | undefined {
+  stamp(applied: AppliedPoint): Stamp | undefined {
     if (this.#pending !== undefined) return undefined;
     const { wallMs, monotonicMs } = this.#read();
     const stamp = { ...applied, timeMs: wallMs };

@@ -19,7 +19,7 @@ import { Attempts, type RetryState } from './attempts.ts';
 import { clockRecordText } from './clock-records.ts';
 import { BackupLag } from './lag.ts';
 import { batchesOnDisk, type BackedUpMember } from './member-log.ts';
-import { generationText, objectText, type Moment } from './names.ts';
+import { generationText, objectText, type RestorePoint } from './names.ts';
 import { PositionFinder, type BackupPosition } from './position.ts';
 import { RecentEntries } from './recent-entries.ts';
 
@@ -38,7 +38,7 @@ export interface BackupSettings {
   readonly finishMs: number;
 }
 
-export interface BackupWriterParts {
+export interface BackupWriterDeps {
   readonly settings: BackupSettings;
   /** Of the key that the archive writes with, as keyId() has it. */
   readonly keyId: string;
@@ -60,7 +60,7 @@ const STOP_MS = 400;
 const FINISH_RETRY_MS = 200;
 
 export class BackupWriter {
-  readonly #parts: BackupWriterParts;
+  readonly #deps: BackupWriterDeps;
   readonly #recent = new RecentEntries();
   readonly #stopping = new AbortController();
   readonly #lag = new BackupLag();
@@ -88,10 +88,10 @@ export class BackupWriter {
   /** Since the process runs. */
   readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0 };
 
-  constructor(parts: BackupWriterParts) {
-    const { clock, logger, settings, newTag = () => randomBytes(4).toString('hex') } = parts;
-    this.#parts = parts;
-    this.#finder = new PositionFinder({ ...parts, newTag });
+  constructor(deps: BackupWriterDeps) {
+    const { clock, logger, settings, newTag = () => randomBytes(4).toString('hex') } = deps;
+    this.#deps = deps;
+    this.#finder = new PositionFinder({ ...deps, newTag });
     const attempts = new Attempts({
       clock,
       logger,
@@ -121,7 +121,7 @@ export class BackupWriter {
     const last = this.#lastSeen;
     if (position !== undefined && entry.term > position.term && last?.term === position.term) {
       // A term's first entry is empty, so the revision is still that of the term before.
-      const { revision } = this.#parts.member.applied();
+      const { revision } = this.#deps.member.applied();
       const { index, term } = last;
       if (entry.index === index + 1) position.final = { index, term, revision, mark: this.#recent.mark() };
     }
@@ -131,7 +131,7 @@ export class BackupWriter {
 
   /** Writes what is left, if that is quick or has to be waited for. Clients are not served any more. */
   async stop(): Promise<void> {
-    const { archive, clock, member, settings } = this.#parts;
+    const { archive, clock, member, settings } = this.#deps;
     this.#isStopped = true;
     this.#cancelTurn();
     // Where another member leads, it writes the backup.
@@ -158,7 +158,7 @@ export class BackupWriter {
 
   /** The next start may have nothing but the backup. Without a snapshot in its generation, that would be the state before this one. */
   async #finish(): Promise<void> {
-    const { clock, logger, member, settings } = this.#parts;
+    const { clock, logger, member, settings } = this.#deps;
     const { log, snapshot } = this.#tasks;
     if (!this.#isWhole) logger.info('finishing the backup before the server stops', { withinMs: settings.finishMs });
     while (!this.#isWhole && member.isLeading && !this.#stopping.signal.aborted) {
@@ -172,7 +172,7 @@ export class BackupWriter {
   #tellLoss(): void {
     if (this.#isWhole) return;
     const behindSeconds = Math.round(this.behindSeconds);
-    this.#parts.logger.error('the server stops before its backup is finished: without its disk, the rest is lost', {
+    this.#deps.logger.error('the server stops before its backup is finished: without its disk, the rest is lost', {
       behindSeconds,
     });
   }
@@ -184,7 +184,7 @@ export class BackupWriter {
 
   /** For how long committed entries have been missing from what a restore would find, in seconds; 0 on members that do not lead. */
   get behindSeconds(): number {
-    const { clock, member } = this.#parts;
+    const { clock, member } = this.#deps;
     const commitIndex = member.leaderCommitIndex;
     const hasAll =
       this.#isWhole && !this.#isListingIncomplete && (this.#position?.end?.index ?? 0) >= (commitIndex ?? 0);
@@ -200,7 +200,7 @@ export class BackupWriter {
   get #isWhole(): boolean {
     const { base, end } = this.#position ?? {};
     // A disk that lost its last writes, as with --unsafe-no-fsync, is behind the backup.
-    return base !== undefined && end !== undefined && end.index >= this.#parts.member.applied().index;
+    return base !== undefined && end !== undefined && end.index >= this.#deps.member.applied().index;
   }
 
   /** When the state of the newest snapshot was, in seconds since 1970; 0: there is none, or another member writes. */
@@ -209,13 +209,13 @@ export class BackupWriter {
   }
 
   #arm(delayMs: number): void {
-    this.#cancelTurn = this.#parts.clock.after(delayMs, () => {
+    this.#cancelTurn = this.#deps.clock.after(delayMs, () => {
       this.#turn = this.#takeTurn();
     });
   }
 
   async #takeTurn(): Promise<void> {
-    const { clock, settings } = this.#parts;
+    const { clock, settings } = this.#deps;
     const startMs = clock.monotonicMs();
     const isDone = await this.#attempts.run(this.#tasks.log, () => this.#write());
     if (this.#isStopped) return;
@@ -224,7 +224,7 @@ export class BackupWriter {
   }
 
   async #write(): Promise<void> {
-    const { archive, member, clock } = this.#parts;
+    const { archive, member, clock } = this.#deps;
     this.#finder.sample();
     if (member.leaderCommitIndex === undefined) this.#lag.follow();
     else this.#lag.lead(clock.monotonicMs());
@@ -255,9 +255,9 @@ export class BackupWriter {
    * Calls `use` with the applied state and its time, in the same event-loop turn in which it reads them. A clock jump is recorded first. Does
    * nothing if the member's state is of a later term: that term's times come from its own writer's clock alone.
    */
-  async #withMoment(position: BackupPosition, use: (moment: Moment) => Promise<void>): Promise<void> {
+  async #withMoment(position: BackupPosition, use: (moment: RestorePoint) => Promise<void>): Promise<void> {
     for (;;) {
-      const applied = position.final ?? { ...this.#parts.member.applied(), mark: this.#recent.mark() };
+      const applied = position.final ?? { ...this.#deps.member.applied(), mark: this.#recent.mark() };
       if (applied.term !== position.term) return;
       const { index, term, revision, mark = position.end?.mark } = applied;
       const stamp = position.stamps.stamp({ index, term, revision });
@@ -279,21 +279,21 @@ export class BackupWriter {
         ? 'the wall clock jumped: restores to a time around the jump may be refused'
         : "the wall clock disagrees with the backup's last time: check the clocks of all members";
     const [from, to] = [record.previousMs, record.timeMs].map((timeMs) => new Date(timeMs).toISOString());
-    this.#parts.logger.warn(message, { from, to, revision: record.revision });
+    this.#deps.logger.warn(message, { from, to, revision: record.revision });
   }
 
   #writeLog(position: BackupPosition): Promise<void> {
-    const { clock, member } = this.#parts;
+    const { clock, member } = this.#deps;
     return this.#withMoment(position, async (end) => {
       const [startMs, commitIndex = 0] = [clock.monotonicMs(), member.leaderCommitIndex];
-      const after = position.end as Moment;
+      const after = position.end as RestorePoint;
       if (end.index > after.index) await this.#createLog(position, after, end);
       if (position.base !== undefined && !this.#isListingIncomplete) this.#lag.reached(end.index, commitIndex, startMs);
     });
   }
 
-  async #createLog(position: BackupPosition, after: Moment, end: Moment): Promise<void> {
-    const { clock, logger } = this.#parts;
+  async #createLog(position: BackupPosition, after: RestorePoint, end: RestorePoint): Promise<void> {
+    const { clock, logger } = this.#deps;
     const startMs = clock.monotonicMs();
     // In the same turn as the moment is taken: what is applied later is in the next object.
     const content = this.#recent.take(after.index, end.index)?.finish(end.timeMs) ?? this.#contentOnDisk(after, end);
@@ -315,8 +315,8 @@ export class BackupWriter {
   }
 
   /** undefined where the log on the disk begins later by now. */
-  #contentOnDisk({ index }: Moment, end: Moment): AsyncIterable<Uint8Array> | undefined {
-    const { member, clock } = this.#parts;
+  #contentOnDisk({ index }: RestorePoint, end: RestorePoint): AsyncIterable<Uint8Array> | undefined {
+    const { member, clock } = this.#deps;
     let reader: EntryReader;
     try {
       reader = member.readLog(index);
@@ -329,7 +329,7 @@ export class BackupWriter {
   /** What makes room comes first. What only lowers the number of objects takes some for a while, so it comes last, when nothing else fails. */
   async #doChores(position: BackupPosition): Promise<void> {
     const { log, removal, snapshot, merge, idle } = this.#tasks;
-    const { clock, settings } = this.#parts;
+    const { clock, settings } = this.#deps;
     const { mergeMs } = settings;
     await this.#whenDue(removal, mergeMs, () => this.#removeOld(position));
     if (this.#isListingIncomplete) removal.dueMs = Math.min(removal.dueMs, clock.monotonicMs() + RELIST_MS);
@@ -351,7 +351,7 @@ export class BackupWriter {
   }
 
   #isSnapshotDue({ base, end, logBytes }: BackupPosition): boolean {
-    const { clock, settings } = this.#parts;
+    const { clock, settings } = this.#deps;
     if (base === undefined || end === undefined) return true;
     if (logBytes === 0) return false;
     const ageMs = Math.max(clock.wallMs() - base.timeMs, clock.monotonicMs() - base.monotonicMs);
@@ -371,8 +371,8 @@ export class BackupWriter {
     return this.#snapshot;
   }
 
-  async #createSnapshot(position: BackupPosition, end: Moment): Promise<void> {
-    const { member, clock, logger } = this.#parts;
+  async #createSnapshot(position: BackupPosition, end: RestorePoint): Promise<void> {
+    const { member, clock, logger } = this.#deps;
     // The database has moved on to a later term.
     if (position.final !== undefined) return;
     const monotonicMs = clock.monotonicMs();
@@ -414,7 +414,7 @@ export class BackupWriter {
   }
 
   async #removeOld(position: BackupPosition): Promise<void> {
-    const { archive, clock, settings, logger } = this.#parts;
+    const { archive, clock, settings, logger } = this.#deps;
     const { keepMs, keepSnapshots } = settings;
     const { generation, base, end, endSeenMs, lastLog } = position;
     const writtenTo = base === undefined ? 0 : (end?.index ?? 0);
@@ -438,7 +438,7 @@ export class BackupWriter {
   }
 
   #noteListing(unlisted: string | undefined): void {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     if (unlisted !== undefined) this.totals.failures++;
     if (this.#isListingIncomplete === (unlisted !== undefined)) return;
     this.#isListingIncomplete = unlisted !== undefined;
@@ -451,7 +451,7 @@ export class BackupWriter {
   }
 
   async #merge(position: BackupPosition): Promise<void> {
-    const { archive, clock, settings, logger } = this.#parts;
+    const { archive, clock, settings, logger } = this.#deps;
     const generation = generationText(position.generation);
     const rules = {
       periodMs: settings.mergeMs,
@@ -475,7 +475,7 @@ export class BackupWriter {
 
   /** Resolves to the size of the object. */
   async #create(name: string, content: Content): Promise<number> {
-    const { archive, clock } = this.#parts;
+    const { archive, clock } = this.#deps;
     const bytes = await archive.write(name, content, this.#stopping.signal);
     this.totals.bytes += bytes;
     this.#stampedMs = clock.monotonicMs();

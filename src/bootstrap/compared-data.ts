@@ -9,12 +9,12 @@ import { utf8Encode } from '../base/utf8.ts';
 import { decodeConfChange, decodeEntry, EntryType } from '../gen/raftpb.ts';
 import type { File, FileSystem } from '../ports/file-system.ts';
 import type { Server } from '../server/core.ts';
-import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
-import { handOver, type LeadershipParts } from '../server/api/leadership.ts';
+import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
+import { handOver, type LeadershipDeps } from '../server/api/leadership.ts';
 import { RecordType } from '../storage/wal/format.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { SegmentReader } from '../storage/wal/segment-reader.ts';
-import { readWhole, removeIfThere, writeWhole } from '../storage/atomic-files.ts';
+import { readFileBytes, removeIfThere, writeFileAtomic } from '../storage/atomic-files.ts';
 
 const AGAIN_MS = 2000;
 
@@ -23,16 +23,16 @@ export type Compared = 'whole' | 'lacking';
 
 type ComparedServer = Pick<Server, 'calls' | 'cluster' | 'core' | 'memberId' | 'store'>;
 
-export interface ComparedPlace {
+export interface ComparisonPaths {
   readonly files: FileSystem;
   readonly dataDir: string;
   readonly walDir: string;
 }
 
-export function comparedBefore({ files, dataDir }: ComparedPlace): Compared | undefined {
+export function comparedBefore({ files, dataDir }: ComparisonPaths): Compared | undefined {
   const path = pathIn(dataDir);
   if (!files.exists(path)) return undefined;
-  return Buffer.from(readWhole(files, path)).toString() === 'lacking' ? 'lacking' : 'whole';
+  return Buffer.from(readFileBytes(files, path)).toString() === 'lacking' ? 'lacking' : 'whole';
 }
 
 /** The operator has decided that these data are the cluster's. */
@@ -41,7 +41,7 @@ export function forgetComparison(files: FileSystem, dataDir: string): void {
 }
 
 /** Whether the log begins with the founding of a cluster, by others than this member. */
-export function joinedByLog({ files, walDir }: ComparedPlace, memberId: bigint): boolean {
+export function joinedByLog({ files, walDir }: ComparisonPaths, memberId: bigint): boolean {
   const [oldest, ...later] = listSegments(files, walDir);
   if (oldest?.index !== 0) return false;
   const path = `${walDir}/${oldest.name}`;
@@ -49,15 +49,15 @@ export function joinedByLog({ files, walDir }: ComparedPlace, memberId: bigint):
   if (file === undefined) return false;
   try {
     const reader = new SegmentReader(file, path, later.length === 0, undefined);
-    let founders = 0;
+    let initialCluster = 0;
     while (reader.next() === 'record') {
       if (reader.type !== RecordType.entry) continue;
       const { type, term, data } = decodeEntry(reader.data);
-      if (term !== FOUNDING_TERM || type !== EntryType.EntryConfChange) break;
+      if (term !== BOOTSTRAP_TERM || type !== EntryType.EntryConfChange) break;
       if (decodeConfChange(data).nodeId === memberId) return false;
-      founders++;
+      initialCluster++;
     }
-    return founders > 0;
+    return initialCluster > 0;
   } finally {
     file.close();
   }
@@ -75,8 +75,8 @@ function openUnlessGone(files: FileSystem, path: string): File | undefined {
 
 /** Goes on until a majority has answered; `neverLead` is called where this member turns out to lack data. */
 export async function compareOnce(
-  server: ComparedServer & LeadershipParts,
-  place: ComparedPlace,
+  server: ComparedServer & LeadershipDeps,
+  place: ComparisonPaths,
   isStopped: () => boolean,
   neverLead: () => void,
 ): Promise<void> {
@@ -90,7 +90,7 @@ export async function compareOnce(
     await pause();
   }
   if (isStopped()) return;
-  writeWhole(place.files, pathIn(place.dataDir), utf8Encode(found));
+  writeFileAtomic(place.files, pathIn(place.dataDir), utf8Encode(found));
   if (found === 'whole') return;
   neverLead();
   logger.error(LACKING, { member: memberId.toString(16) });

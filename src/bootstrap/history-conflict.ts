@@ -14,7 +14,7 @@ import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { HistoryConflict } from '../server/peers/history-guard.ts';
 import { historyMark } from '../storage/history-marks.ts';
-import { readWhole, writeWhole } from '../storage/atomic-files.ts';
+import { readFileBytes, writeFileAtomic } from '../storage/atomic-files.ts';
 
 type Directories = Pick<ServerConfig, 'dataDir' | 'walDir'>;
 
@@ -29,7 +29,7 @@ export interface ConflictDeps {
 export function refuseDiverged(files: FileSystem, config: Directories): void {
   const path = historyMark(config.dataDir, 'diverged');
   if (!files.exists(path)) return;
-  throw divergedError(config, Buffer.from(readWhole(files, path)).toString().trim());
+  throw divergedError(config, Buffer.from(readFileBytes(files, path)).toString().trim());
 }
 
 /** Returns the error to stop with, or undefined if the member keeps serving. */
@@ -48,7 +48,7 @@ export function handleConflict(
   // The peer chose its URLs, and the text reaches terminals.
   const text = `peer ${peer} at ${JSON.stringify(peerURLs.join())} has the same cluster ID, but ${reason}`;
   try {
-    writeWhole(files, historyMark(config.dataDir, 'diverged'), utf8Encode(`${text}\n`));
+    writeFileAtomic(files, historyMark(config.dataDir, 'diverged'), utf8Encode(`${text}\n`));
   } catch (error) {
     logger.error('cannot record the conflicting history: do not restart this member', { error });
   }

@@ -12,7 +12,7 @@ import { sha1 } from '../platform/sha1.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { InitialMember } from '../server/raft/bootstrap.ts';
 
-export interface Founders {
+export interface InitialCluster {
   /** This member among them. */
   readonly members: readonly InitialMember[];
   /** Goes into their ids. */
@@ -20,9 +20,9 @@ export interface Founders {
 }
 
 /** Rejects with an Error of one line. */
-export type FindFounders = () => Promise<Founders>;
+export type FindInitialCluster = () => Promise<InitialCluster>;
 
-export interface FounderParts {
+export interface InitialClusterDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
   /** Resolves host names. Default: the system's resolver. */
@@ -30,42 +30,51 @@ export interface FounderParts {
 }
 
 /** What the options list, unchecked. */
-export function listedFounders({ initialCluster, initialClusterToken }: ServerConfig): Founders {
+export function listedInitialCluster({ initialCluster, initialClusterToken }: ServerConfig): InitialCluster {
   return { members: initialCluster, token: initialClusterToken };
 }
 
 /** What is needed for it is loaded when it is. */
-export async function findFounders(config: ServerConfig, parts: FounderParts): Promise<Founders> {
+export async function findInitialCluster(config: ServerConfig, deps: InitialClusterDeps): Promise<InitialCluster> {
   const { discovery } = config;
-  if (discovery?.kind === 'registry') return fromRegistry(config, discovery, parts);
-  const founders = discovery === undefined ? listedFounders(config) : await fromSrv(config, discovery, parts);
-  await matchOwnEntry(config, founders, parts);
-  return founders;
+  if (discovery?.kind === 'registry') return fromRegistry(config, discovery, deps);
+  const initialCluster =
+    discovery === undefined ? listedInitialCluster(config) : await fromSrv(config, discovery, deps);
+  await matchOwnEntry(config, initialCluster, deps);
+  return initialCluster;
 }
 
-async function nameService({ names }: FounderParts): Promise<NameService> {
+async function nameService({ names }: InitialClusterDeps): Promise<NameService> {
   return names ?? new (await import('../discovery/system-name-service.ts')).SystemNameService();
 }
 
-async function matchOwnEntry(config: ServerConfig, { members }: Founders, parts: FounderParts): Promise<void> {
+async function matchOwnEntry(
+  config: ServerConfig,
+  { members }: InitialCluster,
+  deps: InitialClusterDeps,
+): Promise<void> {
   // Who joins has told the cluster its URLs before.
   if (config.initialClusterState === 'existing') return;
   const advertised = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const listed = members.find(({ name }) => name === config.name)?.peerURLs ?? [];
   if (listed.join() === advertised.join()) return;
-  await checkAdvertised(config.name, listed, advertised, { clock: parts.clock, names: await nameService(parts) });
+  await checkAdvertised(config.name, listed, advertised, { clock: deps.clock, names: await nameService(deps) });
 }
 
-async function fromSrv(config: ServerConfig, discovery: SrvDiscovery, parts: FounderParts): Promise<Founders> {
+async function fromSrv(
+  config: ServerConfig,
+  discovery: SrvDiscovery,
+  deps: InitialClusterDeps,
+): Promise<InitialCluster> {
   const { clusterFromSrv } = await import('../discovery/srv-cluster.ts');
   const query = {
     ...discovery,
     memberName: config.name,
     advertised: config.initialAdvertisePeerUrls.filter((url) => url.kind === 'tcp'),
   };
-  const logger = parts.logger.child('discovery');
+  const logger = deps.logger.child('discovery');
   try {
-    const text = await clusterFromSrv(query, await nameService(parts), logger);
+    const text = await clusterFromSrv(query, await nameService(deps), logger);
     for (const node of text.split(',')) logger.info('got bootstrap from DNS for etcd-server', { node });
     return { members: parseInitialCluster(text), token: config.initialClusterToken };
   } catch (error) {
@@ -76,22 +85,22 @@ async function fromSrv(config: ServerConfig, discovery: SrvDiscovery, parts: Fou
 async function fromRegistry(
   config: ServerConfig,
   discovery: RegistryDiscovery,
-  parts: FounderParts,
-): Promise<Founders> {
+  deps: InitialClusterDeps,
+): Promise<InitialCluster> {
   if (config.initialClusterState === 'existing') {
     throw new Error('discovery URL should not be set when joining existing initial cluster');
   }
   const { token } = discovery;
   const { joinThroughRegistry } = await import('../discovery/registry.ts');
   const { GrpcRegistryClient } = await import('../discovery/grpc-registry-client.ts');
-  const logger = parts.logger.child('discovery');
+  const logger = deps.logger.child('discovery');
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const id = memberId(sha1, peerURLs, token);
   const entry = peerURLs.map((url) => `${config.name}=${url}`).join(',');
   logger.info('Bootstrapping cluster using v3 discovery.', { 'discovery-endpoints': discovery.endpoints });
   try {
     const client = new GrpcRegistryClient(discovery);
-    const text = await joinThroughRegistry({ token, id, entry }, { client, clock: parts.clock, logger }).finally(() =>
+    const text = await joinThroughRegistry({ token, id, entry }, { client, clock: deps.clock, logger }).finally(() =>
       client.close(),
     );
     logger.info('discovery joined cluster successfully', { cluster: text });

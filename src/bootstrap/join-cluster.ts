@@ -10,10 +10,10 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import type { InitialMember } from '../server/raft/bootstrap.ts';
-import { EarlierLife } from '../server/peers/earlier-life.ts';
+import { DataLossCheck } from '../server/peers/data-loss-check.ts';
 import { newest, roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerMembers } from '../server/peers/peer-transport.ts';
-import type { Founders } from './initial-members.ts';
+import type { InitialCluster } from './initial-members.ts';
 
 /** Under write load a follower is often a few entries behind for a moment, so the first retries come quickly. */
 const RETRY_MS_MIN = 5;
@@ -36,8 +36,12 @@ export interface PreparedJoin extends FoundCluster {
 }
 
 /** Rejects with an Error of one line. Waits for as long as it cannot be decided whether this member has run before. */
-export async function prepareJoin(config: ServerConfig, founders: Founders, deps: JoinDeps): Promise<PreparedJoin> {
-  const { found, responses } = await findCluster(config, founders, deps.calls);
+export async function prepareJoin(
+  config: ServerConfig,
+  initialCluster: InitialCluster,
+  deps: JoinDeps,
+): Promise<PreparedJoin> {
+  const { found, responses } = await findCluster(config, initialCluster, deps.calls);
   const { members, self } = found;
   await checkVersions(
     members.filter(({ id }) => id !== self.id),
@@ -47,21 +51,21 @@ export async function prepareJoin(config: ServerConfig, founders: Founders, deps
   if (learners > config.learnersMax) throw new Error(`too many learner members in cluster: ${learners}`);
   // An initial member began with a log. Any other member publishes its client URLs when it first runs.
   const hasRun =
-    self.id === memberId(sha1, self.peerURLs, founders.token) ||
+    self.id === memberId(sha1, self.peerURLs, initialCluster.token) ||
     responses.flatMap((each) => each.members).some(({ id, clientURLs }) => id === self.id && clientURLs.length > 0);
   if (hasRun) return { ...found, rejoining: { isCertain: true, ...roleOf(self, responses) } };
-  const check = new EarlierLife({ memberId: self.id, calls: deps.calls, clock: deps.clock, joined: found });
+  const check = new DataLossCheck({ memberId: self.id, calls: deps.calls, clock: deps.clock, joined: found });
   const isNew = await isConfirmedNew(check, found, deps);
-  if (isNew === undefined) return prepareJoin(config, founders, deps);
+  if (isNew === undefined) return prepareJoin(config, initialCluster, deps);
   return { ...found, rejoining: { isCertain: !isNew, ...roleOf(self, [...responses, ...check.responses]) } };
 }
 
 /**
- * A lagging member may not know that this one has run, so enough voters must confirm that it has not (earlier-life.ts).
+ * A lagging member may not know that this one has run, so enough voters must confirm that it has not (data-loss-check.ts).
  * Resolves with false as soon as one of them knows better, and with undefined if none of them lists this ID any more.
  */
 async function isConfirmedNew(
-  check: EarlierLife,
+  check: DataLossCheck,
   { members, self }: FoundCluster,
   { clock, logger }: JoinDeps,
 ): Promise<boolean | undefined> {
@@ -91,10 +95,10 @@ async function isConfirmedNew(
  */
 async function findCluster(
   { name }: ServerConfig,
-  founders: Founders,
+  initialCluster: InitialCluster,
   calls: PeerCalls,
 ): Promise<{ readonly found: FoundCluster; readonly responses: readonly PeerMembers[] }> {
-  const urls = founders.members.filter((member) => member.name !== name).flatMap(({ peerURLs }) => [...peerURLs]);
+  const urls = initialCluster.members.filter((member) => member.name !== name).flatMap(({ peerURLs }) => [...peerURLs]);
   if (urls.length === 0) throw new Error('--initial-cluster-state=existing: --initial-cluster names no other member');
   const outcomes = await Promise.allSettled(urls.map((url) => calls.members([url])));
   const responses = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
@@ -102,7 +106,7 @@ async function findCluster(
   let mismatch: unknown;
   for (const response of responses.filter(({ members }) => members.length > 0)) {
     try {
-      matching.push({ ...response, self: matchMembers(founders.members, response.members, name) });
+      matching.push({ ...response, self: matchMembers(initialCluster.members, response.members, name) });
     } catch (error) {
       mismatch ??= error;
     }

@@ -10,7 +10,7 @@ import type { Logger } from '../ports/logger.ts';
 import { WriteProgress } from '../server/disk/write-progress.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import type { Readers } from '../server/state/readers.ts';
-import type { LookAtVolume } from '../ports/volume.ts';
+import type { StatVolume } from '../ports/volume.ts';
 import { DirectoryInUseError, DirectoryLock } from '../storage/directory-lock.ts';
 import type { WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -20,7 +20,7 @@ import { defragAtStart } from './defrag-at-start.ts';
 import { keepEtcdOut } from '../migrate/etcd-aside.ts';
 import { mayForce, noteForced } from './forced-start.ts';
 import { checkIdentity, hasEtcdData } from '../migrate/foreign-data.ts';
-import { listedFounders, type FindFounders } from './initial-members.ts';
+import { listedInitialCluster, type FindInitialCluster } from './initial-members.ts';
 import { refuseDiverged } from './history-conflict.ts';
 import { importHere, type ImportDatabase } from '../migrate/import-database.ts';
 import { openLogAtSnapshot } from './awaited-snapshot.ts';
@@ -30,7 +30,7 @@ import {
   incomingMembers,
   incomingMetadata,
   removeLeftovers,
-  type IncomingParts,
+  type IncomingDeps,
 } from '../snapshot/incoming-snapshot.ts';
 import { refuseLostDatabase } from './lost-database.ts';
 import { markTaken, openLog, type OpenedLog } from './open-log.ts';
@@ -70,14 +70,14 @@ export interface Platform {
   /** Makes a database of one of etcd's, off this thread; without, it is made here. */
   readonly importDatabase?: ImportDatabase | undefined;
   /** Tells how much room the volume of a directory has. Default: nobody looks. */
-  readonly volume?: ((dir: string) => ReturnType<LookAtVolume>) | undefined;
+  readonly volume?: ((dir: string) => ReturnType<StatVolume>) | undefined;
   /** About how much of the log is kept in memory. Default: 16 MiB. */
   readonly logMemoryBytes?: number | undefined;
   /** Settings of the log that no flag sets; tests use them. */
   readonly wal?: (Pick<WalOptions, 'segmentBytes' | 'fillAhead'> & { readonly inlineSync?: boolean }) | undefined;
 }
 
-export interface StateParts {
+export interface StateDeps {
   readonly config: ServerConfig;
   readonly platform: Platform;
   readonly clock: Clock;
@@ -87,23 +87,23 @@ export interface StateParts {
   readonly onDiskFull?: (() => void) | undefined;
   readonly network: PeerNetwork;
   /** A leader's snapshot that is stored takes the place of the database before anything else, not while the member runs. */
-  readonly takeOverAtOnce?: boolean | undefined;
+  readonly installAtOnce?: boolean | undefined;
   /** Asked when there is no log yet; without, it is as the configuration lists them. */
-  readonly findFounders?: FindFounders | undefined;
+  readonly findInitialCluster?: FindInitialCluster | undefined;
 }
 
 /** Opens the data directory, or makes it. Throws an Error with one clear line when it cannot be used. */
-export async function openMemberState(parts: StateParts): Promise<MemberState> {
-  const { config, platform } = parts;
+export async function openMemberState(deps: StateDeps): Promise<MemberState> {
+  const { config, platform } = deps;
   const memberDir = join(config.dataDir, 'member');
   const databaseDir = join(memberDir, 'snap');
   const dirs = [config.dataDir, memberDir, databaseDir];
   const traces = new StartTraces(platform.files, dirs, config.walDir);
   for (const dir of dirs) platform.files.makeDir(dir, DIR_MODE);
-  const lock = await lockWhenFree(parts, memberDir);
+  const lock = await lockWhenFree(deps, memberDir);
   const opening: Opening = { databaseDir, lock, isRefusable: true, close: () => {} };
   try {
-    return await openLocked(parts, opening);
+    return await openLocked(deps, opening);
   } catch (error) {
     opening.close();
     if (opening.isRefusable) traces.remove();
@@ -123,10 +123,7 @@ interface Opening {
 }
 
 /** A process that still ends, in a container that is being replaced for instance, has the directory until it is gone. */
-async function lockWhenFree(
-  { config, platform, clock, logger }: StateParts,
-  memberDir: string,
-): Promise<DirectoryLock> {
+async function lockWhenFree({ config, platform, clock, logger }: StateDeps, memberDir: string): Promise<DirectoryLock> {
   const { files, flockHolder } = platform;
   for (let isFirst = true; ; isFirst = false) {
     try {
@@ -139,11 +136,11 @@ async function lockWhenFree(
   }
 }
 
-async function openLocked(parts: StateParts, opening: Opening): Promise<MemberState> {
+async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberState> {
   const { databaseDir, lock } = opening;
-  const { config, platform, clock, logger, walMetrics, network } = parts;
+  const { config, platform, clock, logger, walMetrics, network } = deps;
   refuseDiverged(platform.files, config);
-  const backend = await openDatabase(parts, databaseDir);
+  const backend = await openDatabase(deps, databaseDir);
   opening.close = () => backend.close();
   const walProgress = new WriteProgress();
   const buffer = new WriteBuffer(backend);
@@ -166,14 +163,14 @@ async function openLocked(parts: StateParts, opening: Opening): Promise<MemberSt
     metrics: walMetrics,
     filesMax: config.walFilesMax,
     progress: walProgress,
-    onDiskFull: parts.onDiskFull,
+    onDiskFull: deps.onDiskFull,
   };
   const applied = readApplied(buffer);
   const machines = readStateMachines(buffer, config);
   const problem = tooOldFor(machines.cluster.version, ETCD_COMPAT_VERSION);
   if (problem !== undefined) throw new Error(problem);
-  const awaited = await storedSnapshot(parts, databaseDir, walOptions, applied);
-  const founders = parts.findFounders ?? (() => Promise.resolve(listedFounders(config)));
+  const awaited = await storedSnapshot(deps, databaseDir, walOptions, applied);
+  const initialCluster = deps.findInitialCluster ?? (() => Promise.resolve(listedInitialCluster(config)));
   const force = {
     files: platform.files,
     dir: dirname(databaseDir),
@@ -183,11 +180,13 @@ async function openLocked(parts: StateParts, opening: Opening): Promise<MemberSt
   };
   const opened =
     awaited === undefined
-      ? await openLog(walOptions, config, applied, network, founders, (self, entries) => mayForce(force, self, entries))
+      ? await openLog(walOptions, config, applied, network, initialCluster, (self, entries) =>
+          mayForce(force, self, entries),
+        )
       : await openLogAtSnapshot(
           walOptions,
           awaited,
-          incomingMembers({ files: platform.files, dir: databaseDir, open: importMeans(platform).open }, awaited),
+          incomingMembers({ files: platform.files, dir: databaseDir, open: importTools(platform).open }, awaited),
           logMemoryBytes(platform),
         );
   noteForced(force, config.forceNewCluster);
@@ -197,27 +196,27 @@ async function openLocked(parts: StateParts, opening: Opening): Promise<MemberSt
   return { ...opened, ...machines, unlock, backend, buffer, applied, awaited, rejoining, walProgress, databaseDir };
 }
 
-async function openDatabase(parts: StateParts, dir: string): Promise<StoredBackend> {
-  const { config, platform, logger, clock } = parts;
+async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend> {
+  const { config, platform, logger, clock } = deps;
   const { files, openBackend } = platform;
   const path = join(dir, 'quorate.mdb');
   if (hasEtcdData(files, dir, path)) {
-    const { takeEtcdData } = await import('../migrate/etcd-data.ts');
+    const { migrateEtcdData } = await import('../migrate/etcd-data.ts');
     const monotonicMs = (): number => clock.monotonicMs();
-    const { open, importDatabase } = importMeans(platform);
+    const { open, importDatabase } = importTools(platform);
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
-    await takeEtcdData({ config, files, dir, logger, monotonicMs, pause, openBackend: open, importDatabase });
+    await migrateEtcdData({ config, files, dir, logger, monotonicMs, pause, openBackend: open, importDatabase });
   }
   const stored = incomingMetadata(files, dir);
   // A log that is about to become that of this member alone needs the newest state there is, at once.
-  if (stored !== undefined && (config.forceNewCluster || parts.takeOverAtOnce === true))
-    await takeOverNow(parts, dir, path, stored);
+  if (stored !== undefined && (config.forceNewCluster || deps.installAtOnce === true))
+    await installNow(deps, dir, path, stored);
   if (stored === undefined && !files.exists(path)) refuseLostDatabase(files, config);
   return openBackend(path, config.unsafeNoFsync);
 }
 
-async function takeOverNow(
-  { platform, clock }: StateParts,
+async function installNow(
+  { platform, clock }: StateDeps,
   dir: string,
   path: string,
   stored: SnapshotMetadata,
@@ -225,7 +224,7 @@ async function takeOverNow(
   const { files } = platform;
   for (const name of files.list(dir)) if (name.startsWith('quorate.mdb')) files.remove(join(dir, name));
   // The database before must not come back once the snapshot is gone: this makes the removal durable, too.
-  await importIncoming({ files, dir, clock, ...importMeans(platform) }, stored, path);
+  await importIncoming({ files, dir, clock, ...importTools(platform) }, stored, path);
 }
 
 export function logMemoryBytes(platform: Platform): number {
@@ -233,14 +232,14 @@ export function logMemoryBytes(platform: Platform): number {
 }
 
 /** How to make a database of one of etcd's. */
-export function importMeans(platform: Platform): Pick<IncomingParts, 'open' | 'importDatabase'> {
+export function importTools(platform: Platform): Pick<IncomingDeps, 'open' | 'importDatabase'> {
   const open = (path: string): StoredBackend => platform.openBackend(path, false);
   return { open, importDatabase: platform.importDatabase ?? importHere(platform.files, open) };
 }
 
 /** The snapshot that came in before the last end, if the database is behind it. */
 async function storedSnapshot(
-  { platform }: StateParts,
+  { platform }: StateDeps,
   dir: string,
   walOptions: WalOptions,
   applied: AppliedState,

@@ -7,13 +7,13 @@ import type { Clock } from '../ports/clock.ts';
 import type { LogPosition } from '../raft/types.ts';
 import { bootstrap, type Bootstrap } from '../server/raft/bootstrap.ts';
 import type { DurableLog } from '../server/raft/durable-log.ts';
-import { EarlierLife } from '../server/peers/earlier-life.ts';
+import { DataLossCheck } from '../server/peers/data-loss-check.ts';
 import { forceNewCluster } from '../server/raft/forced-cluster.ts';
 import type { PeerCalls, PeerNetwork } from '../server/peers/peer-transport.ts';
 import { keepHistory } from '../storage/history-marks.ts';
 import { createWal, openWal, walExists } from '../storage/wal/open.ts';
 import { forgetComparison } from './compared-data.ts';
-import type { Founders, FindFounders } from './initial-members.ts';
+import type { InitialCluster, FindInitialCluster } from './initial-members.ts';
 import { prepareJoin } from './join-cluster.ts';
 import { lostDatabase } from './lost-database.ts';
 import { markRejoining, rejoiningMark, removeRejoiningMark } from './rejoining-mark.ts';
@@ -45,16 +45,16 @@ export async function openLog(
   config: ServerConfig,
   applied: AppliedState,
   network: PeerNetwork,
-  findFounders: FindFounders,
+  findInitialCluster: FindInitialCluster,
   mayForce: (self: bigint, entries: readonly Entry[]) => Promise<boolean>,
 ): Promise<OpenedLog> {
   const appliedIndex = applied.index;
   if (!walExists(options)) {
     if (appliedIndex > 0)
       throw new Error(`the database in ${config.dataDir} is there, but its WAL in ${options.dir} is not`);
-    return beginLog(options, config, await findFounders(), network);
+    return beginLog(options, config, await findInitialCluster(), network);
   }
-  const first = appliedIndex === 0 ? await unwrittenFounding(options, config, findFounders) : undefined;
+  const first = appliedIndex === 0 ? await unwrittenFounding(options, config, findInitialCluster) : undefined;
   const catchupEntries = isAlone(applied.confState) ? 1 : config.snapshotCatchupEntries;
   const opened = reopenLog(options, config, appliedIndex, catchupEntries);
   const { log, hardState, entries } = opened;
@@ -80,13 +80,13 @@ export async function openLog(
 async function unwrittenFounding(
   { fs, dir }: WalOptions,
   config: ServerConfig,
-  findFounders: FindFounders,
+  findInitialCluster: FindInitialCluster,
 ): Promise<Bootstrap | undefined> {
   const mayFound = config.initialClusterState === 'new' && rejoiningMark(fs, config.dataDir) === undefined;
   if (!mayFound || listSegments(fs, dir).length > 1) return undefined;
   const { entries, hardState, lastIndex, metadata } = readWal(fs, dir, 0);
   if (entries.length > 0 || lastIndex > 0 || hardState.term > 0) return undefined;
-  const first = bootstrapOf(config, await findFounders());
+  const first = bootstrapOf(config, await findInitialCluster());
   if (first.self.id === metadata.nodeID && first.clusterId === metadata.clusterID) return first;
   throw new Error(`the WAL in ${dir} was begun with other flags, and never used: remove it`);
 }
@@ -169,14 +169,14 @@ function reopenLog(
 async function beginLog(
   options: WalOptions,
   config: ServerConfig,
-  founders: Founders,
+  initialCluster: InitialCluster,
   network: PeerNetwork,
 ): Promise<OpenedLog> {
   const calls = network.calls(undefined);
   try {
     return config.initialClusterState === 'existing'
-      ? await joinCluster(options, config, founders, calls)
-      : await foundCluster(options, config, founders, calls);
+      ? await joinCluster(options, config, initialCluster, calls)
+      : await foundCluster(options, config, initialCluster, calls);
   } finally {
     calls.close();
   }
@@ -185,15 +185,15 @@ async function beginLog(
 async function foundCluster(
   options: WalOptions,
   config: ServerConfig,
-  founders: Founders,
+  initialCluster: InitialCluster,
   calls: PeerCalls,
 ): Promise<OpenedLog> {
-  const first = bootstrapOf(config, founders);
+  const first = bootstrapOf(config, initialCluster);
   await refuseSecondFounding(first, calls, options.clock);
   return writeFirst(createWal(options, { nodeID: first.self.id, clusterID: first.clusterId }), first);
 }
 
-function bootstrapOf({ name }: ServerConfig, { members, token }: Founders): Bootstrap {
+function bootstrapOf({ name }: ServerConfig, { members, token }: InitialCluster): Bootstrap {
   return bootstrap(sha1, members, token, name);
 }
 
@@ -208,7 +208,7 @@ async function writeFirst(log: DurableLog, first: Bootstrap): Promise<OpenedLog>
 async function refuseSecondFounding({ self, members }: Bootstrap, calls: PeerCalls, clock: Clock): Promise<void> {
   const others = new Map(members.filter(({ id }) => id !== self.id).map(({ id, peerURLs }) => [id, peerURLs]));
   if (others.size === 0) return;
-  if ((await new EarlierLife({ memberId: self.id, calls, clock }).look(others)) !== 'known') return;
+  if ((await new DataLossCheck({ memberId: self.id, calls, clock }).look(others)) !== 'known') return;
   throw new Error(`member ${self.id.toString(16)} has already been bootstrapped`);
 }
 
@@ -216,11 +216,11 @@ async function refuseSecondFounding({ self, members }: Bootstrap, calls: PeerCal
 async function joinCluster(
   options: WalOptions,
   config: ServerConfig,
-  founders: Founders,
+  initialCluster: InitialCluster,
   calls: PeerCalls,
 ): Promise<OpenedLog> {
   const { clock, logger } = options;
-  const { clusterId, members, self, rejoining } = await prepareJoin(config, founders, { calls, clock, logger });
+  const { clusterId, members, self, rejoining } = await prepareJoin(config, initialCluster, { calls, clock, logger });
   removeRejoiningMark(options.fs, config.dataDir);
   if (rejoining.isCertain) {
     logger.warn('the cluster knows this member with data: it does not vote until it has caught up', {

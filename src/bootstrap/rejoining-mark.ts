@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { utf8Encode } from '../base/utf8.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
-import { readWhole, writeWhole } from '../storage/atomic-files.ts';
+import { readFileBytes, writeFileAtomic } from '../storage/atomic-files.ts';
 
 function pathIn(dataDir: string): string {
   return join(dataDir, 'member', 'rejoining');
@@ -22,19 +22,19 @@ const ROLLED_BACK = /^rolled back in term (\d+)$/;
 export function markRejoining(files: FileSystem, dataDir: string, rejoining: RejoiningOptions): void {
   const { isCertain, isLearner, otherOfTwo } = rejoining;
   const text = isLearner ? LEARNER : otherOfTwo === undefined ? VOTER : `${OTHER_OF_TWO}${otherOfTwo.toString(16)}`;
-  writeWhole(files, pathIn(dataDir), utf8Encode(isCertain ? text : `${NEW}${text}`));
+  writeFileAtomic(files, pathIn(dataDir), utf8Encode(isCertain ? text : `${NEW}${text}`));
 }
 
 /** Durable when it returns. Earlier releases read this text as a voter that has lost its log, which is safe. */
 export function markRolledBack(files: FileSystem, dataDir: string, term: number): void {
-  writeWhole(files, pathIn(dataDir), utf8Encode(`rolled back in term ${term}`));
+  writeFileAtomic(files, pathIn(dataDir), utf8Encode(`rolled back in term ${term}`));
 }
 
 /** Earlier releases wrote how many vote, not who the other one of two is: then this member votes for nobody. */
 export function rejoiningMark(files: FileSystem, dataDir: string): RejoiningOptions | undefined {
   const path = pathIn(dataDir);
   if (!files.exists(path)) return undefined;
-  const content = Buffer.from(readWhole(files, path)).toString();
+  const content = Buffer.from(readFileBytes(files, path)).toString();
   const [, term] = ROLLED_BACK.exec(content) ?? [];
   if (term !== undefined)
     return { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: Number(term) };

@@ -1,7 +1,7 @@
 /** The files in `member` that say how its data relates to a backup. docs/restore-at-start.md describes them. */
 import type { Superseded } from '../backup/lineage.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import { readWhole, writeWhole } from '../storage/atomic-files.ts';
+import { readFileBytes, writeFileAtomic } from '../storage/atomic-files.ts';
 
 /** Created atomically with the data of an automatic restore, and never removed. */
 export const AUTOMATIC_RESTORE = 'automatic-restore';
@@ -23,7 +23,7 @@ export function encodeSuperseded(generations: SupersededRecord): string {
 }
 
 export function writeSuperseded({ files, dir }: MemberDir, generations: SupersededRecord): void {
-  writeWhole(files, `${dir}/${SUPERSEDED}`, Buffer.from(encodeSuperseded(generations)));
+  writeFileAtomic(files, `${dir}/${SUPERSEDED}`, Buffer.from(encodeSuperseded(generations)));
 }
 
 /** A missing or damaged record supersedes nothing, which can only cause a refusal. */
@@ -52,7 +52,7 @@ export function readImportCopy(member: MemberDir): string | undefined {
 function readField({ files, dir }: MemberDir, name: string, field: string): unknown {
   const path = `${dir}/${name}`;
   if (!files.exists(path)) return undefined;
-  const text = Buffer.from(readWhole(files, path)).toString();
+  const text = Buffer.from(readFileBytes(files, path)).toString();
   try {
     return (JSON.parse(text) as Record<string, unknown>)[field];
   } catch {

@@ -7,7 +7,7 @@ import type { NameService } from './name-service.ts';
 const RETRY_MS = 1000;
 const PATIENCE_MS = 30_000;
 
-export interface MatchParts {
+export interface MatchDeps {
   readonly names: Pick<NameService, 'address'>;
   readonly clock: Clock;
 }
@@ -17,19 +17,16 @@ export async function checkAdvertised(
   memberName: string,
   listed: readonly string[],
   advertised: readonly string[],
-  parts: MatchParts,
+  deps: MatchDeps,
 ): Promise<void> {
   if (isSame(listed, advertised)) return;
-  const untilMs = parts.clock.monotonicMs() + PATIENCE_MS;
+  const untilMs = deps.clock.monotonicMs() + PATIENCE_MS;
   let problem: string;
   if (listed.length !== advertised.length) {
     problem = `there are ${listed.length} and ${advertised.length} of them`;
   } else {
     try {
-      const resolved = [
-        await resolveAll(listed, parts, untilMs),
-        await resolveAll(advertised, parts, untilMs),
-      ] as const;
+      const resolved = [await resolveAll(listed, deps, untilMs), await resolveAll(advertised, deps, untilMs)] as const;
       if (isSame(...resolved)) return;
       problem = `resolved urls: ${resolved[1].join(',')} != ${resolved[0].join(',')}`;
     } catch (error) {
@@ -54,13 +51,13 @@ function isSame(a: readonly string[], b: readonly string[]): boolean {
   return a.toSorted().join() === b.toSorted().join();
 }
 
-async function resolveAll(urls: readonly string[], parts: MatchParts, untilMs: number): Promise<string[]> {
+async function resolveAll(urls: readonly string[], deps: MatchDeps, untilMs: number): Promise<string[]> {
   const resolved: string[] = [];
-  for (const url of urls) resolved.push(await resolve(url, parts, untilMs));
+  for (const url of urls) resolved.push(await resolve(url, deps, untilMs));
   return resolved.toSorted();
 }
 
-async function resolve(text: string, { names, clock }: MatchParts, untilMs: number): Promise<string> {
+async function resolve(text: string, { names, clock }: MatchDeps, untilMs: number): Promise<string> {
   const [, scheme = '', host = '', port = ''] = /^(https?):\/\/(\[[^\]]*\]|[^:]*):(\d+)$/.exec(text) ?? [];
   if (scheme === '' || host === 'localhost') return text;
   for (;;) {

@@ -35,7 +35,7 @@ export interface RegistryAccess {
 }
 
 /** An answer of the registry holds a few members and is never this long. */
-const ANSWER_BYTES_MAX = 16 * 1024 ** 2;
+const RESPONSE_BYTES_MAX = 16 * 1024 ** 2;
 /** gRPC lets no client ping more often; servers would close the connection. */
 const KEEPALIVE_MS_MIN = 10_000;
 
@@ -74,7 +74,7 @@ export class GrpcRegistryClient implements RegistryClient {
     const options = {
       'grpc.keepalive_time_ms': Math.max(access.keepaliveTimeMs, KEEPALIVE_MS_MIN),
       'grpc.keepalive_timeout_ms': access.keepaliveTimeoutMs,
-      'grpc.max_receive_message_length': ANSWER_BYTES_MAX,
+      'grpc.max_receive_message_length': RESPONSE_BYTES_MAX,
     };
     this.#clients = access.endpoints.map((endpoint) => {
       const { target, isSecure } = targetOf(endpoint, access.security);
@@ -276,13 +276,13 @@ function secureCredentials({ skipVerify, cert, key, authorities }: RegistrySecur
   if ((cert === '') !== (key === '')) {
     throw new DiscoveryError(`--discovery-cert and --discovery-key must both be present or both absent`);
   }
-  const roots = authorities === '' ? systemAuthorities() : read('discovery-cacert', authorities);
+  const roots = authorities === '' ? systemCas() : read('discovery-cacert', authorities);
   const ownKey = key === '' ? null : read('discovery-key', key);
   const ownCert = cert === '' ? null : read('discovery-cert', cert);
   return channelCredentials({ roots, key: ownKey, cert: ownCert, skipVerify });
 }
 
-function systemAuthorities(): Buffer | null {
+function systemCas(): Buffer | null {
   const found = tls.getCACertificates('system');
   return found.length === 0 ? null : Buffer.from(found.join('\n'));
 }

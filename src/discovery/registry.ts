@@ -45,7 +45,7 @@ export interface RegistryMember {
   readonly entry: string;
 }
 
-export interface RegistryParts {
+export interface RegistryDeps {
   readonly client: RegistryClient;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -65,13 +65,13 @@ interface Size {
  * Registers this member and waits, however long it takes, until all founders have. Resolves with them as --initial-cluster
  * would name them. Rejects with DiscoveryError when the registry says that this cannot be.
  */
-export async function joinThroughRegistry(member: RegistryMember, parts: RegistryParts): Promise<string> {
-  return new RegistryJoin(member, parts).run();
+export async function joinThroughRegistry(member: RegistryMember, deps: RegistryDeps): Promise<string> {
+  return new RegistryJoin(member, deps).run();
 }
 
 class RegistryJoin {
   readonly #member: RegistryMember;
-  readonly #parts: RegistryParts;
+  readonly #deps: RegistryDeps;
   readonly #sizeKey: string;
   readonly #membersPrefix: string;
   readonly #ownKey: string;
@@ -79,16 +79,16 @@ class RegistryJoin {
   #found: RegistryEntry[] = [];
   #failures = 0;
 
-  constructor(member: RegistryMember, parts: RegistryParts) {
+  constructor(member: RegistryMember, deps: RegistryDeps) {
     this.#member = member;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#sizeKey = posix.join(PREFIX, member.token, '_config/size');
     this.#membersPrefix = posix.join(PREFIX, member.token, 'members');
     this.#ownKey = posix.join(this.#membersPrefix, member.id.toString(16));
   }
 
   async run(): Promise<string> {
-    const { client, logger } = this.#parts;
+    const { client, logger } = this.#deps;
     await client.connect();
     await this.#persistently('cluster status check', () => this.#check());
     await this.#persistently('register member itself', () => client.put(this.#ownKey, this.#member.entry));
@@ -120,7 +120,7 @@ class RegistryJoin {
   }
 
   async #pause(reason: string, error: unknown): Promise<void> {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     const backoffMs = 1000 * 2 ** Math.min(++this.#failures, BACKOFF_EXPONENT_MAX);
     const text = messageOf(error);
     logger.warn('retry connecting to discovery service', { reason, backoff: `${backoffMs / 1000}s`, error: text });
@@ -128,7 +128,7 @@ class RegistryJoin {
   }
 
   async #check(): Promise<Size> {
-    const { client } = this.#parts;
+    const { client } = this.#deps;
     const size = parseSize(await client.get(this.#sizeKey));
     const { entries, revision } = await client.list(this.#membersPrefix);
     this.#found = [];
@@ -140,7 +140,7 @@ class RegistryJoin {
 
   /** Resolves with whether all have come; if not, the members are read anew. */
   async #wait(size: number, revision: number): Promise<boolean> {
-    const { client, logger } = this.#parts;
+    const { client, logger } = this.#deps;
     logger.info('waiting for peers from discovery service', {
       clusterSize: size,
       'found-peers': this.#found.length,
@@ -157,7 +157,7 @@ class RegistryJoin {
   }
 
   #add(entry: RegistryEntry): void {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     const key = entry.key.trim();
     const value = entry.value.trim();
     const fields = { memberKey: key, memberInfo: value };

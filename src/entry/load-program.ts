@@ -35,7 +35,7 @@ export function loadProgram(url: string, file: string): LoadedProgram {
   (script.runInThisContext() as Run)(createRequire(path), url, program);
   let isKept = cachedData !== undefined;
   const keepCodeIfNew = (): void => {
-    if (!isKept) writeWhole(cache, script.createCachedData());
+    if (!isKept) writeFileAtomic(cache, script.createCachedData());
     isKept = true;
   };
   return { program, keepCodeIfNew };
@@ -50,7 +50,7 @@ function readIfThere(path: string): Buffer | undefined {
 }
 
 /** A part of it, after a power failure, would pass for the whole. */
-function writeWhole(path: string, content: Uint8Array): void {
+function writeFileAtomic(path: string, content: Uint8Array): void {
   const unfinished = `${path}.${process.pid}`;
   try {
     const file = openSync(unfinished, 'wx', 0o644);

@@ -41,7 +41,7 @@ type ShownServer = Pick<
   | 'transport'
 >;
 
-export interface DashboardParts {
+export interface DashboardDeps {
   readonly server: ShownServer;
   readonly kv: KvApi;
   readonly maintenance: MaintenanceApi;
@@ -58,9 +58,9 @@ export interface RunningDashboard {
   readonly close: () => void;
 }
 
-export async function openDashboard(parts: DashboardParts): Promise<RunningDashboard> {
-  const source = new MemberSource(parts);
-  const dashboard = await Dashboard.load({ source, clock: parts.clock });
+export async function openDashboard(deps: DashboardDeps): Promise<RunningDashboard> {
+  const source = new MemberSource(deps);
+  const dashboard = await Dashboard.load({ source, clock: deps.clock });
   return { dashboard, close: () => source.close() };
 }
 
@@ -71,7 +71,7 @@ class MemberSource implements ClusterSource {
   readonly #kv: KvApi;
   readonly #backup: BackupOverview | undefined;
 
-  constructor({ server, kv, maintenance, clock, tls, lookup, listBackup }: DashboardParts) {
+  constructor({ server, kv, maintenance, clock, tls, lookup, listBackup }: DashboardDeps) {
     this.#server = server;
     this.#kv = kv;
     this.#backup = listBackup && new BackupOverview(listBackup, clock, server.logger);

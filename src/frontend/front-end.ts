@@ -29,12 +29,12 @@ import { registerMaintenance } from '../rpc/services/maintenance-service.ts';
 import { registerWatch } from '../rpc/services/watch-service.ts';
 import type { RpcTransport } from '../rpc/transport-options.ts';
 import { ElectionApi } from '../server/api/election-api.ts';
-import type { HeldBytes } from '../server/callers/held-bytes.ts';
+import type { MemoryBudget } from '../server/callers/memory-budget.ts';
 import { KeyQueue } from '../server/api/key-queue.ts';
 import { KvApi } from '../server/api/kv-api.ts';
 import { LockApi } from '../server/api/lock-api.ts';
 import { MaintenanceApi } from '../server/api/maintenance-api.ts';
-import { SpaceKeeper } from '../server/background/space-keeper.ts';
+import { QuotaMonitor } from '../server/background/quota-monitor.ts';
 import type { ListBackup } from '../member/backup-overview.ts';
 import { addDebugEndpoints } from './debug-endpoints.ts';
 import type { RunningDashboard } from './dashboard.ts';
@@ -48,7 +48,7 @@ import { addLogLevel } from './log-level.ts';
 import type { TransportClass } from './transport-class.ts';
 import type { Monitoring } from './monitoring.ts';
 
-export interface FrontEndParts {
+export interface FrontEndDeps {
   readonly config: ServerConfig;
   readonly member: LocalMember;
   /** It answers since the process began; from now on, for this member. */
@@ -58,7 +58,7 @@ export interface FrontEndParts {
   readonly registry: MetricRegistry;
   readonly metrics: EtcdMetrics;
   readonly transport: TransportClass;
-  readonly held: HeldBytes;
+  readonly held: MemoryBudget;
   /** Without, calls are not traced. */
   readonly tracer?: RpcTracer | undefined;
   /** The TLS of client URLs: this member's, and towards other members'. */
@@ -77,14 +77,14 @@ export class FrontEnd {
   readonly #dispatcher: Dispatcher;
   /** Holds the clients that wait for a lock or to be elected. */
   readonly #queue: KeyQueue;
-  readonly #space: SpaceKeeper;
+  readonly #space: QuotaMonitor;
   readonly #transport: RpcTransport;
   readonly #http: HttpAlone;
   readonly #gateway: LazyGateway | undefined;
   #dashboard: Promise<RunningDashboard> | undefined;
 
-  constructor(parts: FrontEndParts) {
-    const { member, monitoring, metrics, config, held } = parts;
+  constructor(deps: FrontEndDeps) {
+    const { member, monitoring, metrics, config, held } = deps;
     this.#member = member;
     const kv = new KvApi(member.server, member.compactor, held, new ReadDurations(metrics));
     const source = new ServerHealth(member.server, kv);
@@ -105,37 +105,37 @@ export class FrontEnd {
       },
     );
     const rewrite = (): Promise<void> => maintenance.rewriteDatabase();
-    this.#space = new SpaceKeeper(member.server, { liftsAlarm: config.autoDisarm, rewrite });
+    this.#space = new QuotaMonitor(member.server, { liftsAlarm: config.autoDisarm, rewrite });
     this.#space.start();
-    const services = registerServices(parts, kv, this.#queue, maintenance);
+    const services = registerServices(deps, kv, this.#queue, maintenance);
     this.#health.register(services);
-    this.#dispatcher = makeDispatcher(parts, services, source);
+    this.#dispatcher = makeDispatcher(deps, services, source);
     member.server.disk.onChange(() => this.#onDiskHealthChange());
     const version = {
       serverVersion: ETCD_COMPAT_VERSION,
       clusterVersion: () => member.server.cluster.version,
       storageVersion: () => storageVersionOf(member.server.cluster.version),
     };
-    const dashboard = config.enableUi ? this.#makeDashboard(parts, kv, maintenance) : undefined;
+    const dashboard = config.enableUi ? this.#makeDashboard(deps, kv, maintenance) : undefined;
     const gateway = config.httpAccess.gateway
       ? new LazyGateway(this.#dispatcher, { held, access: config.httpAccess, callsMax: config.maxConcurrentStreams })
       : undefined;
     this.#gateway = gateway;
     const client = clientEndpoints({ ...monitoring.endpoints, version, access: config.httpAccess }, (routes) => {
       addDebugEndpoints(routes, member, config.enablePprof);
-      addLogLevel(routes, parts);
+      addLogLevel(routes, deps);
       dashboard?.(routes, config.httpAccess.gateway);
       if (gateway === undefined) return;
       routes.prefix('/v3/', (request) => gateway.handle(request));
       routes.exact('/v3', (request) => movedTo('/v3/', request));
     });
     this.#http = new HttpAlone(client, {
-      ...parts,
+      ...deps,
       maxConcurrentStreams: config.maxConcurrentStreams,
       webSockets: gateway,
     });
     this.#transport = makeTransport(
-      parts,
+      deps,
       this.#dispatcher,
       config.listenClientHttpUrls.length > 0 ? undefined : client,
     );
@@ -159,11 +159,11 @@ export class FrontEnd {
 
   /** Read when the first request comes, as the gateway. */
   #makeDashboard(
-    parts: FrontEndParts,
+    deps: FrontEndDeps,
     kv: KvApi,
     maintenance: MaintenanceApi,
   ): (routes: Routes, gateway: boolean) => void {
-    const { member, clock, lookup, tls, listBackup } = parts;
+    const { member, clock, lookup, tls, listBackup } = deps;
     const load = async (): Promise<RunningDashboard> => {
       const { openDashboard } = await import('./dashboard.ts');
       return openDashboard({
@@ -198,14 +198,14 @@ export class FrontEnd {
 
 function ignore(): void {}
 
-function makeDispatcher(parts: FrontEndParts, services: ServiceRegistry, source: ServerHealth): Dispatcher {
-  const { config, clock, logger, registry, onFatal } = parts;
+function makeDispatcher(deps: FrontEndDeps, services: ServiceRegistry, source: ServerHealth): Dispatcher {
+  const { config, clock, logger, registry, onFatal } = deps;
   return new Dispatcher({
     registry: services,
     clock,
     logger: logger.child('grpc'),
     metrics: new GrpcMetrics(registry, config.extensiveMetrics),
-    tracer: parts.tracer,
+    tracer: deps.tracer,
     member: source,
     maxRequestBytes: config.maxRequestBytes,
     electionTimeoutMs: config.electionMs,
@@ -219,8 +219,8 @@ function makeDispatcher(parts: FrontEndParts, services: ServiceRegistry, source:
 }
 
 /** `http`: answers plain HTTP on the same connections, unless that has URLs of its own. */
-function makeTransport(parts: FrontEndParts, opener: Dispatcher, http: HttpHandler | undefined): RpcTransport {
-  const { config, clock, logger, held, transport: Transport } = parts;
+function makeTransport(deps: FrontEndDeps, opener: Dispatcher, http: HttpHandler | undefined): RpcTransport {
+  const { config, clock, logger, held, transport: Transport } = deps;
   return new Transport({
     opener,
     http: http && overHttp2(http, logger.child('http')),
@@ -235,12 +235,12 @@ function makeTransport(parts: FrontEndParts, opener: Dispatcher, http: HttpHandl
 }
 
 function registerServices(
-  parts: FrontEndParts,
+  deps: FrontEndDeps,
   kv: KvApi,
   queue: KeyQueue,
   maintenance: MaintenanceApi,
 ): ServiceRegistry {
-  const { member, metrics } = parts;
+  const { member, metrics } = deps;
   const { core, server } = member;
   const services = new ServiceRegistry();
   registerKv(services, server, kv);

@@ -10,13 +10,13 @@ import type { KvApi } from '../server/api/kv-api.ts';
 
 const PROBE_KEY = new Uint8Array([0x00]);
 
-type ServerHealthParts = Pick<Server, 'alarms' | 'cluster' | 'core' | 'disk' | 'memberId' | 'node'>;
+type ServerHealthDeps = Pick<Server, 'alarms' | 'cluster' | 'core' | 'disk' | 'memberId' | 'node'>;
 
 export class ServerHealth implements HealthSource {
-  readonly #server: ServerHealthParts;
+  readonly #server: ServerHealthDeps;
   readonly #kv: KvApi;
 
-  constructor(server: ServerHealthParts, kv: KvApi) {
+  constructor(server: ServerHealthDeps, kv: KvApi) {
     this.#server = server;
     this.#kv = kv;
   }

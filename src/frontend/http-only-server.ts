@@ -6,15 +6,15 @@ import type { Clock } from '../ports/clock.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import { noCalls } from '../rpc/no-calls.ts';
 import type { RpcTransport } from '../rpc/transport-options.ts';
-import type { HeldBytes } from '../server/callers/held-bytes.ts';
+import type { MemoryBudget } from '../server/callers/memory-budget.ts';
 import type { Sinks } from './listeners.ts';
 import type { TransportClass } from './transport-class.ts';
 
-export interface HttpParts {
+export interface HttpDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly transport: TransportClass;
-  readonly held: HeldBytes;
+  readonly held: MemoryBudget;
   readonly maxConcurrentStreams: number;
   readonly webSockets?: WebSocketHandler | undefined;
 }
@@ -23,10 +23,10 @@ export class HttpAlone implements Sinks {
   readonly http1: HttpServer;
   readonly http2: RpcTransport;
 
-  constructor(handler: HttpHandler, parts: HttpParts) {
-    const { clock, logger, held, maxConcurrentStreams, transport: Transport } = parts;
+  constructor(handler: HttpHandler, deps: HttpDeps) {
+    const { clock, logger, held, maxConcurrentStreams, transport: Transport } = deps;
     const httpLogger = logger.child('http');
-    this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, parts.webSockets);
+    this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, deps.webSockets);
     this.http2 = new Transport({
       opener: noCalls,
       http: overHttp2(handler, httpLogger),

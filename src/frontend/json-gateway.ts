@@ -8,10 +8,10 @@ import type { WebSocketGateway } from '../http/gateway/web-socket.ts';
 import type { HttpRequest, HttpResponse } from '../http/http-message.ts';
 import type { WebSocketHandler } from '../http/http-server.ts';
 import type { Dispatcher } from '../rpc/dispatcher.ts';
-import type { HeldBytes } from '../server/callers/held-bytes.ts';
+import type { MemoryBudget } from '../server/callers/memory-budget.ts';
 
 export interface GatewayOptions {
-  readonly held: HeldBytes;
+  readonly held: MemoryBudget;
   readonly access: AccessOptions;
   /** How many calls may go on at a time; the others wait. */
   readonly callsMax: number;

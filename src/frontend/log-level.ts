@@ -10,13 +10,13 @@ import type { LocalMember } from '../member/local-member.ts';
 
 const CLOSED = 'authentication is off: the log level changes for everybody with --open-log-level, or for nobody';
 
-export interface LogLevelParts {
+export interface LogLevelDeps {
   readonly config: ServerConfig;
   readonly member: LocalMember;
   readonly logger: RootLogger;
 }
 
-export function addLogLevel(routes: Routes, { config, member, logger }: LogLevelParts): void {
+export function addLogLevel(routes: Routes, { config, member, logger }: LogLevelDeps): void {
   const { authenticator } = member.server;
   const closed = config.openLogLevel ? undefined : CLOSED;
   const handler = logLevelHandler({

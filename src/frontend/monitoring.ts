@@ -14,20 +14,20 @@ import type { RootLogger } from '../observability/logger.ts';
 import type { MetricRegistry } from '../observability/metric-registry.ts';
 import { scrapes } from '../observability/scrape-metrics.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { HeldBytes } from '../server/callers/held-bytes.ts';
+import type { MemoryBudget } from '../server/callers/memory-budget.ts';
 import { HealthFromStart } from './health.ts';
 import { HttpAlone } from './http-only-server.ts';
 import type { Sinks } from './listeners.ts';
 import type { TransportClass } from './transport-class.ts';
 
-export interface MonitoringParts {
+export interface MonitoringDeps {
   readonly config: ServerConfig;
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly registry: MetricRegistry;
   readonly metrics: EtcdMetrics;
   readonly transport: TransportClass;
-  readonly held: HeldBytes;
+  readonly held: MemoryBudget;
 }
 
 export class Monitoring {
@@ -37,8 +37,8 @@ export class Monitoring {
   readonly #http: HttpAlone;
   #handle: HttpHandler;
 
-  constructor(parts: MonitoringParts) {
-    const { config, clock, logger, registry, metrics } = parts;
+  constructor(deps: MonitoringDeps) {
+    const { config, clock, logger, registry, metrics } = deps;
     this.endpoints = {
       health: {
         source: this.#health,
@@ -51,7 +51,7 @@ export class Monitoring {
     };
     this.#handle = metricsEndpoints(this.endpoints);
     const { maxConcurrentStreams } = config;
-    this.#http = new HttpAlone((request) => this.#handle(request), { ...parts, maxConcurrentStreams });
+    this.#http = new HttpAlone((request) => this.#handle(request), { ...deps, maxConcurrentStreams });
   }
 
   get sinks(): Sinks {

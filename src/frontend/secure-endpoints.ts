@@ -12,7 +12,7 @@ export interface SecureEndpoints {
   readonly peer: TlsEndpoint | undefined;
 }
 
-export interface SecureEndpointParts {
+export interface SecureEndpointDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
   /** As for net.connect. */
@@ -20,17 +20,17 @@ export interface SecureEndpointParts {
 }
 
 /** Rejects with an Error that names the option and the file when one cannot be used. */
-export async function secureEndpoints(config: ServerConfig, parts: SecureEndpointParts): Promise<SecureEndpoints> {
+export async function secureEndpoints(config: ServerConfig, deps: SecureEndpointDeps): Promise<SecureEndpoints> {
   return {
-    client: await endpointOf('client', config.clientTls, parts),
-    peer: await endpointOf('peer', config.peerTls, parts),
+    client: await endpointOf('client', config.clientTls, deps),
+    peer: await endpointOf('peer', config.peerTls, deps),
   };
 }
 
 async function endpointOf(
   side: 'client' | 'peer',
   settings: TlsSettings | undefined,
-  { clock, logger: root, lookup }: SecureEndpointParts,
+  { clock, logger: root, lookup }: SecureEndpointDeps,
 ): Promise<TlsEndpoint | undefined> {
   if (settings === undefined) return undefined;
   const logger = root.child('tls');

@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Logger } from '../ports/logger.ts';
-import { RequestTurns } from '../server/callers/request-turns.ts';
+import { RequestQueue } from '../server/callers/request-queue.ts';
 import type { HttpHandler, HttpRequest } from './http-message.ts';
 import { parseTarget } from './http-target.ts';
 import { SafeHandler } from './safe-handler.ts';
@@ -34,7 +34,7 @@ export class HttpServer {
   readonly #server: http.Server;
   /** Open connections, and for each how many requests it is being answered. */
   readonly #busy = new Map<Socket, number>();
-  readonly #turns = new RequestTurns();
+  readonly #turns = new RequestQueue();
   readonly #webSockets: WebSocketHandler | undefined;
   #isStopping = false;
   #onEmpty: (() => void) | undefined;

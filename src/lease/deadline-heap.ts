@@ -1,5 +1,5 @@
 /** Where an item remembers its place in a heap, so that nothing has to be looked up by it: any number from 0 on at first. */
-export interface PlaceField<T> {
+export interface HeapIndexField<T> {
   get(item: T): number;
   set(item: T, place: number): void;
 }
@@ -13,7 +13,7 @@ const CAPACITY_MIN = 64;
  * each of them would cost a garbage collection, and a map even more.
  */
 export class DeadlineHeap<T> {
-  readonly #places: PlaceField<T>;
+  readonly #places: HeapIndexField<T>;
   /** A binary heap: none is looked at before the one at half its place. */
   #items: T[] = [];
   /** By place: when to look at the item; its real deadline may be later by now. */
@@ -21,7 +21,7 @@ export class DeadlineHeap<T> {
   /** By place. */
   #deadlineMs = new Float64Array(CAPACITY_MIN);
 
-  constructor(places: PlaceField<T>) {
+  constructor(places: HeapIndexField<T>) {
     this.#places = places;
   }
 

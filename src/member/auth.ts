@@ -2,7 +2,7 @@
 import { messageOf } from '../base/thrown.ts';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { AuthParts } from '../apply/auth-command.ts';
+import type { AuthDeps } from '../apply/auth-command.ts';
 import { must } from '../base/assert.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import { SimpleTokens } from '../auth/simple-tokens.ts';
@@ -37,7 +37,7 @@ export async function nodeAuthPlatform(config: AuthConfig, clock: Clock): Promis
 }
 
 /** For applying entries. */
-export function authParts(store: AuthStore, config: AuthConfig, platform: AuthPlatform): AuthParts {
+export function authParts(store: AuthStore, config: AuthConfig, platform: AuthPlatform): AuthDeps {
   const { token } = config;
   return {
     store,

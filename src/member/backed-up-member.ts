@@ -5,14 +5,14 @@ import type { RaftNode } from '../server/raft/raft-node.ts';
 import type { SnapshotSource } from '../server/state/snapshot-source.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
-interface Parts {
+interface Deps {
   readonly state: Pick<MemberState, 'log' | 'store'>;
   readonly core: ServerCore;
   readonly snapshots: SnapshotSource;
 }
 
 /** A member as its backup sees it. */
-export function backedUpMember({ state, core, snapshots }: Parts, node: RaftNode, loop: ApplyLoop): BackedUpMember {
+export function backedUpMember({ state, core, snapshots }: Deps, node: RaftNode, loop: ApplyLoop): BackedUpMember {
   const { log, store } = state;
   return {
     // With an entry of its own term it has applied all that others have committed before.

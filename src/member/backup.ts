@@ -16,7 +16,7 @@ const HOUR_MS = 3600 * 1000;
 /** Kubernetes kills a pod 30 s after its signal, if nothing else is said, and the rest of a stop has to fit in as well. */
 const FINISH_MS = 20_000;
 
-export interface BackupParts {
+export interface BackupDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly registry: MetricRegistry;
@@ -43,7 +43,7 @@ export function finishBackupMs({ backup, restoreFrom, initialCluster }: ServerCo
  */
 export async function openBackup(
   config: ServerConfig,
-  { clock, logger, registry, staleCheck }: BackupParts,
+  { clock, logger, registry, staleCheck }: BackupDeps,
 ): Promise<OpenedBackup | undefined> {
   const { backup, dataDir } = config;
   if (backup === undefined) return undefined;

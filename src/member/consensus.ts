@@ -4,7 +4,7 @@ import type { Raft } from '../raft/raft.ts';
 import { NONE } from '../raft/types.ts';
 import { LeaderlessLog } from '../server/background/leaderless-log.ts';
 import { ApplyLoop } from '../server/state/apply-loop.ts';
-import { LogKeeper } from '../server/raft/log-keeper.ts';
+import { LogCompactor } from '../server/raft/log-compactor.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
 import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
 import { Proposals } from '../server/raft/proposals.ts';
@@ -12,10 +12,10 @@ import { RaftNode } from '../server/raft/raft-node.ts';
 import { RequestIds } from '../server/raft/request-ids.ts';
 import type { AppliedState } from '../server/state/applied-state.ts';
 import { comparedBefore, LACKING } from '../bootstrap/compared-data.ts';
-import type { MemberParts } from './member-deps.ts';
+import type { MemberDeps } from './member-deps.ts';
 import { logMemoryBytes, type MemberState } from '../bootstrap/member-state.ts';
 import { Membership } from '../server/raft/membership.ts';
-import { logKeeperOptions, newRaft, requestMs } from './raft-settings.ts';
+import { logCompactorOptions, newRaft, requestMs } from './raft-settings.ts';
 import { RejoiningWatch } from './rejoining-watch.ts';
 
 export interface Consensus {
@@ -27,20 +27,20 @@ export interface Consensus {
   readonly node: RaftNode;
   readonly applyLoop: ApplyLoop;
   readonly membership: Membership;
-  readonly logKeeper: LogKeeper;
+  readonly logCompactor: LogCompactor;
   readonly rejoining: RejoiningWatch;
   readonly leaderless: LeaderlessLog;
 }
 
 /** Nothing of it runs yet. */
-export function makeConsensus(parts: MemberParts, state: MemberState): Consensus {
-  const { config, clock, logger, platform, onFatal, largeWrites, network = NO_PEERS } = parts;
+export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
+  const { config, clock, logger, platform, onFatal, largeWrites, network = NO_PEERS } = deps;
   const { memberId, clusterId, log, applied } = state;
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const transport = network.transport({ id: memberId, clusterId, peerURLs });
   const calls = network.calls(clusterId);
   const requestIds = new RequestIds(memberId, clock.wallMs());
-  const raft = newRaft(config, state, newRandom(parts, state), logger, (term) => rejoining.recordRollback(term));
+  const raft = newRaft(config, state, newRandom(deps, state), logger, (term) => rejoining.recordRollback(term));
   const shared = { raft, transport, clock, logger: logger.child('raft') };
   const directory = { files: platform.files, dataDir: config.dataDir };
   const rejoining = new RejoiningWatch({ ...shared, ...directory, cluster: state.cluster, calls }, state.rejoining);
@@ -63,9 +63,9 @@ export function makeConsensus(parts: MemberParts, state: MemberState): Consensus
     waitingBytesMax: logMemoryBytes(platform),
   });
   const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites }, applied.index, applied.term);
-  const membership = makeMembership(parts, state, transport, node);
-  const options = logKeeperOptions(config, logMemoryBytes(platform));
-  const logKeeper = new LogKeeper(options, { raft, log, logger, onLogError }, applied.index);
+  const membership = makeMembership(deps, state, transport, node);
+  const options = logCompactorOptions(config, logMemoryBytes(platform));
+  const logCompactor = new LogCompactor(options, { raft, log, logger, onLogError }, applied.index);
   return {
     transport,
     calls,
@@ -75,14 +75,14 @@ export function makeConsensus(parts: MemberParts, state: MemberState): Consensus
     node,
     applyLoop,
     membership,
-    logKeeper,
+    logCompactor,
     rejoining,
     leaderless,
   };
 }
 
 /** Members that start at the same moment must not do the same at the same moments. */
-export function newRandom({ clock }: MemberParts, { memberId }: MemberState): SeededRandom {
+export function newRandom({ clock }: MemberDeps, { memberId }: MemberState): SeededRandom {
   return new SeededRandom(Number(memberId & 0xffff_ffffn) ^ Math.floor(clock.wallMs()));
 }
 
@@ -93,7 +93,7 @@ export function appliedNow({ applyLoop, membership }: Consensus): AppliedState {
 }
 
 function makeMembership(
-  { config, clock, logger, onRemoved }: MemberParts,
+  { config, clock, logger, onRemoved }: MemberDeps,
   { memberId, cluster, applied, contacts }: MemberState,
   transport: PeerTransport,
   node: RaftNode,

@@ -2,14 +2,14 @@
 import { assert } from '../base/assert.ts';
 import { storedStorageVersion } from '../membership/versions.ts';
 import { Compactor } from '../server/state/compactor.ts';
-import { streamSnapshot } from '../server/state/distant-snapshot.ts';
-import { DistantJob } from '../server/state/distant-work.ts';
+import { streamSnapshot } from '../server/state/worker-snapshot.ts';
+import { WorkerJob } from '../server/state/worker-job.ts';
 import { Flusher } from '../server/state/flusher.ts';
 import { handOver } from '../server/api/leadership.ts';
 import { DatabaseSnapshots } from '../storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '../server/state/applied-state.ts';
 import { appliedNow, type Consensus } from './consensus.ts';
-import type { MemberParts } from './member-deps.ts';
+import type { MemberDeps } from './member-deps.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 import { compactionMetrics } from './metrics/metrics.ts';
 import type { Services } from './services.ts';
@@ -25,16 +25,11 @@ export interface Database {
   readonly snapshots: DatabaseSnapshots;
 }
 
-export function makeDatabase(
-  parts: MemberParts,
-  state: MemberState,
-  consensus: Consensus,
-  services: Services,
-): Database {
-  const { config, clock, logger, metrics, platform } = parts;
+export function makeDatabase(deps: MemberDeps, state: MemberState, consensus: Consensus, services: Services): Database {
+  const { config, clock, logger, metrics, platform } = deps;
   const { store, buffer, cluster } = state;
   const { jobs } = services;
-  const flusher = makeFlusher(parts, state, consensus, services);
+  const flusher = makeFlusher(deps, state, consensus, services);
   return {
     flusher,
     compactor: new Compactor({
@@ -54,7 +49,7 @@ export function makeDatabase(
       jobs,
       clock,
       threads: {
-        write: (local, path, meta) => new DistantJob(services.server, { kind: 'snapshot', path, meta }, local),
+        write: (local, path, meta) => new WorkerJob(services.server, { kind: 'snapshot', path, meta }, local),
         stream: (order) => streamSnapshot(services.server, order),
         databaseBytes: () => state.backend.sizeBytes(),
       },
@@ -65,10 +60,10 @@ export function makeDatabase(
   };
 }
 
-function makeFlusher(parts: MemberParts, state: MemberState, consensus: Consensus, services: Services): Flusher {
-  const { config, clock, metrics, onFatal } = parts;
+function makeFlusher(deps: MemberDeps, state: MemberState, consensus: Consensus, services: Services): Flusher {
+  const { config, clock, metrics, onFatal } = deps;
   const { backend, buffer, cluster, store } = state;
-  const { applyLoop, logKeeper } = consensus;
+  const { applyLoop, logCompactor } = consensus;
   const { volumes, server } = services;
   const { readers } = server;
   /** What the flush under way brings to disk. */
@@ -86,12 +81,12 @@ function makeFlusher(parts: MemberParts, state: MemberState, consensus: Consensu
       },
       onFlushed: (index) => {
         assert(flushing.index === index, 'a flush of another index', { index, stamped: flushing.index });
-        logKeeper.flushed(index, flushing.confState);
+        logCompactor.flushed(index, flushing.confState);
         if (readers !== undefined && store.keyCount > readers.keysMin) readers.prepare();
         applyLoop.resume();
       },
-      hasRoom: () => volumes?.hasRoomToCommit() !== false,
-      onNoRoom: (error, lastedMs) => noteRoom(parts, services, error, lastedMs),
+      hasRoom: () => volumes?.hasSpaceToCommit() !== false,
+      onNoSpace: (error, lastedMs) => noteRoom(deps, services, error, lastedMs),
       onError: (error) => onFatal('failed to write the database', error),
       metrics: metrics.disk,
       progress: services.commitProgress,
@@ -100,8 +95,8 @@ function makeFlusher(parts: MemberParts, state: MemberState, consensus: Consensu
 }
 
 /** `error`: the disk does not take the database's commit, and has not for so long; undefined: now it does. */
-function noteRoom(parts: MemberParts, { volumes, server }: Services, error: Error | undefined, lastedMs: number): void {
-  const logger = parts.logger.child('backend');
+function noteRoom(deps: MemberDeps, { volumes, server }: Services, error: Error | undefined, lastedMs: number): void {
+  const logger = deps.logger.child('backend');
   const after = `${Math.round(lastedMs / 1000)}s`;
   if (volumes !== undefined) volumes.isRefused = error !== undefined;
   if (error === undefined) {

@@ -2,29 +2,32 @@
 import { Applier } from '../apply/applier.ts';
 import { EntryType, decodeConfChange, type Entry } from '../gen/raftpb.ts';
 import type { ConfChangeOutcome, EntryHandler } from '../server/state/apply-loop.ts';
-import { ApplyPace } from '../server/state/apply-pace.ts';
+import { ApplyThrottle } from '../server/state/apply-throttle.ts';
 import { ApplyObserver } from './metrics/apply-observer.ts';
 import { PENDING_BYTES_MAX } from './database.ts';
 import type { Membership } from '../server/raft/membership.ts';
-import type { PeerExchangeParts } from './peer-exchange.ts';
+import type { PeerExchangeDeps } from './peer-exchange.ts';
 
 /** From so many bytes in the write buffer on, applying goes on more and more slowly. */
 const PENDING_BYTES_FREE = 24 * 1024 ** 2;
 
-export interface EntryHandlerParts extends PeerExchangeParts {
+export interface EntryHandlerDeps extends PeerExchangeDeps {
   /** Aborted when the member stops. */
   readonly stopping: AbortSignal;
 }
 
-export function makeEntryHandler(made: EntryHandlerParts): EntryHandler {
-  const { parts, state, consensus, services, database } = made;
+export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
+  const { deps, state, consensus, services, database } = made;
   const { node, membership, rejoining } = consensus;
   const { core } = services.server;
   const { flusher } = database;
-  const logger = parts.logger.child('apply');
-  const observer = new ApplyObserver(parts.metrics, logger, parts.config.warningApplyMs);
+  const logger = deps.logger.child('apply');
+  const observer = new ApplyObserver(deps.metrics, logger, deps.config.warningApplyMs);
   const applier = makeApplier(made);
-  const pace = new ApplyPace({ freeBytes: PENDING_BYTES_FREE, bytesMax: PENDING_BYTES_MAX }, () => state.buffer.bytes);
+  const pace = new ApplyThrottle(
+    { freeBytes: PENDING_BYTES_FREE, bytesMax: PENDING_BYTES_MAX },
+    () => state.buffer.bytes,
+  );
   return {
     apply: (command, nowMs, index, origin) => applier.apply(command, nowMs, index, origin),
     applyConfChange: (entry) => applyConfChange(membership, entry),
@@ -45,11 +48,11 @@ export function makeEntryHandler(made: EntryHandlerParts): EntryHandler {
   };
 }
 
-function makeApplier({ parts, state, services, database, version }: EntryHandlerParts): Applier {
+function makeApplier({ deps, state, services, database, version }: EntryHandlerDeps): Applier {
   const { server, hub, authParts } = services;
   const { compactor } = database;
   const { store, lessor, alarms, cluster } = state;
-  const logger = parts.logger.child('apply');
+  const logger = deps.logger.child('apply');
   return new Applier({
     store,
     lessor,
@@ -60,7 +63,7 @@ function makeApplier({ parts, state, services, database, version }: EntryHandler
     onEvents: (revision, events) => hub.notify(revision, events),
     onLargeRevision: (revision, first, last) => hub.notifyLarge(revision, first, last),
     isHistoryOwed: () => hub.owesHistory,
-    largeWriteKeys: parts.largeWrites?.keysMax,
+    largeWriteKeys: deps.largeWrites?.keysMax,
     onCompaction: () => compactor.kick(),
     onVersionChanged: () => version.changed(),
     onAlarmsChanged: () => logger.warn('alarms changed', { active: alarms.list(0).length }),
@@ -74,11 +77,11 @@ function applyConfChange(membership: Membership, entry: Entry): ConfChangeOutcom
 }
 
 /** This member has applied the first entry of the term it leads. */
-function beginToLead({ parts, state, services, stopping }: EntryHandlerParts): void {
-  const { clock, config } = parts;
+function beginToLead({ deps, state, services, stopping }: EntryHandlerDeps): void {
+  const { clock, config } = deps;
   state.lessor.promote(config.electionMs, clock.monotonicMs());
   // The version is decided once the entry is applied, and not from within that.
   clock.soon(() => {
-    if (!stopping.aborted) void services.duties.version.decide();
+    if (!stopping.aborted) void services.background.version.decide();
   });
 }

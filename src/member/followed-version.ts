@@ -3,28 +3,28 @@ import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import { shortVersion, tooOldFor } from '../membership/versions.ts';
 import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
-import type { LogKeeper } from '../server/raft/log-keeper.ts';
-import type { MemberParts } from './member-deps.ts';
+import type { LogCompactor } from '../server/raft/log-compactor.ts';
+import type { MemberDeps } from './member-deps.ts';
 
 export class FollowedVersion {
   readonly #cluster: Cluster;
   readonly #metrics: EtcdMetrics;
-  readonly #logKeeper: LogKeeper;
-  readonly #onFatal: MemberParts['onFatal'];
+  readonly #logCompactor: LogCompactor;
+  readonly #onFatal: MemberDeps['onFatal'];
   /** The version that the metrics show. */
   #shown: string | undefined;
 
-  constructor(cluster: Cluster, { metrics, onFatal }: MemberParts, logKeeper: LogKeeper) {
+  constructor(cluster: Cluster, { metrics, onFatal }: MemberDeps, logCompactor: LogCompactor) {
     this.#cluster = cluster;
     this.#metrics = metrics;
-    this.#logKeeper = logKeeper;
+    this.#logCompactor = logCompactor;
     this.#onFatal = onFatal;
   }
 
   changed(): void {
     const { version, downgrade } = this.#cluster;
     this.#show(version === undefined ? undefined : shortVersion(version));
-    if (downgrade.isEnabled) this.#logKeeper.forgetCommitted();
+    if (downgrade.isEnabled) this.#logCompactor.forgetCommitted();
     // A member that is too old may not understand what comes into the log from here on.
     const problem = tooOldFor(version, ETCD_COMPAT_VERSION);
     if (problem !== undefined) this.#onFatal('the cluster has left this member behind', new Error(problem));

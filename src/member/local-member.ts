@@ -26,7 +26,7 @@ import { makeConsensus, type Consensus } from './consensus.ts';
 import { makeDatabase, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
-import type { MemberParts } from './member-deps.ts';
+import type { MemberDeps } from './member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
 import { publish } from './publish.ts';
@@ -41,7 +41,7 @@ class FullDisk {
 export class LocalMember {
   readonly state: MemberState;
   readonly backup: BackupWriter | undefined;
-  readonly #parts: MemberParts;
+  readonly #deps: MemberDeps;
   readonly #auth: AuthPlatform;
   readonly #consensus: Consensus;
   readonly #services: Services;
@@ -51,14 +51,14 @@ export class LocalMember {
   readonly #failover: StallFailover;
   readonly #stopping = new AbortController();
 
-  static async open(parts: MemberParts): Promise<LocalMember> {
-    const { disk } = parts.metrics;
-    const auth = parts.auth ?? (await nodeAuthPlatform(parts.config.auth, parts.clock));
+  static async open(deps: MemberDeps): Promise<LocalMember> {
+    const { disk } = deps.metrics;
+    const auth = deps.auth ?? (await nodeAuthPlatform(deps.config.auth, deps.clock));
     const logDisk = new FullDisk();
     const state = await openMemberState({
-      ...parts,
-      network: parts.network ?? NO_PEERS,
-      logger: parts.logger.child('bootstrap'),
+      ...deps,
+      network: deps.network ?? NO_PEERS,
+      logger: deps.logger.child('bootstrap'),
       walMetrics: {
         fsyncSeconds: disk.walFsyncDuration,
         writeSeconds: disk.walWriteDuration,
@@ -66,7 +66,7 @@ export class LocalMember {
       },
       onDiskFull: () => logDisk.onFull?.(),
     });
-    const member = new LocalMember(parts, auth, state);
+    const member = new LocalMember(deps, auth, state);
     // This disk is full, so a member that has room should lead.
     logDisk.onFull = () => void member.handOver();
     try {
@@ -78,28 +78,28 @@ export class LocalMember {
     return member;
   }
 
-  private constructor(parts: MemberParts, auth: AuthPlatform, state: MemberState) {
-    const consensus = makeConsensus(parts, state);
-    const services = makeServices(parts, auth, state, consensus);
-    const database = makeDatabase(parts, state, consensus, services);
-    const version = new FollowedVersion(state.cluster, parts, consensus.logKeeper);
-    const made = { parts, state, consensus, services, database, version };
+  private constructor(deps: MemberDeps, auth: AuthPlatform, state: MemberState) {
+    const consensus = makeConsensus(deps, state);
+    const services = makeServices(deps, auth, state, consensus);
+    const database = makeDatabase(deps, state, consensus, services);
+    const version = new FollowedVersion(state.cluster, deps, consensus.logCompactor);
+    const made = { deps, state, consensus, services, database, version };
     this.#exchange = makePeerExchange(made);
     this.#entryHandler = makeEntryHandler({ ...made, stopping: this.#stopping.signal });
     this.#failover = new StallFailover({
       ...services.server,
       raft: consensus.raft,
-      logger: parts.logger.child('disk'),
+      logger: deps.logger.child('disk'),
       isApplyBlocked: () => database.flusher.isFull,
     });
-    this.#parts = parts;
+    this.#deps = deps;
     this.#auth = auth;
     this.state = state;
     this.#consensus = consensus;
     this.#services = services;
     this.#database = database;
     const { node, applyLoop } = consensus;
-    this.backup = parts.backup?.(backedUpMember(this, node, applyLoop));
+    this.backup = deps.backup?.(backedUpMember(this, node, applyLoop));
     version.changed();
   }
 
@@ -151,27 +151,27 @@ export class LocalMember {
   /** Replays the log, finds or becomes the leader, publishes itself; resolves when requests can be served. */
   async start(): Promise<void> {
     const { applied, awaited, contacts } = this.state;
-    const { config } = this.#parts;
+    const { config } = this.#deps;
     const { transport, membership, node, applyLoop } = this.#consensus;
-    const { duties, watchDriver, hub } = this.#services;
-    const { service, partners, takeOver } = this.#exchange;
+    const { background, watchDriver, hub } = this.#services;
+    const { service, partners, installer } = this.#exchange;
     applyLoop.start({ ...this.#entryHandler, onEntry: this.#entryObserver() });
     if (awaited !== undefined) membership.meet(contacts);
     transport.start(service);
     // A new member holds nothing yet that could be compared. Others that start just now are answered meanwhile.
     if (config.featureGates.InitialCorruptCheck && applied.index > 0 && awaited === undefined)
-      await duties.corruption.initialCheck();
+      await background.corruption.initialCheck();
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
     this.#consensus.leaderless.start();
-    if (awaited !== undefined) takeOver.begin(awaited);
+    if (awaited !== undefined) installer.begin(awaited);
     // Committed entries of the last run come first: among them, on the first start, who the voters are.
     await new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
     this.#beginElection();
     await publish(this.server, config);
     await this.#setFirstVersion();
     this.#compareData();
-    duties.start();
+    background.start();
     this.backup?.start();
     watchDriver.start(hub);
     this.compactor.kick();
@@ -207,12 +207,12 @@ export class LocalMember {
 
   /** Flushes, and closes what was opened. Requests under way must be over. */
   async stop(): Promise<void> {
-    const { transport, calls, membership, node, applyLoop, logKeeper } = this.#consensus;
-    const { jobs, duties, watchDriver, distantHistory } = this.#services;
-    const { snapshotDispatch, logFeed, takeOver } = this.#exchange;
+    const { transport, calls, membership, node, applyLoop, logCompactor } = this.#consensus;
+    const { jobs, background, watchDriver, workerHistory } = this.#services;
+    const { snapshotDispatch, logFeed, installer } = this.#exchange;
     this.#stopping.abort();
     // First: a lease that nobody can renew any more must not expire while the backup is finished.
-    duties.stop();
+    background.stop();
     this.server.disk.stop();
     this.#failover.stop();
     await this.backup?.stop();
@@ -221,19 +221,19 @@ export class LocalMember {
     snapshotDispatch.stop();
     logFeed.stop();
     watchDriver.stop();
-    distantHistory?.stop();
+    workerHistory?.stop();
     this.core.stop();
     jobs.stop();
     node.stop();
     applyLoop.stop();
     await this.server.readers?.stop();
-    await takeOver.stop();
+    await installer.stop();
     calls.close();
     await transport.stop();
     await this.#auth.hasher.stop();
     await new Promise<void>((resolve) => this.flusher.finish(resolve));
     this.flusher.stop();
-    logKeeper.stop();
+    logCompactor.stop();
     await new Promise<void>((resolve) => this.state.log.close(() => resolve()));
     this.state.buffer.close();
     this.state.backend.close();
@@ -241,7 +241,7 @@ export class LocalMember {
   }
 
   #entryObserver(): ((entry: Entry) => void) | undefined {
-    const { onEntry } = this.#parts;
+    const { onEntry } = this.#deps;
     const { backup } = this;
     if (backup === undefined) return onEntry;
     return (entry) => {
@@ -252,7 +252,7 @@ export class LocalMember {
 
   /** The only voter need not wait for anybody. */
   #beginElection(): void {
-    const { config } = this.#parts;
+    const { config } = this.#deps;
     const { node } = this.#consensus;
     if (node.isSoleVoter) node.campaign();
     else if (config.initialElectionTickAdvance) node.skipTicks(electionTicks(config) - 2);
@@ -260,13 +260,13 @@ export class LocalMember {
 
   /** Before clients ask. Where others have to be asked, it may take longer and goes on by itself. */
   async #setFirstVersion(): Promise<void> {
-    const { duties } = this.#services;
-    if (this.state.cluster.version === undefined || this.#consensus.node.isSoleVoter) await duties.version.decide();
+    const { background } = this.#services;
+    if (this.state.cluster.version === undefined || this.#consensus.node.isSoleVoter) await background.version.decide();
   }
 
   #compareData(): void {
     const { node, raft } = this.#consensus;
-    const { config, platform } = this.#parts;
+    const { config, platform } = this.#deps;
     const place = { ...config, files: platform.files };
     if (node.isSoleVoter || comparedBefore(place) !== undefined || !joinedByLog(place, this.state.memberId)) return;
     const { signal } = this.#stopping;

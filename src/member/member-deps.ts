@@ -9,10 +9,10 @@ import type { Clock } from '../ports/clock.ts';
 import type { FixedSlices } from '../server/state/apply-loop.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import type { AuthPlatform } from './auth.ts';
-import type { FindFounders } from '../bootstrap/initial-members.ts';
+import type { FindInitialCluster } from '../bootstrap/initial-members.ts';
 import type { Platform } from '../bootstrap/member-state.ts';
 
-export interface MemberParts {
+export interface MemberDeps {
   readonly config: ServerConfig;
   readonly platform: Platform;
   readonly clock: Clock;
@@ -23,9 +23,9 @@ export interface MemberParts {
   /** The way to other members. Default: none, for a member that is alone. */
   readonly network?: PeerNetwork | undefined;
   /** Finds the founders of the cluster. Default: those that the configuration lists. */
-  readonly findFounders?: FindFounders | undefined;
-  /** See StateParts. */
-  readonly takeOverAtOnce?: boolean | undefined;
+  readonly findInitialCluster?: FindInitialCluster | undefined;
+  /** See StateDeps. */
+  readonly installAtOnce?: boolean | undefined;
   /** This member was removed from the cluster: the process has nothing left to do. */
   readonly onRemoved?: (() => void) | undefined;
   /** Something failed after which nothing may be acknowledged: the process has to end. */
@@ -39,5 +39,5 @@ export interface MemberParts {
   /** Sees every entry of the log in the step in which it is applied, before anybody is answered: for tests that follow the log. */
   readonly onEntry?: ((entry: Entry) => void) | undefined;
   /** A snapshot from the leader has taken the database's place; the entries up to its index are not applied. For the same tests. */
-  readonly onTakenOver?: ((index: number) => void) | undefined;
+  readonly onSnapshotInstalled?: ((index: number) => void) | undefined;
 }

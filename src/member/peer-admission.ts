@@ -1,24 +1,24 @@
 /** Whether a member has to look at the others before it listens to them, and what that takes. */
-import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
-import { FirstContact, type FirstContactParts } from '../server/peers/first-contact.ts';
+import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
+import { PeerAdmission, type PeerAdmissionDeps } from '../server/peers/peer-admission.ts';
 import { membersIn } from '../server/raft/members-in-log.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
 /** Undefined where this member has gone on from what it began with, or joined a cluster that there was. */
-export function firstContact(
+export function peerAdmission(
   state: MemberState,
-  parts: Omit<FirstContactParts, 'memberId' | 'others' | 'isRestored' | 'isUnheard' | 'isOver'>,
-): FirstContact | undefined {
+  deps: Omit<PeerAdmissionDeps, 'memberId' | 'others' | 'isRestored' | 'isUnheard' | 'isOver'>,
+): PeerAdmission | undefined {
   const { memberId, logStart, applied, hardState, awaited, entries } = state;
-  const isUnheard = hardState.term === FOUNDING_TERM;
+  const isUnheard = hardState.term === BOOTSTRAP_TERM;
   const isRestored = state.isRestored && applied.index === logStart.index && awaited === undefined;
   const isFounding = isUnheard && applied.index === 0 && entries.length > 0;
   if (!isRestored && !isFounding) return undefined;
   const others = isRestored ? membersInDatabase(state) : membersInLog(state);
   others.delete(memberId);
   if (others.size === 0) return undefined;
-  const isOver = (): boolean => isRestored && parts.appliedIndex() > logStart.index;
-  return new FirstContact({ ...parts, memberId, others, isRestored, isUnheard, isOver });
+  const isOver = (): boolean => isRestored && deps.appliedIndex() > logStart.index;
+  return new PeerAdmission({ ...deps, memberId, others, isRestored, isUnheard, isOver });
 }
 
 function membersInDatabase({ cluster }: MemberState): Map<bigint, readonly string[]> {
@@ -26,6 +26,6 @@ function membersInDatabase({ cluster }: MemberState): Map<bigint, readonly strin
 }
 
 function membersInLog({ entries }: MemberState): Map<bigint, readonly string[]> {
-  const founding = membersIn(entries.filter(({ term }) => term === FOUNDING_TERM));
+  const founding = membersIn(entries.filter(({ term }) => term === BOOTSTRAP_TERM));
   return new Map(founding.map(({ id, peerURLs }) => [id, peerURLs]));
 }

@@ -5,22 +5,22 @@ import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { RaftNodePartners } from '../server/raft/raft-node.ts';
 import { HistoryGuard } from '../server/peers/history-guard.ts';
 import { LogFeed } from '../server/peers/log-feed.ts';
-import { PeerService, type PeerServiceParts } from '../server/peers/peer-service.ts';
+import { PeerService, type PeerServiceDeps } from '../server/peers/peer-service.ts';
 import { SnapshotDispatch } from '../server/peers/snapshot-dispatch.ts';
 import { appliedNow, type Consensus } from './consensus.ts';
 import type { Database } from './database.ts';
 import { DatabaseImages } from '../snapshot/database-images.ts';
-import { firstContact } from './peer-admission.ts';
+import { peerAdmission } from './peer-admission.ts';
 import type { FollowedVersion } from './followed-version.ts';
 import { checkIdentity } from '../migrate/foreign-data.ts';
 import { handleConflict } from '../bootstrap/history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from '../snapshot/incoming-snapshot.ts';
-import type { MemberParts } from './member-deps.ts';
-import { importMeans, type MemberState } from '../bootstrap/member-state.ts';
+import type { MemberDeps } from './member-deps.ts';
+import { importTools, type MemberState } from '../bootstrap/member-state.ts';
 import { ProposalTimeouts } from '../server/raft/proposal-timeouts.ts';
 import type { Services } from './services.ts';
 import { reloadStateMachines } from '../server/state/state-machines.ts';
-import { TakeOver } from '../snapshot/install.ts';
+import { SnapshotInstaller } from '../snapshot/install.ts';
 
 export interface PeerExchange {
   /** What the other members reach. */
@@ -28,11 +28,11 @@ export interface PeerExchange {
   readonly partners: RaftNodePartners;
   readonly logFeed: LogFeed;
   readonly snapshotDispatch: SnapshotDispatch;
-  readonly takeOver: TakeOver;
+  readonly installer: SnapshotInstaller;
 }
 
-export interface PeerExchangeParts {
-  readonly parts: MemberParts;
+export interface PeerExchangeDeps {
+  readonly deps: MemberDeps;
   readonly state: MemberState;
   readonly consensus: Consensus;
   readonly services: Services;
@@ -40,13 +40,13 @@ export interface PeerExchangeParts {
   readonly version: FollowedVersion;
 }
 
-export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
-  const { parts, state, consensus, services, database } = made;
-  const { config, clock, logger, onFatal } = parts;
+export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
+  const { deps, state, consensus, services, database } = made;
+  const { config, clock, logger, onFatal } = deps;
   const { memberId, cluster, log, lessor, store, backend } = state;
   const { transport, calls, raft, node, applyLoop, membership } = consensus;
   const { jobs, server, clusterApi, leaseApi } = services;
-  const contact = firstContact(state, {
+  const contact = peerAdmission(state, {
     appliedIndex: () => raft.appliedIndex,
     hash: () => jobs.run(store.hashKvJob(0)),
     calls,
@@ -90,26 +90,26 @@ export function makePeerExchange(made: PeerExchangeParts): PeerExchange {
     },
     timeoutError: (startMs) => timeouts.errorFor(startMs),
   };
-  const takeOver = makeTakeOver(made);
+  const installer = makeSnapshotInstaller(made);
   const service = new PeerService({
     server,
     cluster: clusterApi,
     leases: leaseApi,
-    firstContact: contact,
+    peerAdmission: contact,
     historyGuard: makeHistoryGuard(made),
     onMessage: (from) => consensus.rejoining.heardFrom(from),
     imageForm: backend.imageForm,
-    ...snapshotStore(made, takeOver),
+    ...snapshotStore(made, installer),
     onRemoved: () => membership.leave(),
   });
-  return { service, partners, logFeed, snapshotDispatch, takeOver };
+  return { service, partners, logFeed, snapshotDispatch, installer };
 }
 
-function makeHistoryGuard({ parts, state, consensus }: PeerExchangeParts): HistoryGuard {
-  const { config, platform, clock, onFatal } = parts;
+function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps): HistoryGuard {
+  const { config, platform, clock, onFatal } = deps;
   const { memberId, clusterId, cluster, hardState } = state;
   const { raft, node, transport, calls } = consensus;
-  const logger = parts.logger.child('history-guard');
+  const logger = deps.logger.child('history-guard');
   return new HistoryGuard({
     memberId,
     clusterId,
@@ -130,18 +130,18 @@ function makeHistoryGuard({ parts, state, consensus }: PeerExchangeParts): Histo
 
 /** What the peer service does with a snapshot from the leader. */
 function snapshotStore(
-  { parts, state, consensus, services }: PeerExchangeParts,
-  takeOver: TakeOver,
-): Pick<PeerServiceParts, 'storeSnapshot' | 'onSnapshotTaken'> {
-  const { files } = parts.platform;
+  { deps, state, consensus, services }: PeerExchangeDeps,
+  installer: SnapshotInstaller,
+): Pick<PeerServiceDeps, 'storeSnapshot' | 'onSnapshotTaken'> {
+  const { files } = deps.platform;
   const { databaseDir } = state;
-  const { open } = importMeans(parts.platform);
+  const { open } = importTools(deps.platform);
   return {
     storeSnapshot: async (metadata, database, isImage) => {
       // Storing it would block the main thread.
       if (services.server.disk.isStalled) throw diskStalled();
       const openImage = isImage ? open : undefined;
-      await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: parts });
+      await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: deps });
       return {
         commit: () => commitIncoming(files, databaseDir, metadata),
         discard: () => discardIncoming(files, databaseDir, metadata),
@@ -150,21 +150,21 @@ function snapshotStore(
     onSnapshotTaken: (metadata) => {
       consensus.membership.meet(incomingMembers({ files, dir: databaseDir, open }, metadata));
       consensus.rejoining.look();
-      takeOver.begin(metadata);
+      installer.begin(metadata);
     },
   };
 }
 
-function makeTakeOver(made: PeerExchangeParts): TakeOver {
-  const { parts, state, consensus, database } = made;
-  const { platform, clock, logger, onFatal } = parts;
+function makeSnapshotInstaller(made: PeerExchangeDeps): SnapshotInstaller {
+  const { deps, state, consensus, database } = made;
+  const { platform, clock, logger, onFatal } = deps;
   const { backend, log, databaseDir } = state;
   const { node, applyLoop } = consensus;
   const { flusher, compactor } = database;
-  return new TakeOver({
+  return new SnapshotInstaller({
     files: platform.files,
     dir: databaseDir,
-    ...importMeans(platform),
+    ...importTools(platform),
     backend,
     log,
     node,
@@ -180,17 +180,17 @@ function makeTakeOver(made: PeerExchangeParts): TakeOver {
 
 /** The backend holds the state of a leader's snapshot now. Nobody sees the old one and the new one mixed: all of this is one step. */
 function readAnew(
-  { parts, state, consensus, services, version }: PeerExchangeParts,
+  { deps, state, consensus, services, version }: PeerExchangeDeps,
   { index, term, confState }: SnapshotMetadata,
 ): void {
-  const { config, onTakenOver } = parts;
+  const { config, onSnapshotInstalled } = deps;
   state.buffer.restart();
   checkIdentity(state.buffer, state, config.dataDir, config.walDir);
   reloadStateMachines(state, state.buffer);
   consensus.membership.restart(must(confState, 'conf state of a snapshot'));
-  consensus.logKeeper.restart(index);
+  consensus.logCompactor.restart(index);
   services.hub.restored();
   consensus.applyLoop.restart(index, term);
   version.changed();
-  onTakenOver?.(index);
+  onSnapshotInstalled?.(index);
 }

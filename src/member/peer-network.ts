@@ -14,7 +14,7 @@ import { memberLocalAddress } from './member-local-address.ts';
 /** A member that does not answer must not hold up a start for long. */
 const DIAL_MS = 1000;
 
-export interface PeerNetworkParts {
+export interface PeerNetworkDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
   readonly metrics: EtcdMetrics;
@@ -22,8 +22,8 @@ export interface PeerNetworkParts {
   readonly names: NameLookup;
 }
 
-export function httpPeerNetwork(config: ServerConfig, parts: PeerNetworkParts): PeerNetwork {
-  const { clock, logger, metrics, tls, names } = parts;
+export function httpPeerNetwork(config: ServerConfig, deps: PeerNetworkDeps): PeerNetwork {
+  const { clock, logger, metrics, tls, names } = deps;
   const localAddress = memberLocalAddress(config, logger.child('peer'));
   return {
     transport: ({ id, clusterId, peerURLs }) =>

@@ -6,10 +6,10 @@ import type { Server } from '../server/core.ts';
 
 const RETRY_MS = 100;
 
-export type PublishParts = Pick<Server, 'clock' | 'cluster' | 'core' | 'logger' | 'memberId'>;
+export type PublishDeps = Pick<Server, 'clock' | 'cluster' | 'core' | 'logger' | 'memberId'>;
 
 /** Resolves once it is in the log, however often it takes: a leader or a disk that is slow just now is no reason to give up. */
-export async function publish(server: PublishParts, config: ServerConfig): Promise<void> {
+export async function publish(server: PublishDeps, config: ServerConfig): Promise<void> {
   const { clock, logger } = server;
   for (;;) {
     try {
@@ -22,7 +22,7 @@ export async function publish(server: PublishParts, config: ServerConfig): Promi
   }
 }
 
-async function publishOnce(server: PublishParts, { name, advertiseClientUrls }: ServerConfig): Promise<void> {
+async function publishOnce(server: PublishDeps, { name, advertiseClientUrls }: ServerConfig): Promise<void> {
   const { core, cluster, memberId } = server;
   // What is known before may be old.
   await core.linearizable();

@@ -4,8 +4,8 @@ import type { ServerConfig } from '../config/server-config.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import { Raft } from '../raft/raft.ts';
 import type { CoreLimits } from '../server/core.ts';
-import type { LeaderDutiesOptions } from '../server/background/leader-duties.ts';
-import type { LogKeeperOptions } from '../server/raft/log-keeper.ts';
+import type { BackgroundTaskOptions } from '../server/background/background-tasks.ts';
+import type { LogCompactorOptions } from '../server/raft/log-compactor.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 ** 2;
@@ -74,7 +74,7 @@ export function coreLimits(config: ServerConfig, rangeChunkBytes = RANGE_CHUNK_B
   };
 }
 
-export function logKeeperOptions(config: ServerConfig, memoryBytesMax: number): LogKeeperOptions {
+export function logCompactorOptions(config: ServerConfig, memoryBytesMax: number): LogCompactorOptions {
   return {
     snapshotCount: config.snapshotCount,
     catchupEntries: config.snapshotCatchupEntries,
@@ -82,7 +82,7 @@ export function logKeeperOptions(config: ServerConfig, memoryBytesMax: number): 
   };
 }
 
-export function leaderDuties(config: ServerConfig): LeaderDutiesOptions {
+export function backgroundTaskOptions(config: ServerConfig): BackgroundTaskOptions {
   return {
     downgradeCheckMs: config.downgradeCheckMs,
     corruption: {

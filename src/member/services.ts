@@ -1,6 +1,6 @@
 /** The second step of making a member: what answers its clients, and what it does by itself, on top of Raft and the data. */
 import { join } from 'node:path';
-import type { AuthParts } from '../apply/auth-command.ts';
+import type { AuthDeps } from '../apply/auth-command.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import { sha1 } from '../platform/sha1.ts';
 import { AuthApi } from '../server/api/auth-api.ts';
@@ -10,20 +10,20 @@ import { ServerCore, type Server } from '../server/core.ts';
 import { StallDetector } from '../server/disk/stall-detector.ts';
 import { WriteProgress } from '../server/disk/write-progress.ts';
 import { JobRunner } from '../server/job-runner.ts';
-import { LeaderDuties } from '../server/background/leader-duties.ts';
+import { BackgroundTasks } from '../server/background/background-tasks.ts';
 import { LeaseApi } from '../server/api/lease-api.ts';
 import { SimpleTokenProvider, type TokenProvider } from '../server/callers/token-provider.ts';
 import type { VolumeGuard } from '../server/state/volume-guard.ts';
-import { DistantHistory } from '../server/state/distant-history.ts';
+import { WorkerHistory } from '../server/state/worker-history.ts';
 import { WatchDriver } from '../server/state/watch-driver.ts';
 import { WatchSource } from '../server/state/watch-source.ts';
 import { probeDisk } from '../storage/disk-probe.ts';
 import { DEFAULT_WATCH_HUB_OPTIONS, WatchHub } from '../watch/watch-hub.ts';
 import { authParts, type AuthPlatform } from './auth.ts';
 import { newRandom, type Consensus } from './consensus.ts';
-import type { MemberParts } from './member-deps.ts';
+import type { MemberDeps } from './member-deps.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
-import { coreLimits, leaderDuties, requestMs } from './raft-settings.ts';
+import { coreLimits, backgroundTaskOptions, requestMs } from './raft-settings.ts';
 import { volumeGuard } from './volumes.ts';
 
 /** Twice what the transport calls drained: a stream that was full must be able to notice that it is not any more. */
@@ -36,28 +36,23 @@ export interface Services {
   readonly volumes: VolumeGuard | undefined;
   /** The flusher reports its commits here. */
   readonly commitProgress: WriteProgress;
-  readonly authParts: AuthParts;
+  readonly authParts: AuthDeps;
   readonly server: Server;
   readonly watchDriver: WatchDriver;
   readonly hub: WatchHub;
-  readonly distantHistory: DistantHistory | undefined;
+  readonly workerHistory: WorkerHistory | undefined;
   readonly clusterApi: ClusterApi;
   readonly leaseApi: LeaseApi;
   readonly authApi: AuthApi;
-  readonly duties: LeaderDuties;
+  readonly background: BackgroundTasks;
 }
 
-export function makeServices(
-  parts: MemberParts,
-  auth: AuthPlatform,
-  state: MemberState,
-  consensus: Consensus,
-): Services {
-  const { config, clock, logger, platform } = parts;
+export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: MemberState, consensus: Consensus): Services {
+  const { config, clock, logger, platform } = deps;
   const { buffer } = state;
   const { proposals } = consensus;
   const forApplying = authParts(state.auth, config.auth, auth);
-  const tokens = auth.jwt ?? simpleTokens(parts, auth, forApplying, consensus);
+  const tokens = auth.jwt ?? simpleTokens(deps, auth, forApplying, consensus);
   const areOthersWaiting = (): boolean => proposals.size > 0;
   const jobs = new JobRunner(clock, areOthersWaiting);
   const volumeLogger = logger.child('disk');
@@ -67,7 +62,7 @@ export function makeServices(
     ...state,
     ...consensus,
     serverVersion: ETCD_COMPAT_VERSION,
-    limits: coreLimits(config, parts.rangeChunkBytes),
+    limits: coreLimits(config, deps.rangeChunkBytes),
     jobs,
     authenticator: new Authenticator({
       store: state.auth,
@@ -79,14 +74,14 @@ export function makeServices(
     clock,
     logger: logger.child('server'),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
-    disk: makeStallDetector(parts, state, commitProgress),
+    disk: makeStallDetector(deps, state, commitProgress),
     volumes,
     readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('readers')),
   };
   const server: Server = { ...standing, core: new ServerCore(standing) };
-  const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(parts, state), config.watchProgressNotifyMs);
+  const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(deps, state), config.watchProgressNotifyMs);
   const { readers } = server;
-  const distantHistory = readers && new DistantHistory({ ...server, readers }, () => watchDriver.wake());
+  const workerHistory = readers && new WorkerHistory({ ...server, readers }, () => watchDriver.wake());
   return {
     jobs,
     volumes,
@@ -94,8 +89,8 @@ export function makeServices(
     authParts: forApplying,
     server,
     watchDriver,
-    hub: makeHub(parts, server, consensus, watchDriver, distantHistory),
-    distantHistory,
+    hub: makeHub(deps, server, consensus, watchDriver, workerHistory),
+    workerHistory,
     clusterApi: new ClusterApi(server, sha1),
     leaseApi: new LeaseApi(server),
     authApi: new AuthApi({
@@ -105,27 +100,27 @@ export function makeServices(
       tokens,
       base64: (bytes) => Buffer.from(bytes).toString('base64'),
     }),
-    duties: new LeaderDuties(server, leaderDuties(config)),
+    background: new BackgroundTasks(server, backgroundTaskOptions(config)),
   };
 }
 
-function makeStallDetector(parts: MemberParts, state: MemberState, commits: WriteProgress): StallDetector {
+function makeStallDetector(deps: MemberDeps, state: MemberState, commits: WriteProgress): StallDetector {
   const probePath = join(state.databaseDir, 'quorate.mdb-probe');
   return new StallDetector({
-    clock: parts.clock,
-    logger: parts.logger.child('disk'),
-    electionMs: parts.config.electionMs,
+    clock: deps.clock,
+    logger: deps.logger.child('disk'),
+    electionMs: deps.config.electionMs,
     wal: state.walProgress,
     commits,
     commitBytes: () => state.buffer.flushingBytes,
-    probe: (done) => probeDisk(parts.platform.files, probePath, done),
+    probe: (done) => probeDisk(deps.platform.files, probePath, done),
   });
 }
 
 function simpleTokens(
-  { clock, config }: MemberParts,
+  { clock, config }: MemberDeps,
   auth: AuthPlatform,
-  { tokens }: AuthParts,
+  { tokens }: AuthDeps,
   { applyLoop }: Consensus,
 ): TokenProvider {
   return new SimpleTokenProvider({
@@ -139,11 +134,11 @@ function simpleTokens(
 }
 
 function makeHub(
-  { config, clock, largeWrites }: MemberParts,
+  { config, clock, largeWrites }: MemberDeps,
   server: Server,
   { node, applyLoop }: Consensus,
   driver: WatchDriver,
-  distantHistory: DistantHistory | undefined,
+  workerHistory: WorkerHistory | undefined,
 ): WatchHub {
   const { store, clusterId, memberId } = server;
   const headers = {
@@ -159,7 +154,7 @@ function makeHub(
     fragmentBytes: config.maxRequestBytes + 512 * 1024,
     streamBacklogBytesMin: STREAM_BACKLOG_BYTES_MIN,
   };
-  const hub = new WatchHub(new WatchSource(store, distantHistory), headers, options, () => driver.wake());
+  const hub = new WatchHub(new WatchSource(store, workerHistory), headers, options, () => driver.wake());
   // A compaction may wait until the watchers have got what it removes.
   hub.onDelivered = () => clock.soon(() => applyLoop.resume());
   return hub;

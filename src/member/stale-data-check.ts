@@ -17,7 +17,13 @@ import type { Logger } from '../ports/logger.ts';
 import { listWithin } from '../restore/list-within.ts';
 import { soleVoterHistory } from '../restore/local-history.ts';
 import type { LocalMember } from './local-member.ts';
-import { ALL, isAutomaticRestore, readSuperseded, writeSuperseded, type MemberDir } from '../bootstrap/restore-records.ts';
+import {
+  ALL,
+  isAutomaticRestore,
+  readSuperseded,
+  writeSuperseded,
+  type MemberDir,
+} from '../bootstrap/restore-records.ts';
 
 /** How long a silent backup delays the start of a member that has data. */
 const LIST_TIMEOUT_MS = 10_000;

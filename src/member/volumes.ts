@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
-import type { LookAtVolume } from '../ports/volume.ts';
+import type { StatVolume } from '../ports/volume.ts';
 import { VolumeGuard } from '../server/state/volume-guard.ts';
 import type { MemberState, Platform } from '../bootstrap/member-state.ts';
 
@@ -18,7 +18,7 @@ export function volumeGuard(
   const dirs = dirname(walDir) === dirname(databaseDir) ? [databaseDir] : [databaseDir, walDir];
   return new VolumeGuard({
     ...parts,
-    volumes: new Map(dirs.map((dir): [string, LookAtVolume] => [dir, () => volume(dir)])),
+    volumes: new Map(dirs.map((dir): [string, StatVolume] => [dir, () => volume(dir)])),
     pendingBytes: () => buffer.bytes + buffer.flushingBytes,
     liveKeys: () => store.liveKeys(),
     reusableBytes: () => Math.max(0, backend.sizeBytes() - backend.sizeInUseBytes()),

@@ -16,7 +16,7 @@ import { DatabaseError } from '../storage/bbolt/database-reader.ts';
 import { commit } from '../storage/bbolt/fill-database.ts';
 import { readStateMachines } from '../server/state/state-machines.ts';
 
-export interface AdoptParts {
+export interface AdoptDeps {
   readonly config: ServerConfig;
   readonly logger: Logger;
   /** The log's newest up to where the database ends; undefined where the log begins with the cluster. */
@@ -29,14 +29,14 @@ export interface AdoptParts {
  * Throws DatabaseError where a row of the database cannot be. The members come from the log: what is restored of a snapshot still
  * has the voters of the cluster it was taken from, and etcd 3.5 may keep learners that were promoted, and members that are gone.
  */
-export async function adoptRows(backend: Backend, parts: AdoptParts): Promise<void> {
+export async function adoptRows(backend: Backend, deps: AdoptDeps): Promise<void> {
   const buffer = new WriteBuffer(backend);
   const batch = new WriteBatch();
   try {
-    const { cluster } = machinesOf(buffer, parts.config);
-    const confState = confStateOf(cluster, parts);
+    const { cluster } = machinesOf(buffer, deps.config);
+    const confState = confStateOf(cluster, deps);
     batch.put('meta', utf8Encode(APPLIED.confState), encodeConfState(confState));
-    correctMembers(cluster, confState, batch, parts.logger);
+    correctMembers(cluster, confState, batch, deps.logger);
   } finally {
     buffer.close();
   }
@@ -51,7 +51,7 @@ function machinesOf(buffer: WriteBuffer, config: ServerConfig): { cluster: Clust
   }
 }
 
-function confStateOf(cluster: Cluster, { mark, changes }: AdoptParts): ConfState {
+function confStateOf(cluster: Cluster, { mark, changes }: AdoptDeps): ConfState {
   const known = mark === undefined || mark.index === 0 ? NOBODY : mark.confState;
   // Up to 3.4 a mark says nothing of the members.
   const base = known ?? {

@@ -16,14 +16,14 @@ import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.
 import { guardBytes, isGuard } from '../storage/bbolt/guard.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { ETCDS, MARKER } from './foreign-data.ts';
-import { copySparseInSteps, linkOrCopy, readWhole, writeWhole } from '../storage/atomic-files.ts';
+import { copySparseInSteps, linkOrCopy, readFileBytes, writeFileAtomic } from '../storage/atomic-files.ts';
 
 const ASIDE = 'etcd-original';
 const DIR_MODE = 0o700;
 /** What etcd keeps beside its database, for marks in the log. */
 const SNAP_FILE = /\.snap(\.db|\.broken)?$/;
 
-export interface AsideParts {
+export interface AsideDeps {
   readonly config: Pick<ServerConfig, 'dataDir' | 'walDir'>;
   readonly files: FileSystem;
   /** member/snap. */
@@ -32,10 +32,10 @@ export interface AsideParts {
 }
 
 /** Puts the guard into a directory that is quorate's, before anything is written into its log. */
-export function keepEtcdOut(parts: AsideParts): void {
-  const { files, dir, logger } = parts;
+export function keepEtcdOut(deps: AsideDeps): void {
+  const { files, dir, logger } = deps;
   const path = join(dir, ETCDS);
-  if (!files.exists(path) || isLeftEmpty(files, path)) return writeWhole(files, path, guardBytes());
+  if (!files.exists(path) || isLeftEmpty(files, path)) return writeFileAtomic(files, path, guardBytes());
   if (isGuard(files, path)) return;
   logger.warn(
     'etcd has run on this data directory; its writes are in the WAL and will be applied to the LMDB database',
@@ -43,16 +43,16 @@ export function keepEtcdOut(parts: AsideParts): void {
       path,
     },
   );
-  atOnce(copyAside(parts));
-  finishAside(parts);
+  atOnce(copyAside(deps));
+  finishAside(deps);
 }
 
 /** Copies the log and links the rest. Throws what the file system throws, and leaves nothing then. */
-export function* copyAside(parts: AsideParts): Steps<void> {
-  const { config, files, dir } = parts;
+export function* copyAside(deps: AsideDeps): Steps<void> {
+  const { config, files, dir } = deps;
   try {
-    if (!files.exists(join(dir, MARKER))) writeWhole(files, join(dir, MARKER), utf8Encode(freeName(parts)));
-    const { aside, member, wal, snap } = asideDirs(parts);
+    if (!files.exists(join(dir, MARKER))) writeFileAtomic(files, join(dir, MARKER), utf8Encode(freeName(deps)));
+    const { aside, member, wal, snap } = asideDirs(deps);
     for (const made of [wal, snap]) files.makeDir(made, DIR_MODE);
     // A copy, because quorate goes on in the original. Not of the files of zeros that are prepared for later.
     for (const { name } of listSegments(files, config.walDir)) {
@@ -63,16 +63,16 @@ export function* copyAside(parts: AsideParts): Steps<void> {
     }
     for (const changed of [wal, snap, member, aside, config.dataDir]) files.syncDir(changed);
   } catch (error) {
-    removeAside(parts);
+    removeAside(deps);
     throw error;
   }
 }
 
 /** quorate's database is there, and the copy too: the guard replaces etcd's database. */
-export function finishAside(parts: AsideParts): void {
-  const { files, dir, logger } = parts;
-  const { aside, snap } = asideDirs(parts);
-  writeWhole(files, join(dir, ETCDS), guardBytes());
+export function finishAside(deps: AsideDeps): void {
+  const { files, dir, logger } = deps;
+  const { aside, snap } = asideDirs(deps);
+  writeFileAtomic(files, join(dir, ETCDS), guardBytes());
   for (const name of files.list(dir).filter((found) => SNAP_FILE.test(found))) {
     // An earlier release moved them one by one, and may have been interrupted.
     if (files.exists(join(snap, name))) files.remove(join(dir, name));
@@ -93,17 +93,17 @@ export async function removeOriginal(dataDir: string, name: string = ASIDE): Pro
 }
 
 /** After an interruption between the two: etcd's database is still in its place, and the log as it was. */
-export function resumeAside(parts: AsideParts): void {
-  const path = join(parts.dir, ETCDS);
-  if (parts.files.exists(path) && !isGuard(parts.files, path)) atOnce(copyAside(parts));
-  finishAside(parts);
+export function resumeAside(deps: AsideDeps): void {
+  const path = join(deps.dir, ETCDS);
+  if (deps.files.exists(path) && !isGuard(deps.files, path)) atOnce(copyAside(deps));
+  finishAside(deps);
 }
 
 /** Nothing is taken over after all. The marker goes last: it tells where the rest is. */
-function removeAside(parts: AsideParts): void {
-  const { files, dir } = parts;
+function removeAside(deps: AsideDeps): void {
+  const { files, dir } = deps;
   if (!files.exists(join(dir, MARKER))) return;
-  const { aside, member, wal, snap } = asideDirs(parts);
+  const { aside, member, wal, snap } = asideDirs(deps);
   for (const copied of [wal, snap]) {
     if (!files.exists(copied)) continue;
     for (const name of files.list(copied)) files.remove(join(copied, name));
@@ -114,14 +114,14 @@ function removeAside(parts: AsideParts): void {
   files.syncDir(dir);
 }
 
-function asideDirs({ config, files, dir }: AsideParts): { aside: string; member: string; wal: string; snap: string } {
-  const aside = join(config.dataDir, Buffer.from(readWhole(files, join(dir, MARKER))).toString());
+function asideDirs({ config, files, dir }: AsideDeps): { aside: string; member: string; wal: string; snap: string } {
+  const aside = join(config.dataDir, Buffer.from(readFileBytes(files, join(dir, MARKER))).toString());
   const member = join(aside, 'member');
   return { aside, member, wal: join(member, 'wal'), snap: join(member, 'snap') };
 }
 
 /** For a new directory in the data directory. */
-export function freeName({ config, files }: Pick<AsideParts, 'config' | 'files'>): string {
+export function freeName({ config, files }: Pick<AsideDeps, 'config' | 'files'>): string {
   for (let number = 1; ; number++) {
     const name = number === 1 ? ASIDE : `${ASIDE}-${number}`;
     if (!files.exists(join(config.dataDir, name))) return name;

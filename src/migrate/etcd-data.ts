@@ -35,7 +35,7 @@ const PROGRESS_MS = 2000;
 /** No more of the log's entries than this is kept in memory while the log is only looked at. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 
-export interface EtcdDataParts {
+export interface EtcdDataDeps {
   readonly config: ServerConfig;
   readonly files: FileSystem;
   /** member/snap. */
@@ -49,52 +49,52 @@ export interface EtcdDataParts {
 }
 
 /** Rejects with an Error of one clear line, and leaves the directory as it was, where the data cannot be taken over. */
-export async function takeEtcdData(parts: EtcdDataParts): Promise<void> {
-  const { files, dir } = parts;
-  if (files.exists(join(dir, OWN))) return resumeAside(parts);
+export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
+  const { files, dir } = deps;
+  if (files.exists(join(dir, OWN))) return resumeAside(deps);
   if (!files.exists(join(dir, ETCDS))) {
     throw new Error(
       `found ${join(dir, MARKER)} but neither ${ETCDS} nor ${OWN} beside it: restore this member from a backup, or replace it`,
     );
   }
   try {
-    await importDatabase(parts);
+    await importDatabase(deps);
     // From here on only a full disk is in the way.
-    await inTurns(parts, copyAside(parts));
+    await inTurns(deps, copyAside(deps));
   } catch (error) {
-    removeImport(parts);
+    removeImport(deps);
     throw error;
   }
   removeIfThere(files, join(dir, `${IMPORT}-lock`));
   removeIfThere(files, join(dir, `${OWN}-lock`));
   files.rename(join(dir, IMPORT), join(dir, OWN));
   files.syncDir(dir);
-  finishAside(parts);
+  finishAside(deps);
 }
 
 /** Makes our database under a temporary name. */
-async function importDatabase(parts: EtcdDataParts): Promise<void> {
-  const { config, files, dir, openBackend, logger, monotonicMs } = parts;
+async function importDatabase(deps: EtcdDataDeps): Promise<void> {
+  const { config, files, dir, openBackend, logger, monotonicMs } = deps;
   const { walDir, dataDir } = config;
-  removeImport(parts);
+  removeImport(deps);
   if (!walExists({ fs: files, dir: walDir })) {
     throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
   }
-  const marks = await inTurns(parts, readMarks(files, walDir));
-  const path = databasePath(parts, marks.at(-1)?.index ?? 0);
+  const marks = await inTurns(deps, readMarks(files, walDir));
+  const path = databasePath(deps, marks.at(-1)?.index ?? 0);
   const startMs = monotonicMs();
   logger.info('converting bbolt database to LMDB', { path, sizeBytes: files.sizeOf(path) });
   const file = files.open(path, 'read');
   try {
     const reader = new DatabaseReader(file);
     const index = appliedIndexOf(reader);
-    checkVersions(reader, await inTurns(parts, readTail(files, walDir, index)));
+    checkVersions(reader, await inTurns(deps, readTail(files, walDir, index)));
     const target = join(dir, IMPORT);
-    await parts.importDatabase({ source: path, target, onProgress: progressLog(parts, startMs) });
+    await deps.importDatabase({ source: path, target, onProgress: progressLog(deps, startMs) });
     const backend = openBackend(target);
     try {
       const mark = marks.filter((candidate) => candidate.index <= index).at(-1);
-      const changes = await inTurns(parts, readConfChanges(files, walDir, mark?.index ?? 0, index));
+      const changes = await inTurns(deps, readConfChanges(files, walDir, mark?.index ?? 0, index));
       await adoptRows(backend, { config, logger, mark, changes });
     } finally {
       backend.close();
@@ -109,7 +109,7 @@ async function importDatabase(parts: EtcdDataParts): Promise<void> {
   }
 }
 
-async function inTurns<T>({ pause }: EtcdDataParts, steps: Steps<T>): Promise<T> {
+async function inTurns<T>({ pause }: EtcdDataDeps, steps: Steps<T>): Promise<T> {
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;
@@ -128,7 +128,7 @@ function* readMarks(files: FileSystem, walDir: string): Steps<readonly SnapshotM
  * An etcd that died while it took over a snapshot from its leader has the snapshot's database beside its own, which is older
  * than the newest mark.
  */
-function databasePath({ files, dir }: EtcdDataParts, markIndex: number): string {
+function databasePath({ files, dir }: EtcdDataDeps, markIndex: number): string {
   const path = join(dir, ETCDS);
   const file = files.open(path, 'read');
   try {
@@ -182,7 +182,7 @@ function versionSetBy({ type, data }: Entry): string | undefined {
   }
 }
 
-function progressLog({ logger, monotonicMs }: EtcdDataParts, startMs: number): FillProgress {
+function progressLog({ logger, monotonicMs }: EtcdDataDeps, startMs: number): FillProgress {
   let nextMs = startMs + PROGRESS_MS;
   return (share) => {
     if (monotonicMs() < nextMs) return;
@@ -191,6 +191,6 @@ function progressLog({ logger, monotonicMs }: EtcdDataParts, startMs: number): F
   };
 }
 
-function removeImport({ files, dir }: EtcdDataParts): void {
+function removeImport({ files, dir }: EtcdDataDeps): void {
   for (const name of files.list(dir)) if (name.startsWith(IMPORT)) files.remove(join(dir, name));
 }

@@ -39,15 +39,15 @@ export interface Cursor {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** As `value`, for values that are only looked at or copied somewhere else: walks over many rows leave no garbage. */
-  lendValue(borrower: Borrower): void;
+  visitValue(visitor: ValueVisitor): void;
   /** Likewise for the key. */
-  lendKey(borrower: Borrower): void;
+  visitKey(visitor: ValueVisitor): void;
   /** As compareBytes(this.key, key), without a copy of this one. */
   compareKey(key: Uint8Array): number;
 }
 
 /** Gets a value without owning it: `bytes` from `start` to `end` are valid during the call only. */
-export interface Borrower {
+export interface ValueVisitor {
   take(bytes: Uint8Array, start: number, end: number): void;
 }
 
@@ -55,7 +55,7 @@ export interface Borrower {
 export interface Reader {
   get(table: Table, key: Uint8Array): Uint8Array | undefined;
   /** As get, for values that are only copied somewhere else; false when there is no such row. */
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean;
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean;
   cursor(table: Table): Cursor;
   /** The last row with key < `before` (undefined: the last row of the table). */
   last(table: Table, before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined;
@@ -149,8 +149,8 @@ export class WriteBatch implements Batch {
 }
 
 /** The disk took a commit not at all. It may do so later: it is full, or a volume that is given its blocks one by one got none. */
-export class NoRoomError extends Error {
-  override readonly name = 'NoRoomError';
+export class NoSpaceError extends Error {
+  override readonly name = 'NoSpaceError';
 }
 
 export interface Backend {
@@ -158,7 +158,7 @@ export interface Backend {
   view(): BackendView;
   /**
    * Applies the batch atomically; `done` is called without an error once it is durable. One at a time: not before the
-   * previous `done`. After a NoRoomError all is as before, and the same batch may be committed again; after any other error the
+   * previous `done`. After a NoSpaceError all is as before, and the same batch may be committed again; after any other error the
    * backend is unusable.
    *
    * A backend that copies what it writes calls `onTaken` when it needs the batch no more. From then on one more may be committed before

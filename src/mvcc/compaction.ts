@@ -7,7 +7,7 @@
  */
 import { assert } from '../base/assert.ts';
 import type { Job } from '../ports/job.ts';
-import type { Borrower, Cursor } from './backend.ts';
+import type { ValueVisitor, Cursor } from './backend.ts';
 import { histIsTombstone, histMain, histSameKey, histSub } from './key-index.ts';
 import type { CompactionHash } from './hash-kv.ts';
 import { RevisionHasher } from './revision-hasher.ts';
@@ -34,7 +34,7 @@ interface DeadVersion {
 }
 
 /** Finds out whether a row of table `hist` is a tombstone, without a copy of its value. */
-class VersionKind implements Borrower {
+class VersionKind implements ValueVisitor {
   isTombstone = false;
 
   take(bytes: Uint8Array, start: number): void {
@@ -97,7 +97,7 @@ export class CompactionJob implements Job<number> {
     const version = this.#version;
     let more = rows.seek(this.#position);
     for (let done = 0; more && done < units; done++) {
-      rows.lendKey(version);
+      rows.visitKey(version);
       more = version.main <= this.#plan.to;
       if (!more) break;
       this.#collectRow(rows, history, dead);
@@ -118,7 +118,7 @@ export class CompactionJob implements Job<number> {
     if (!history.seek(sought)) return;
     const row = history.key;
     if (!histSameKey(row, sought)) return;
-    history.lendValue(this.#kind);
+    history.visitValue(this.#kind);
     const predecessor = encodeRevision(histMain(row), histSub(row), this.#kind.isTombstone);
     dead.push({ revKey: predecessor, histKey: row });
   }

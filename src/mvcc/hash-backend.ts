@@ -3,7 +3,7 @@ import { assert } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Job } from '../ports/job.ts';
 import type { Table } from './backend.ts';
-import { Checksum, hashRow } from './borrowers.ts';
+import { Checksum, hashRow } from './visitors.ts';
 import { APPLIED, CURRENT_REVISION, MEMBER_IDENTITY } from './meta.ts';
 import type { ScanCursor } from './overlay.ts';
 import type { RangeSource } from './range.ts';

@@ -2,7 +2,7 @@
 import { assert } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Job } from '../ports/job.ts';
-import type { RunningChecksum } from './borrowers.ts';
+import type { RunningChecksum } from './visitors.ts';
 import type { RangeSource } from './range.ts';
 import { RevisionHasher } from './revision-hasher.ts';
 import type { Snapshot } from './snapshot.ts';

@@ -107,7 +107,7 @@ export function readHistory(source: HistorySource, fromRevision: number, limits:
     },
     add: (cursor) => {
       const { value } = cursor;
-      cursor.lendKey(row);
+      cursor.visitKey(row);
       events.push(toEvent(row, value));
       return value.length;
     },
@@ -129,7 +129,7 @@ export function readRevisionPart(
   let found = cursor.seek(encodeRevision(revision, fromSub));
   const row = new Revision();
   for (; found; found = cursor.next()) {
-    cursor.lendKey(row);
+    cursor.visitKey(row);
     if (row.main !== revision || events.length >= rowsMax) break;
     events.push(toEvent(row, cursor.value, previous));
   }

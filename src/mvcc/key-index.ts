@@ -8,7 +8,7 @@
  * inverted revision makes "the newest version at or before r" one forward seek.
  */
 import { assert } from '../base/assert.ts';
-import type { Borrower, Cursor, Reader } from './backend.ts';
+import type { ValueVisitor, Cursor, Reader } from './backend.ts';
 import { REVISION_BYTES, putRevision } from './revision.ts';
 import { ROWS } from './row-bytes.ts';
 import { getUint32BE, getUint64BE, putUint32BE, putUint64BE } from '../base/bytes.ts';
@@ -64,7 +64,7 @@ export function decodePointer(bytes: Uint8Array, start = 0, end = bytes.length):
 }
 
 /** Decodes a pointer that is only lent: a copy would take longer than finding it. */
-class PointerReader implements Borrower {
+class PointerReader implements ValueVisitor {
   #version: KeyVersion | undefined;
 
   take(bytes: Uint8Array, start: number, end: number): void {
@@ -78,7 +78,7 @@ class PointerReader implements Borrower {
 
   /** The version in the row of `cur` that the cursor is on. */
   read(row: Cursor): KeyVersion {
-    row.lendValue(this);
+    row.visitValue(this);
     return this.#version as KeyVersion;
   }
 }

@@ -14,7 +14,7 @@ import {
   histSub,
   histUserKey,
 } from './key-index.ts';
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import type { ScanCursor, ScanReader } from './overlay.ts';
 import { putRevision } from './revision.ts';
 
@@ -60,7 +60,7 @@ export function liveScan(
   return revision === currentRev ? new CurrentScan(reader, start, end) : new PastScan(reader, start, end, revision);
 }
 
-class PointerTaker implements Borrower {
+class PointerTaker implements ValueVisitor {
   into: Uint8Array = EMPTY;
 
   take(bytes: Uint8Array, start: number): void {
@@ -104,7 +104,7 @@ class CurrentScan implements LiveScan {
 
   revisionKey(into: Uint8Array): void {
     this.#pointer.into = into;
-    this.#cursor.lendValue(this.#pointer);
+    this.#cursor.visitValue(this.#pointer);
   }
 
   close(): void {

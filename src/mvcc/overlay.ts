@@ -1,7 +1,7 @@
 /** Rows in memory over rows in the backend: what the write buffer and its snapshots read through. */
 import { assert } from '../base/assert.ts';
 import { compareBytes } from '../base/bytes.ts';
-import type { Borrower, Cursor, Reader, Table } from './backend.ts';
+import type { ValueVisitor, Cursor, Reader, Table } from './backend.ts';
 import type { Layer } from './layer.ts';
 import type { RowCursor } from './sorted-rows.ts';
 import { DELETED } from './row-bytes.ts';
@@ -56,15 +56,15 @@ export class LayeredReader implements ScanReader {
     return this.#base.get(table, key);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
     for (const layer of this.layers) {
       const value = layer.tables.get(table)?.get(key);
       if (value === undefined) continue;
       if (value === DELETED) return false;
-      borrower.take(value, 0, value.length);
+      visitor.take(value, 0, value.length);
       return true;
     }
-    return this.#base.lend(table, key, borrower);
+    return this.#base.lend(table, key, visitor);
   }
 
   cursor(table: Table): ScanCursor {
@@ -126,18 +126,18 @@ class OverlayCursor implements ScanCursor {
     return this.#current === undefined ? this.#base.value : this.#current.value;
   }
 
-  lendValue(borrower: Borrower): void {
+  visitValue(visitor: ValueVisitor): void {
     if (this.#current === undefined) {
-      this.#base.lendValue(borrower);
+      this.#base.visitValue(visitor);
       return;
     }
     const { value } = this.#current;
-    borrower.take(value, 0, value.length);
+    visitor.take(value, 0, value.length);
   }
 
-  lendKey(borrower: Borrower): void {
-    if (this.#current === undefined) this.#base.lendKey(borrower);
-    else borrower.take(this.#current.key, 0, this.#current.key.length);
+  visitKey(visitor: ValueVisitor): void {
+    if (this.#current === undefined) this.#base.visitKey(visitor);
+    else visitor.take(this.#current.key, 0, this.#current.key.length);
   }
 
   compareKey(key: Uint8Array): number {

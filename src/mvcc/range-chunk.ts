@@ -1,6 +1,6 @@
 /** A part of a range that ends after some bytes; the next one begins behind its last key. */
 import { must } from '../base/assert.ts';
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import { keyOf } from './key-value.ts';
 import type { KeyValueTaker } from './range.ts';
 
@@ -11,7 +11,7 @@ export interface ChunkCut {
 }
 
 export class ChunkTaker implements KeyValueTaker {
-  readonly #borrower: Borrower;
+  readonly #visitor: ValueVisitor;
   readonly #bytesMax: number;
   #keys = 0;
   #bytes = 0;
@@ -19,8 +19,8 @@ export class ChunkTaker implements KeyValueTaker {
   #isCut = false;
 
   /** Ends with the KeyValue with which there are `bytesMax` bytes or more. */
-  constructor(borrower: Borrower, bytesMax: number) {
-    this.#borrower = borrower;
+  constructor(visitor: ValueVisitor, bytesMax: number) {
+    this.#visitor = visitor;
     this.#bytesMax = bytesMax;
   }
 
@@ -30,7 +30,7 @@ export class ChunkTaker implements KeyValueTaker {
   }
 
   take(bytes: Uint8Array, start: number, end: number): void {
-    this.#borrower.take(bytes, start, end);
+    this.#visitor.take(bytes, start, end);
     this.#keys++;
     this.#bytes += end - start;
     if (this.#bytes >= this.#bytesMax) this.#lastKey = keyOf(bytes.subarray(start, end)).slice();

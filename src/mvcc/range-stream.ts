@@ -5,8 +5,8 @@
 import { assert, must } from '../base/assert.ts';
 import { successor } from '../base/bytes.ts';
 import type { Job } from '../ports/job.ts';
-import type { Borrower } from './backend.ts';
-import { handRange, type HandedRange, type HandingStore } from './handed-range.ts';
+import type { ValueVisitor } from './backend.ts';
+import { offloadRange, type RangeTask, type OffloadingStore } from './range-task.ts';
 import { wholeOf } from './parts.ts';
 import { type ChunkCut, ChunkTaker } from './range-chunk.ts';
 import { RangeJob, type RangeQuery, type RangeSource } from './range.ts';
@@ -31,7 +31,7 @@ export interface ReadChunk {
 
 /** For a query in key order and without filters. One chunk at a time, and none after the last. */
 export class RangeStream {
-  readonly #source: RangeSource & HandingStore;
+  readonly #source: RangeSource & OffloadingStore;
   readonly #chunkBytes: number;
   /** What is left to read. */
   #query: RangeQuery;
@@ -41,17 +41,17 @@ export class RangeStream {
   #ended = false;
 
   /** `chunkBytes`: see ChunkTaker. */
-  constructor(source: RangeSource & HandingStore, query: RangeQuery, chunkBytes: number) {
+  constructor(source: RangeSource & OffloadingStore, query: RangeQuery, chunkBytes: number) {
     this.#source = source;
     this.#query = query;
     this.#chunkBytes = chunkBytes;
   }
 
   /** Gives KeyValues to `borrower`. Its first step may throw Compacted. */
-  next(borrower: Borrower): Job<RangeChunk> {
+  next(visitor: ValueVisitor): Job<RangeChunk> {
     assert(!this.#ended, 'range stream read on after its end');
-    const taker = new ChunkTaker(borrower, this.#chunkBytes);
-    const job = new RangeJob(this.#source, this.#query, { borrower: taker });
+    const taker = new ChunkTaker(visitor, this.#chunkBytes);
+    const job = new RangeJob(this.#source, this.#query, { visitor: taker });
     let chunk: RangeChunk | undefined;
     return {
       step: (units) => {
@@ -71,9 +71,9 @@ export class RangeStream {
    * The next chunk for somebody who reads the backend by itself; what was read is for `took`. undefined, or never read: it is to be read
    * with `next`. Throws Compacted.
    */
-  hand(): HandedRange | undefined {
+  hand(): RangeTask | undefined {
     assert(!this.#ended, 'range stream read on after its end');
-    const range = handRange(this.#source, this.#query, wholeOf(this.#query), this.#chunkBytes);
+    const range = offloadRange(this.#source, this.#query, wholeOf(this.#query), this.#chunkBytes);
     if (range !== undefined) this.#revision ??= range.currentRev;
     return range;
   }

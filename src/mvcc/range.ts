@@ -3,8 +3,8 @@ import { assert, must, unreachable } from '../base/assert.ts';
 import { EMPTY, copyBytes, successor } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Job } from '../ports/job.ts';
-import type { Borrower, Reader } from './backend.ts';
-import { WorkMeter } from './borrowers.ts';
+import type { ValueVisitor, Reader } from './backend.ts';
+import { WorkMeter } from './visitors.ts';
 import type { Tail } from './count-index.ts';
 import { type KeyVersion, POINTERS } from './key-index.ts';
 import { encodeKeyValue } from './key-value.ts';
@@ -80,31 +80,31 @@ export function fetchKeyValue(reader: Reader, version: KeyVersion): Uint8Array {
   return kv;
 }
 
-export function lendKeyValue(reader: Reader, version: KeyVersion, borrower: Borrower): void {
-  const found = reader.lend('rev', encodeRevision(version.main, version.sub), borrower);
+export function visitKeyValue(reader: Reader, version: KeyVersion, visitor: ValueVisitor): void {
+  const found = reader.lend('rev', encodeRevision(version.main, version.sub), visitor);
   assert(found, 'indexed version has no row', { main: version.main, sub: version.sub });
 }
 
 /** Range within the call. `borrower`: as in RangeOptions, but a single key without its value may be in the result all the same. */
-export function rangeNow(source: RangeSource, query: RangeQuery, borrower?: Borrower): RangeResult {
+export function rangeNow(source: RangeSource, query: RangeQuery, visitor?: ValueVisitor): RangeResult {
   if (query.rangeEnd.length === 0 && !hasFilters(query)) {
     const at = readRevision(source, query.revision);
-    if (at === source.currentRev) return rangeOneKey(source, query, borrower);
+    if (at === source.currentRev) return rangeOneKey(source, query, visitor);
   }
-  const job = new RangeJob(source, query, { borrower });
+  const job = new RangeJob(source, query, { visitor });
   const done = job.step(Number.MAX_SAFE_INTEGER);
   assert(done, 'a range without a limit of work did not finish');
   job.close();
   return job.result();
 }
 
-function rangeOneKey(source: RangeSource, query: RangeQuery, borrower: Borrower | undefined): RangeResult {
+function rangeOneKey(source: RangeSource, query: RangeQuery, visitor: ValueVisitor | undefined): RangeResult {
   const { reader, currentRev: revision } = source;
   const version = POINTERS.find(reader, query.key);
   if (version === undefined) return { kvs: [], count: 0, more: false, revision };
   if (query.countOnly) return { kvs: [], count: 1, more: false, revision };
-  if (borrower !== undefined && !query.keysOnly) {
-    lendKeyValue(reader, version, borrower);
+  if (visitor !== undefined && !query.keysOnly) {
+    visitKeyValue(reader, version, visitor);
     return { kvs: [], count: 1, more: false, revision };
   }
   const kv = query.keysOnly ? withoutValue(query.key, version) : fetchKeyValue(reader, version);
@@ -123,14 +123,14 @@ const BURST_KEYS = 64;
 const SELECTED_BYTES = 200;
 
 /** Gets KeyValues one by one. */
-export interface KeyValueTaker extends Borrower {
+export interface KeyValueTaker extends ValueVisitor {
   /** Asked before each of them, in the order of keys only: false ends the range there, and makes its `count` and `more` meaningless. */
   takesMore?(): boolean;
 }
 
 export interface RangeOptions {
   /** Gets the KeyValues one by one, in place of the result; values are then never objects of their own. */
-  readonly borrower?: KeyValueTaker | undefined;
+  readonly visitor?: KeyValueTaker | undefined;
   /** In key order: what is read in place of the query's interval. At least one. */
   readonly parts?: readonly Part[] | undefined;
   /** Of the whole range, where that is known. */
@@ -172,7 +172,7 @@ export class RangeJob implements Job<RangeResult> {
   readonly #isPlain: boolean;
   /** Plain, and nothing has to be known of a key but where its KeyValue is: those go through #burstRows. */
   readonly #isBare: boolean;
-  readonly #borrower: KeyValueTaker | undefined;
+  readonly #visitor: KeyValueTaker | undefined;
   /** The borrower takes no more. */
   #isCut = false;
   /** Found by a plain scan, and not fetched yet. Of #burstRows only the first #burstRowCount are: each burst writes over those of the last. */
@@ -191,7 +191,7 @@ export class RangeJob implements Job<RangeResult> {
     this.#order = orderOf(query);
     this.#isPlain = !this.#order.sorts && !this.#order.reverse;
     this.#isBare = this.#isPlain && !query.keysOnly && !hasFilters(query);
-    this.#borrower = options.borrower;
+    this.#visitor = options.visitor;
     this.#fullCount = options.count;
   }
 
@@ -221,7 +221,7 @@ export class RangeJob implements Job<RangeResult> {
     this.#snapshot?.release();
     this.#snapshot = undefined;
     // Without a borrower the result is made of those very bytes.
-    if (this.#borrower !== undefined) this.#values?.free();
+    if (this.#visitor !== undefined) this.#values?.free();
   }
 
   #start(reader: ScanReader): void {
@@ -349,30 +349,30 @@ export class RangeJob implements Job<RangeResult> {
     for (const { key, version } of this.#burst) {
       if (this.#endsHere()) break;
       if (this.#query.keysOnly) this.#give(withoutValue(key, version));
-      else if (this.#borrower === undefined) this.#kvs.push(fetchKeyValue(reader, version));
-      else lendKeyValue(reader, version, this.#borrower);
+      else if (this.#visitor === undefined) this.#kvs.push(fetchKeyValue(reader, version));
+      else visitKeyValue(reader, version, this.#visitor);
     }
     this.#burst.length = 0;
   }
 
   #endsHere(): boolean {
-    this.#isCut ||= this.#borrower?.takesMore?.() === false;
+    this.#isCut ||= this.#visitor?.takesMore?.() === false;
     return this.#isCut;
   }
 
   #fetchRow(reader: ScanReader, row: Uint8Array): void {
-    if (this.#borrower === undefined) {
+    if (this.#visitor === undefined) {
       const kv = reader.get('rev', row);
       if (kv !== undefined) this.#kvs.push(kv);
       else unreachable('indexed version has no row', revisionMain(row));
-    } else if (!reader.lend('rev', row, this.#borrower)) {
+    } else if (!reader.lend('rev', row, this.#visitor)) {
       unreachable('indexed version has no row', revisionMain(row));
     }
   }
 
   #give(kv: Uint8Array): void {
-    if (this.#borrower === undefined) this.#kvs.push(kv);
-    else this.#borrower.take(kv, 0, kv.length);
+    if (this.#visitor === undefined) this.#kvs.push(kv);
+    else this.#visitor.take(kv, 0, kv.length);
   }
 
   #endScan(): void {
@@ -396,7 +396,7 @@ export class RangeJob implements Job<RangeResult> {
     const reader = must(this.#reader, 'reader');
     const meter = new WorkMeter((this.#values ??= new ValueOrder()));
     while (meter.units < units && this.#at < this.#selected.length) {
-      lendKeyValue(reader, (this.#selected[this.#at++] as Selected).version, meter);
+      visitKeyValue(reader, (this.#selected[this.#at++] as Selected).version, meter);
     }
     if (this.#at === this.#selected.length) this.#phase = 'sort';
     return Math.max(meter.units, 1);
@@ -436,7 +436,7 @@ export class RangeJob implements Job<RangeResult> {
   #fetchSome(units: number): number {
     const reader = must(this.#reader, 'reader');
     const meter = new WorkMeter(
-      this.#borrower ?? { take: (bytes, start, end) => this.#keep(bytes.subarray(start, end)) },
+      this.#visitor ?? { take: (bytes, start, end) => this.#keep(bytes.subarray(start, end)) },
     );
     while (meter.units < units && this.#at < this.#indexes.length) {
       const index = this.#indexes[this.#at++] as number;
@@ -444,7 +444,7 @@ export class RangeJob implements Job<RangeResult> {
       if (this.#query.keysOnly) {
         const kv = withoutValue(selected.key, selected.version);
         meter.take(kv, 0, kv.length);
-      } else if (this.#values === undefined) lendKeyValue(reader, selected.version, meter);
+      } else if (this.#values === undefined) visitKeyValue(reader, selected.version, meter);
       else this.#values.lend(index, meter);
     }
     if (this.#at === this.#indexes.length) this.#phase = 'done';

@@ -2,7 +2,7 @@
  * Saves a search for each version of a key when the question is whether a later one has replaced it. One walk over table `hist` marks the
  * replaced versions in a bitmap of fixed size. Several versions share a bit, so only a version without a mark is known not to be replaced.
  */
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import { HIST_INVERTED_BYTES, histMain, histSub } from './key-index.ts';
 import type { ScanReader } from './overlay.ts';
 
@@ -10,7 +10,7 @@ const BITS = 2 ** 22;
 /** Spreads the changes of one revision over the bitmap. */
 const SUB_FACTOR = 40_503;
 
-export class ReplacedVersions implements Borrower {
+export class ReplacedVersions implements ValueVisitor {
   readonly #replacedBy: number;
   readonly #lastMarked: number;
   readonly #bits = new Uint8Array(BITS / 8);
@@ -33,7 +33,7 @@ export class ReplacedVersions implements Borrower {
     let isRow = rows.seek(this.#position);
     let done = 0;
     for (; isRow && done < units; done++) {
-      rows.lendKey(this);
+      rows.visitKey(this);
       isRow = rows.next();
     }
     if (isRow) this.#position = rows.key;

@@ -2,7 +2,7 @@
 import { assert } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Cursor } from './backend.ts';
-import { Checksum, hashRow, type RunningChecksum } from './borrowers.ts';
+import { Checksum, hashRow, type RunningChecksum } from './visitors.ts';
 import { histMain, histSameKey, histSub } from './key-index.ts';
 import { END, LIVE, type LiveScan, liveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
@@ -143,7 +143,7 @@ export class RevisionHasher {
   /** Of a row at or before the compact revision. */
   #isKept(history: Cursor, row: Cursor): boolean {
     const version = this.#version;
-    row.lendKey(version);
+    row.visitKey(version);
     if (version.isTombstone) return false;
     if (this.#replaced?.mayHave(version.main, version.sub) === false) return true;
     const { hashRevision, compactRevision } = this.#bounds;

@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { getUint64BE, putUint64BE } from '../base/bytes.ts';
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import { ROWS } from './row-bytes.ts';
 
 const UNDERSCORE = 0x5f;
@@ -28,7 +28,7 @@ export function putRevision(out: Uint8Array, main: number, sub: number): void {
 }
 
 /** Reads a key of table `rev` that is only lent. */
-export class Revision implements Borrower {
+export class Revision implements ValueVisitor {
   main = 0;
   sub = 0;
   isTombstone = false;

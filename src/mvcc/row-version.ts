@@ -1,11 +1,11 @@
 /** Finds a row of table `rev` in table `hist`. Compactions and hashes do so for nearly every row, so nothing of it is copied. */
 import { EMPTY } from '../base/bytes.ts';
-import type { Borrower, Cursor } from './backend.ts';
+import type { ValueVisitor, Cursor } from './backend.ts';
 import { SUB_MAX, histKey } from './key-index.ts';
 import { keyOf } from './key-value.ts';
 import { Revision } from './revision.ts';
 
-class HistKeyTaker implements Borrower {
+class HistKeyTaker implements ValueVisitor {
   main = 0;
   sub = 0;
   key: Uint8Array = EMPTY;
@@ -37,7 +37,7 @@ export class RowVersion extends Revision {
     const taker = this.#taker;
     taker.main = main;
     taker.sub = sub;
-    row.lendValue(taker);
+    row.visitValue(taker);
     return taker.key;
   }
 }

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import type { Borrower, Table } from './backend.ts';
+import type { ValueVisitor, Table } from './backend.ts';
 import type { ScanCursor, ScanReader } from './overlay.ts';
 
 /** What was readable when it was pinned, whatever was written and flushed since. Release it, and soon. */
@@ -29,9 +29,9 @@ export class Snapshot implements ScanReader {
     return this.#reader.get(table, key);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
     assert(!this.#released, 'read of a released snapshot');
-    return this.#reader.lend(table, key, borrower);
+    return this.#reader.lend(table, key, visitor);
   }
 
   cursor(table: Table): ScanCursor {

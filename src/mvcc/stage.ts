@@ -3,7 +3,7 @@
  * buffer makes them part of what is readable in one step, WriteBuffer.publish, or they are given up and were never there.
  */
 import { assert } from '../base/assert.ts';
-import type { Borrower, Table } from './backend.ts';
+import type { ValueVisitor, Table } from './backend.ts';
 import { Layer } from './layer.ts';
 import type { ScanCursor, ScanReader } from './overlay.ts';
 import { DELETED } from './row-bytes.ts';
@@ -34,8 +34,8 @@ export class Stage implements ScanReader {
     return this.#state.get(table, key);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
-    return this.#state.lend(table, key, borrower);
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
+    return this.#state.lend(table, key, visitor);
   }
 
   /** Invalid after the next put or delete; to be closed all the same. */

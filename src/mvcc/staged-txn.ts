@@ -3,14 +3,14 @@
  * them, and from then on everybody all. Watchers read them from history.
  */
 import { EMPTY, compareBytes } from '../base/bytes.ts';
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import type { CountIndex } from './count-index.ts';
 import { scanEnd } from './live-scan.ts';
 import { PREV_NONE, PREV_UNKNOWN } from './event.ts';
 import type { KeyVersion } from './key-index.ts';
 import { leaseKeyRow, leaseKeysFrom } from './lease-keys.ts';
 import { PreviousVersions } from './previous-versions.ts';
-import { lendKeyValue, RangeJob, type RangeQuery, type RangeResult } from './range.ts';
+import { visitKeyValue, RangeJob, type RangeQuery, type RangeResult } from './range.ts';
 import type { Stage } from './stage.ts';
 import type { Snapshot } from './snapshot.ts';
 import { type TxnHost, WriteTxn } from './write-txn.ts';
@@ -57,24 +57,24 @@ export class StagedTxn extends WriteTxn {
   }
 
   /** As range, in slices. `borrower`: see RangeJob. */
-  rangeWork(query: RangeQuery, borrower?: Borrower): Work<RangeResult> {
+  rangeWork(query: RangeQuery, visitor?: ValueVisitor): Work<RangeResult> {
     this.countRange();
-    return workOf(new RangeJob(this, query, { borrower }), KEYS_PER_STEP);
+    return workOf(new RangeJob(this, query, { visitor }), KEYS_PER_STEP);
   }
 
   /** As deleteRange, in slices. `borrower` gets the KeyValues that are deleted, in key order; that counts as a range, too. */
-  *deleteRangeWork(key: Uint8Array, rangeEnd: Uint8Array, borrower?: Borrower): Work<number> {
-    if (borrower !== undefined) this.countRange();
+  *deleteRangeWork(key: Uint8Array, rangeEnd: Uint8Array, visitor?: ValueVisitor): Work<number> {
+    if (visitor !== undefined) this.countRange();
     if (rangeEnd.length === 0) {
-      const version = borrower && this.getVersion(key);
-      if (version !== undefined) lendKeyValue(this.reader, version, borrower as Borrower);
+      const version = visitor && this.getVersion(key);
+      if (version !== undefined) visitKeyValue(this.reader, version, visitor as ValueVisitor);
       return this.deleteRange(key, rangeEnd);
     }
     this.countDelete();
     const end = scanEnd(key, rangeEnd);
     let count = 0;
     for (let from: Uint8Array | undefined = key; from !== undefined;) {
-      const { deleted, last, next } = this.deleteSome(from, end, KEYS_PER_STEP, borrower);
+      const { deleted, last, next } = this.deleteSome(from, end, KEYS_PER_STEP, visitor);
       count += deleted;
       if (last !== undefined) this.#host.buffer.noteDeleted('cur', key, last);
       from = next;

@@ -9,10 +9,10 @@ import { WorkJob } from '../ports/work.ts';
 import { CompactionJob } from './compaction.ts';
 import { CountIndex, type Tail } from './count-index.ts';
 import type { MvccEvent } from './event.ts';
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import { type BackendHash, BackendHashJob } from './hash-backend.ts';
 import { type CompactionHash, type HashKv, HashKvJob } from './hash-kv.ts';
-import { type HandedRange, handRange } from './handed-range.ts';
+import { type RangeTask, offloadRange } from './range-task.ts';
 import { type HistorySlice, type RevisionPart, readHistory, readRevisionPart } from './history.ts';
 import { type KeyVersion, decodePointer } from './key-index.ts';
 import type { Layer } from './layer.ts';
@@ -186,9 +186,9 @@ export class MvccStore implements RangeSource {
   }
 
   /** Throws Compacted or FutureRev. For ranges known to be small; rangeJob is for the others, and tells of `borrower`. */
-  range(query: RangeQuery, borrower?: Borrower): RangeResult {
+  range(query: RangeQuery, visitor?: ValueVisitor): RangeResult {
     this.totals.ranges++;
-    return rangeNow(this, query, borrower);
+    return rangeNow(this, query, visitor);
   }
 
   /** Everything but the value of a live key, at less cost than a range; counts as one. */
@@ -202,19 +202,19 @@ export class MvccStore implements RangeSource {
    * Range in slices. Its first step fixes the revision, and throws Compacted or FutureRev. `borrower` gets the KeyValues
    * one by one; then they are not in the result. `parts`: see RangeJob.
    */
-  rangeJob(query: RangeQuery, borrower?: Borrower, parts?: readonly Part[]): RangeJob {
+  rangeJob(query: RangeQuery, visitor?: ValueVisitor, parts?: readonly Part[]): RangeJob {
     this.totals.ranges++;
-    return new RangeJob(this, query, { borrower, parts });
+    return new RangeJob(this, query, { visitor, parts });
   }
 
   /** A range for somebody who reads the backend by itself; undefined where too much of it is not there yet. Otherwise as rangeJob. */
-  handRange(query: RangeQuery, parts?: readonly Part[]): HandedRange | undefined {
-    const range = handRange(this, query, parts ?? wholeOf(query));
+  offloadRange(query: RangeQuery, parts?: readonly Part[]): RangeTask | undefined {
+    const range = offloadRange(this, query, parts ?? wholeOf(query));
     if (range !== undefined) this.totals.ranges++;
     return range;
   }
 
-  /** See HandingStore. */
+  /** See OffloadingStore. */
   get layers(): readonly Layer[] {
     return this.buffer.layers;
   }

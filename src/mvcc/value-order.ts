@@ -1,6 +1,6 @@
 /** KeyValues that are held in memory to be sorted by their values. Each is compared many times, so its value is looked for only once. */
 import { EMPTY } from '../base/bytes.ts';
-import type { Borrower } from './backend.ts';
+import type { ValueVisitor } from './backend.ts';
 import { KeyValueHead } from './key-value.ts';
 
 /** Blocks begin small, because most sorted ranges are short. */
@@ -29,7 +29,7 @@ interface Place {
  * Copies the KeyValues that it is lent into blocks, and numbers them from 0. What most comparisons need stands in arrays of
  * numbers, which stay in the processor's cache where objects would not.
  */
-export class ValueOrder implements Borrower {
+export class ValueOrder implements ValueVisitor {
   readonly #places: Place[] = [];
   /** The lead of a value is its first bytes as a number. */
   readonly #leads: number[] = [];
@@ -62,9 +62,9 @@ export class ValueOrder implements Borrower {
     else if (this.#firstByLead.size < LEADS_MAX) this.#firstByLead.set(lead, number);
   }
 
-  lend(number: number, borrower: Borrower): void {
+  lend(number: number, visitor: ValueVisitor): void {
     const { block, start, end } = this.#places[number] as Place;
-    borrower.take(block, start, end);
+    visitor.take(block, start, end);
   }
 
   /** Frees the blocks, which would bring on a full garbage collection if they waited for one. What was lent from them is gone, too. */

@@ -6,7 +6,7 @@
  * reading them while writes go on. Frozen layers are merged when they become many.
  */
 import { assert } from '../base/assert.ts';
-import type { Backend, BackendView, Batch, Borrower, Table } from './backend.ts';
+import type { Backend, BackendView, Batch, ValueVisitor, Table } from './backend.ts';
 import { Layer } from './layer.ts';
 import { LayersBatch } from './layers-batch.ts';
 import { CursorPool, LayeredReader, type ScanCursor, type ScanReader } from './overlay.ts';
@@ -114,8 +114,8 @@ export class WriteBuffer implements ScanReader {
     return this.#reader.get(table, key);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
-    return this.#reader.lend(table, key, borrower);
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
+    return this.#reader.lend(table, key, visitor);
   }
 
   /** Invalid after the next put, delete or flush; to be closed all the same, before the flush ends. */

@@ -1,13 +1,20 @@
 import { assert } from '../base/assert.ts';
 import { EMPTY, equalBytes, successor } from '../base/bytes.ts';
-import type { Borrower, Table } from './backend.ts';
+import type { ValueVisitor, Table } from './backend.ts';
 import type { CountIndex, Tail } from './count-index.ts';
 import { DELETE, type MvccEvent, PREV_NONE, PUT } from './event.ts';
 import { type KeyVersion, POINTERS, encodeHist, encodeHistTombstone, encodePointer, histKey } from './key-index.ts';
 import { encodeDeleted, encodeKeyValue, encodeTombstone, keyOf } from './key-value.ts';
 import { leaseKeyRow } from './lease-keys.ts';
 import { END, liveScan, scanEnd } from './live-scan.ts';
-import { type RangeQuery, type RangeResult, type RangeSource, fetchKeyValue, lendKeyValue, rangeNow } from './range.ts';
+import {
+  type RangeQuery,
+  type RangeResult,
+  type RangeSource,
+  fetchKeyValue,
+  visitKeyValue,
+  rangeNow,
+} from './range.ts';
 import type { OperationTally, OperationTotals } from './operation-totals.ts';
 import { encodeRevision } from './revision.ts';
 import { ROWS } from './row-bytes.ts';
@@ -159,14 +166,14 @@ export class WriteTxn implements RangeSource {
     start: Uint8Array,
     end: Uint8Array | undefined,
     keysMax: number,
-    borrower?: Borrower,
+    visitor?: ValueVisitor,
   ): DeletedKeys {
     const found: { key: Uint8Array; version: KeyVersion }[] = [];
     const scan = liveScan(this.#host.buffer, start, end, this.revision, this.revision);
     while (found.length < keysMax && scan.advance() !== END) found.push({ key: scan.key, version: scan.version() });
     scan.close();
-    if (borrower !== undefined) {
-      for (const { version } of found) lendKeyValue(this.#host.buffer, version, borrower);
+    if (visitor !== undefined) {
+      for (const { version } of found) visitKeyValue(this.#host.buffer, version, visitor);
     }
     for (const { key, version } of found) this.#delete(key, version);
     const last = found.at(-1);

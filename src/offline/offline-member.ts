@@ -18,12 +18,12 @@ import type { DirectoryAccess, DirectorySummary, OfflineDirectory } from '../por
 import { silentLogger } from '../ports/logger.ts';
 import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
-import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockedPlaces } from '../storage/directory-lock.ts';
+import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockPaths } from '../storage/directory-lock.ts';
 import { openLmdbBackend } from '../storage/lmdb/backend.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { MARKER } from '../migrate/foreign-data.ts';
 import { LocalMember } from '../member/local-member.ts';
-import type { MemberParts } from '../member/member-deps.ts';
+import type { MemberDeps } from '../member/member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
@@ -47,7 +47,7 @@ const logger: RootLogger = {
 export const directoryAccess: DirectoryAccess = {
   saveDirectory: (directory, file) => withOfflineMember(directory, (member) => saveTo(file, member)),
   summarize: (directory) => withOfflineMember(directory, (member, end) => Promise.resolve(summaryOf(member, end))),
-  saveReplayed: (source, file) => replayLog({ ...source, makeParts: memberParts }, (member) => saveTo(file, member)),
+  saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
 };
 
 /** The file has its name when it is whole. */
@@ -96,9 +96,9 @@ async function withOfflineMember<T>(
   rmSync(workDir, { recursive: true, force: true });
   try {
     copyDirectory(directory);
-    const parts = memberParts(workDir);
-    const end = await settleLog(parts, directory.committedOnly);
-    const member = await LocalMember.open(parts);
+    const deps = memberDeps(workDir);
+    const end = await settleLog(deps, directory.committedOnly);
+    const member = await LocalMember.open(deps);
     try {
       await member.replay();
       return await body(member, end);
@@ -146,7 +146,7 @@ function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
   }
 }
 
-function lockIdle(places: LockedPlaces): DirectoryLock {
+function lockIdle(places: LockPaths): DirectoryLock {
   try {
     return new DirectoryLock(places);
   } catch (error) {
@@ -155,13 +155,13 @@ function lockIdle(places: LockedPlaces): DirectoryLock {
   }
 }
 
-function memberParts(dataDir: string): MemberParts {
+function memberDeps(dataDir: string): MemberDeps {
   const files = new NodeFileSystem();
   return {
     config: configFor(dataDir),
     platform: { files, openBackend: (path) => openLmdbBackend({ path, noSync: true }) },
     clock: new NodeClock(),
-    takeOverAtOnce: true,
+    installAtOnce: true,
     logger,
     metrics: createEtcdMetrics(new MetricRegistry()),
     onFatal: (_what, error) => {
@@ -183,11 +183,11 @@ function configFor(dataDir: string): ServerConfig {
 }
 
 /** Opens the copy once, to write into its log what counts as committed. */
-async function settleLog(parts: MemberParts, committedOnly: boolean): Promise<LogEnd> {
-  const { disk } = parts.metrics;
+async function settleLog(deps: MemberDeps, committedOnly: boolean): Promise<LogEnd> {
+  const { disk } = deps.metrics;
   const state = await openMemberState({
-    ...parts,
-    network: parts.network ?? NO_PEERS,
+    ...deps,
+    network: deps.network ?? NO_PEERS,
     walMetrics: {
       fsyncSeconds: disk.walFsyncDuration,
       writeSeconds: disk.walWriteDuration,

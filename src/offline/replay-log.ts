@@ -14,22 +14,22 @@ import { createWal, openWal } from '../storage/wal/open.ts';
 import type { WalOptions } from '../storage/wal/wal-options.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
 import { LocalMember } from '../member/local-member.ts';
-import type { MemberParts } from '../member/member-deps.ts';
+import type { MemberDeps } from '../member/member-deps.ts';
 
 /** A member that starts has all entries in memory that its database lacks: a long log is applied in parts. */
 const PART_BYTES = 32 * 1024 * 1024;
 /** It is none of the cluster's members, so no entry can remove it. */
 const NOBODY = 1n;
 
-export interface ReplayParts extends DatabaseWithLog {
-  readonly makeParts: (dataDir: string) => MemberParts;
+export interface ReplayDeps extends DatabaseWithLog {
+  readonly makeDeps: (dataDir: string) => MemberDeps;
 }
 
 /** `save`: called once, when everything is applied. Resolves to the revision that the state has then. */
-export async function replayLog(parts: ReplayParts, save: (member: LocalMember) => Promise<void>): Promise<number> {
-  const source = parted(parts.entries);
+export async function replayLog(deps: ReplayDeps, save: (member: LocalMember) => Promise<void>): Promise<number> {
+  const source = parted(deps.entries);
   try {
-    return await replayParts(parts, source, save);
+    return await replayParts(deps, source, save);
   } finally {
     // Cancels the downloads that are still in flight.
     await source.return(undefined);
@@ -37,7 +37,7 @@ export async function replayLog(parts: ReplayParts, save: (member: LocalMember) 
 }
 
 async function replayParts(
-  { workDir, throughRevision, makeParts }: ReplayParts,
+  { workDir, throughRevision, makeDeps }: ReplayDeps,
   source: AsyncGenerator<Entry[]>,
   save: (member: LocalMember) => Promise<void>,
 ): Promise<number> {
@@ -50,7 +50,7 @@ async function replayParts(
   for (let isFirst = true; ; isFirst = false) {
     if (part.length > 0) await writePart(openWal(options, undefined).wal, part);
     const { done, value } = await source.next();
-    const member = await LocalMember.open(makeParts(workDir));
+    const member = await LocalMember.open(makeDeps(workDir));
     try {
       if (isFirst) await removeOriginal(workDir);
       await member.replay(throughRevision);

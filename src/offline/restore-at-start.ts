@@ -17,7 +17,12 @@ import { clearMemberDir, isBlank } from '../restore/blank-directory.ts';
 import { freeName } from '../migrate/etcd-aside.ts';
 import { listWithin } from '../restore/list-within.ts';
 import { directoryAccess } from './offline-member.ts';
-import { AUTOMATIC_RESTORE, SUPERSEDED, encodeAutomaticRestore, encodeSuperseded } from '../bootstrap/restore-records.ts';
+import {
+  AUTOMATIC_RESTORE,
+  SUPERSEDED,
+  encodeAutomaticRestore,
+  encodeSuperseded,
+} from '../bootstrap/restore-records.ts';
 import type { Member } from '../membership/member.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { Logger } from '../ports/logger.ts';

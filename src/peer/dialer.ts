@@ -46,7 +46,7 @@ export class Connections {
   }
 }
 
-export interface Answer {
+export interface PeerResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly body: Buffer;
@@ -58,7 +58,7 @@ class StaleConnectionError extends Error {
 }
 
 /** The longest answer that is read as a whole: a list of members, a hash, an error text. */
-const ANSWER_BYTES_MAX = 4 << 20;
+const RESPONSE_BYTES_MAX = 4 << 20;
 
 export class Dialer {
   readonly #clock: Clock;
@@ -99,21 +99,21 @@ export class Dialer {
   }
 
   /**
-   * Sends `body` and reads the whole answer. Rejects if the connection fails, the answer takes longer than `answerMs` to
+   * Sends `body` and reads the whole answer. Rejects if the connection fails, the answer takes longer than `responseMs` to
    * come and end, or `signal` ends it.
    */
   async exchange(
     address: PeerAddress,
     options: RequestOptions,
     body: Uint8Array,
-    answerMs: number,
+    responseMs: number,
     signal?: AbortSignal,
-  ): Promise<Answer> {
+  ): Promise<PeerResponse> {
     try {
-      return await this.#exchange(address, options, body, answerMs, signal);
+      return await this.#exchange(address, options, body, responseMs, signal);
     } catch (error) {
       if (options.isRepeatable !== true || !(error instanceof StaleConnectionError)) throw error;
-      return this.#exchange(address, { ...options, connections: undefined }, body, answerMs, signal);
+      return this.#exchange(address, { ...options, connections: undefined }, body, responseMs, signal);
     }
   }
 
@@ -121,17 +121,17 @@ export class Dialer {
     address: PeerAddress,
     options: RequestOptions,
     body: Uint8Array,
-    answerMs: number,
+    responseMs: number,
     signal: AbortSignal | undefined,
-  ): Promise<Answer> {
+  ): Promise<PeerResponse> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const headers = { ...options.headers, 'Content-Length': body.length };
       const request = this.request(address, { ...options, headers });
       const abort = (): void => void request.destroy(new Error('stopped'));
       signal?.addEventListener('abort', abort);
-      const cancel = this.#clock.after(this.#timing.dialMs + answerMs, () => {
-        request.destroy(new Error(`no answer after ${answerMs} ms`));
+      const cancel = this.#clock.after(this.#timing.dialMs + responseMs, () => {
+        request.destroy(new Error(`no answer after ${responseMs} ms`));
       });
       const release = (): void => {
         cancel();
@@ -145,7 +145,7 @@ export class Dialer {
       request.on('close', release);
       request.on('response', (response) => {
         isAnswered = true;
-        readAnswer(response).then(resolve, (error: unknown) => {
+        readResponse(response).then(resolve, (error: unknown) => {
           request.destroy();
           reject(asError(error));
         });
@@ -156,12 +156,12 @@ export class Dialer {
 }
 
 /** Rejects if the answer is cut off or too long. */
-export async function readAnswer(response: IncomingMessage): Promise<Answer> {
+export async function readResponse(response: IncomingMessage): Promise<PeerResponse> {
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     length += chunk.length;
-    if (length > ANSWER_BYTES_MAX) throw new Error(`answer of more than ${ANSWER_BYTES_MAX} bytes`);
+    if (length > RESPONSE_BYTES_MAX) throw new Error(`answer of more than ${RESPONSE_BYTES_MAX} bytes`);
     chunks.push(chunk);
   }
   return { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) };

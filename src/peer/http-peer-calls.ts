@@ -15,7 +15,7 @@ import {
 import type { Member } from '../membership/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import { PeerCallError, type PeerCalls, type PeerMembers, type PeerVersions } from '../server/peers/peer-transport.ts';
-import { Connections, Dialer, type Answer } from './dialer.ts';
+import { Connections, Dialer, type PeerResponse } from './dialer.ts';
 import {
   APPLY_TIMEOUT,
   LEASE_NOT_FOUND,
@@ -41,9 +41,9 @@ export interface PeerCallsOptions {
   readonly localAddress?: string | undefined;
   readonly dialMs?: number | undefined;
   /** For an answer that needs no more than a look. */
-  readonly answerMs?: number | undefined;
+  readonly responseMs?: number | undefined;
   /** For a hash over the whole store, or a change that has to be committed. */
-  readonly longAnswerMs?: number | undefined;
+  readonly longResponseMs?: number | undefined;
 }
 
 const CONNECTIONS_PER_MEMBER_MAX = 8;
@@ -54,24 +54,24 @@ interface Call<T> {
   readonly path: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: Uint8Array;
-  readonly answerMs?: number;
+  readonly responseMs?: number;
   /** Makes sense of an answer. An EtcdError it throws is the outcome; after another error the next URL is tried. */
-  readonly read: (answer: Answer) => T;
+  readonly read: (answer: PeerResponse) => T;
 }
 
 export class HttpPeerCalls implements PeerCalls {
   readonly #options: PeerCallsOptions;
   readonly #dialer: Dialer;
   readonly #connections = new Connections(CONNECTIONS_PER_MEMBER_MAX);
-  readonly #answerMs: number;
-  readonly #longAnswerMs: number;
+  readonly #responseMs: number;
+  readonly #longResponseMs: number;
 
   constructor(options: PeerCallsOptions) {
     this.#options = options;
     const { clock, tls, names, localAddress, dialMs = DEFAULT_TIMING.dialMs } = options;
     this.#dialer = new Dialer({ clock, tls, names, localAddress, timing: { ...DEFAULT_TIMING, dialMs } });
-    this.#answerMs = options.answerMs ?? DEFAULT_TIMING.answerMs;
-    this.#longAnswerMs = options.longAnswerMs ?? 60_000;
+    this.#responseMs = options.responseMs ?? DEFAULT_TIMING.responseMs;
+    this.#longResponseMs = options.longResponseMs ?? 60_000;
   }
 
   members(urls: readonly string[]): Promise<PeerMembers> {
@@ -117,7 +117,7 @@ export class HttpPeerCalls implements PeerCalls {
       path: '/members/hashkv',
       headers: clusterId === undefined ? {} : { 'X-Etcd-Cluster-ID': hexId(clusterId) },
       body: utf8Encode(`{"revision":${revision}}`),
-      answerMs: this.#longAnswerMs,
+      responseMs: this.#longResponseMs,
       read: (answer) => {
         const text = textOf(answer);
         for (const name of ['FutureRev', 'Compacted', 'ClusterIDMismatch'] as const) {
@@ -135,7 +135,7 @@ export class HttpPeerCalls implements PeerCalls {
       method: 'POST',
       path: `/members/promote/${id}`,
       headers: authorization === undefined ? {} : { Authorization: authorization },
-      answerMs: this.#longAnswerMs,
+      responseMs: this.#longResponseMs,
       read: (answer) => {
         const text = textOf(answer);
         if (answer.status === 404 && text.includes(MEMBER_NOT_FOUND)) throw etcdError('MemberNotFound');
@@ -212,28 +212,28 @@ export class HttpPeerCalls implements PeerCalls {
   }
 
   /** None of the calls does harm when it is made twice. */
-  #exchange<T>(address: PeerAddress, call: Call<T>): Promise<Answer> {
-    const { method, path, headers = {}, body = EMPTY, answerMs = this.#answerMs } = call;
+  #exchange<T>(address: PeerAddress, call: Call<T>): Promise<PeerResponse> {
+    const { method, path, headers = {}, body = EMPTY, responseMs = this.#responseMs } = call;
     const options = { method, path, headers, connections: this.#connections, isRepeatable: true };
-    return this.#dialer.exchange(address, options, body, answerMs);
+    return this.#dialer.exchange(address, options, body, responseMs);
   }
 }
 
-function checkLease(answer: Answer): void {
+function checkLease(answer: PeerResponse): void {
   if (answer.status === 404 && textOf(answer).includes(LEASE_NOT_FOUND)) throw etcdError('LeaseNotFound');
   if (answer.status === 408 && textOf(answer).includes(APPLY_TIMEOUT)) throw etcdError('Timeout');
 }
 
-function okBody(answer: Answer): Uint8Array {
+function okBody(answer: PeerResponse): Uint8Array {
   if (answer.status !== 200) throw new Error(`it answered ${answer.status} ${textOf(answer)}`);
   return answer.body;
 }
 
-function bodyOf(answer: Answer): string {
+function bodyOf(answer: PeerResponse): string {
   okBody(answer);
   return answer.body.toString('utf8');
 }
 
-function textOf(answer: Answer): string {
+function textOf(answer: PeerResponse): string {
   return answer.body.toString('utf8', 0, 300).trim();
 }

@@ -5,7 +5,7 @@ import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from '../gen/
 import { decodeLeaseKeepAliveRequest, encodeLeaseKeepAliveResponse } from '../gen/rpc.ts';
 import { BodyReader } from './body-reader.ts';
 import { CLUSTER_ID_MISMATCH, headerText, hexId, isMember, progressHeaders } from './headers.ts';
-import { HttpFailure, answer, answerJson, hasMethod } from './http-answer.ts';
+import { HttpFailure, answer, respondJson, hasMethod } from './http-response.ts';
 import { hashKvJson, membersJson, parseRevision, versionsJson } from './member-json.ts';
 import type { PeerContext } from './peer-context.ts';
 import { APPLY_TIMEOUT, LEASE_NOT_FOUND, LEARNER_NOT_READY, MEMBER_NOT_FOUND, NOT_A_LEARNER } from './error-texts.ts';
@@ -40,13 +40,13 @@ export class MemberEndpoints {
     const { handler } = this.#context;
     this.#nameCluster(response);
     for (const [name, value] of Object.entries(progressHeaders(handler.progress()))) response.setHeader(name, value);
-    answerJson(response, 200, membersJson(handler.members()));
+    respondJson(response, 200, membersJson(handler.members()));
   }
 
   #version(request: IncomingMessage, response: ServerResponse): void {
     if (!hasMethod(request, response, 'GET')) return;
     const versions = this.#context.handler.versions();
-    answerJson(response, 200, versionsJson(isMember(request) ? versions : { ...versions, imageForm: undefined }));
+    respondJson(response, 200, versionsJson(isMember(request) ? versions : { ...versions, imageForm: undefined }));
   }
 
   async #downgradeEnabled(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -66,13 +66,13 @@ export class MemberEndpoints {
     const authorization = headerText(request.headers.authorization);
     try {
       const members = await this.#context.handler.promoteMember(BigInt(id), authorization);
-      answerJson(response, 200, membersJson(members));
+      respondJson(response, 200, membersJson(members));
     } catch (error) {
       if (isEtcdError(error, 'MemberNotFound')) throw new HttpFailure(404, MEMBER_NOT_FOUND);
       if (isEtcdError(error, 'MemberNotLearner')) throw new HttpFailure(412, NOT_A_LEARNER);
       if (isEtcdError(error, 'LearnerNotReady')) throw new HttpFailure(412, LEARNER_NOT_READY);
       this.#context.logger.warn('promoting a member failed', { id, error });
-      answerJson(response, 500, '{"message":"Internal Server Error"}\n');
+      respondJson(response, 500, '{"message":"Internal Server Error"}\n');
     }
   }
 
@@ -85,7 +85,7 @@ export class MemberEndpoints {
     try {
       const hash = await handler.hashKv(revision);
       this.#nameCluster(response);
-      answerJson(response, 200, hashKvJson(hash));
+      respondJson(response, 200, hashKvJson(hash));
     } catch (error) {
       if (error instanceof EtcdError) throw new HttpFailure(400, error.message.replace(/^etcdserver: /, ''));
       throw error;

@@ -6,10 +6,10 @@ import { AssertionError, must } from '../base/assert.ts';
 import { messageOf } from '../base/thrown.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
-import { RequestTurns } from '../server/callers/request-turns.ts';
+import { RequestQueue } from '../server/callers/request-queue.ts';
 import { listenHost } from '../server/listen-host.ts';
 import { BodyEndedError } from './body-reader.ts';
-import { HttpFailure, answerError } from './http-answer.ts';
+import { HttpFailure, respondError } from './http-response.ts';
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
 import type { PeerTls } from './peer-tls.ts';
 
@@ -39,7 +39,7 @@ export class PeerServer {
   readonly #sockets = new Set<Socket>();
   /** Those of them that have asked for nothing yet, oldest first; with TLS, from the end of their handshake on. */
   readonly #idle = new Set<Socket>();
-  readonly #turns = new RequestTurns();
+  readonly #turns = new RequestQueue();
   #isClosing = false;
   readonly #socketFiles: string[] = [];
   /** Resolves when there is something to serve: requests that come earlier wait. */
@@ -166,7 +166,7 @@ export class PeerServer {
     try {
       for (const route of await this.#routes)
         if (await route(path, request, response)) return finish(request, response);
-      answerError(response, 404, '404 page not found');
+      respondError(response, 404, '404 page not found');
     } catch (error) {
       this.#fail(error, path, response);
       // A state that cannot be: nobody may go on from there. Not handled by anyone, it ends the process.
@@ -177,11 +177,11 @@ export class PeerServer {
 
   #fail(error: unknown, path: string, response: ServerResponse): void {
     if (response.destroyed || response.headersSent) response.destroy();
-    else if (error instanceof HttpFailure) answerError(response, error.status, error.message);
-    else if (error instanceof BodyEndedError) answerError(response, 400, error.message);
+    else if (error instanceof HttpFailure) respondError(response, error.status, error.message);
+    else if (error instanceof BodyEndedError) respondError(response, 400, error.message);
     else {
       this.#options.logger.error('peer request failed', { path, error });
-      answerError(response, 500, 'Internal Server Error');
+      respondError(response, 500, 'Internal Server Error');
     }
   }
 }

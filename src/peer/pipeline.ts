@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../base/thrown.ts';
 import { encodeMessage, MessageType, type Message } from '../gen/raftpb.ts';
-import { Connections, type Answer } from './dialer.ts';
+import { Connections, type PeerResponse } from './dialer.ts';
 import { hexId, requestHeaders } from './headers.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { PeerStatus } from './peer-status.ts';
@@ -71,7 +71,7 @@ export class Pipeline {
     const body = encodeMessage(message);
     try {
       const { timing, dialer } = context;
-      const answer = await dialer.exchange(address, options, body, timing.answerMs, this.#abort.signal);
+      const answer = await dialer.exchange(address, options, body, timing.responseMs, this.#abort.signal);
       if (answer.status === 204) {
         context.metrics.peerSentBytes.with(hexId(this.#peer)).inc(body.length);
         return undefined;
@@ -95,10 +95,10 @@ export class Pipeline {
 }
 
 /** 403 has other reasons too, so its text counts. */
-export function saysRemoved({ status, body }: Answer): boolean {
+export function saysRemoved({ status, body }: PeerResponse): boolean {
   return status === 410 || (status === 403 && body.includes('removed member'));
 }
 
-export function describe({ status, body }: Answer): string {
+export function describe({ status, body }: PeerResponse): string {
   return `the peer answered ${status} ${body.toString('utf8', 0, 200).trim()}`;
 }

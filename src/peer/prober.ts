@@ -69,7 +69,7 @@ export class Prober {
       };
       const startedMs = clock.monotonicMs();
       const startedWallMs = clock.wallMs();
-      const answer = await dialer.exchange(address, request, EMPTY, timing.answerMs, this.#abort.signal);
+      const answer = await dialer.exchange(address, request, EMPTY, timing.responseMs, this.#abort.signal);
       if (answer.status !== 200) throw new Error(`the peer answered ${answer.status}`);
       const health: unknown = JSON.parse(answer.body.toString('utf8'));
       this.#answered(health, startedWallMs, clock.monotonicMs() - startedMs);

@@ -8,7 +8,7 @@ import { checked } from './codec/checksum.ts';
 import { MESSAGE_BYTES_MAX } from './codec/stream-codec.ts';
 import { SENDER_NOT_FOUND, TO_MISMATCH } from './error-texts.ts';
 import { headerText, hexId, isMember, parseHexId, refusal } from './headers.ts';
-import { HttpFailure, answer, answerError, answerRemovedSender, hasMethod } from './http-answer.ts';
+import { HttpFailure, answer, respondError, respondRemovedSender, hasMethod } from './http-response.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { StreamKind } from './stream-reader.ts';
 
@@ -61,18 +61,18 @@ export class RaftEndpoints {
     if (!this.#admit(request, response)) return;
     const [kind, id, ...more] = rest.split('/');
     if ((kind !== 'msgapp' && kind !== 'message') || id === undefined || more.length > 0) {
-      return answerError(response, 404, 'invalid path');
+      return respondError(response, 404, 'invalid path');
     }
     const from = parseHexId(id);
-    if (from === undefined) return answerError(response, 404, 'invalid from');
-    if (handler.isRemoved(from)) return answerError(response, 410, 'removed member');
+    if (from === undefined) return respondError(response, 404, 'invalid from');
+    if (handler.isRemoved(from)) return respondError(response, 410, 'removed member');
     const isForUs = request.headers['x-raft-to'] === hexId(self.id);
     if (!this.#directory.isPeer(from)) {
       this.#addRemote(from, request);
       if (isForUs) handler.reportUnknownPeer?.(from);
-      return answerError(response, 404, SENDER_NOT_FOUND);
+      return respondError(response, 404, SENDER_NOT_FOUND);
     }
-    if (!isForUs) return answerError(response, 412, TO_MISMATCH);
+    if (!isForUs) return respondError(response, 412, TO_MISMATCH);
     this.#directory.attach(from, kind, response);
   }
 
@@ -180,7 +180,7 @@ export class RaftEndpoints {
       'remote-peer-version': request.headers['x-server-version'],
       'remote-peer-cluster-id': request.headers['x-etcd-cluster-id'],
     });
-    answerError(response, 412, reason);
+    respondError(response, 412, reason);
     return false;
   }
 
@@ -190,7 +190,7 @@ export class RaftEndpoints {
     // Not always whom the message is from: a member passes on what another one asks the leader.
     const sender = parseHexId(headerText(request.headers['x-server-from']) ?? '') ?? message.from;
     if (handler.isRemoved(sender)) {
-      answerRemovedSender(response);
+      respondRemovedSender(response);
       return false;
     }
     if (handler.isRemoved(message.from)) {
@@ -199,7 +199,7 @@ export class RaftEndpoints {
     }
     if (message.to !== self.id) {
       // Not 403, which etcd up to 3.5 reads as the end of its membership.
-      answerError(response, 412, TO_MISMATCH);
+      respondError(response, 412, TO_MISMATCH);
       return false;
     }
     return true;

@@ -7,7 +7,7 @@ import { CHECKSUM_BYTES, withChecksum } from './codec/checksum.ts';
 import { FrameBuffer } from './codec/frame-buffer.ts';
 import { putMessage } from './codec/message-codec.ts';
 import { messageSize } from './codec/stream-codec.ts';
-import { readAnswer, type Answer } from './dialer.ts';
+import { readResponse, type PeerResponse } from './dialer.ts';
 import { hexId, requestHeaders } from './headers.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { PeerStatus } from './peer-status.ts';
@@ -125,10 +125,10 @@ export class SnapshotSender {
     }
   }
 
-  async #outcome(request: ClientRequest, answer: Promise<Answer>): Promise<string | undefined> {
+  async #outcome(request: ClientRequest, answer: Promise<PeerResponse>): Promise<string | undefined> {
     const { clock, timing, handler } = this.#context;
-    const cancel = clock.after(timing.snapshotAnswerMs, () => {
-      request.destroy(new Error(`no answer after ${timing.snapshotAnswerMs} ms`));
+    const cancel = clock.after(timing.snapshotResponseMs, () => {
+      request.destroy(new Error(`no answer after ${timing.snapshotResponseMs} ms`));
     });
     try {
       const got = await answer;
@@ -187,11 +187,11 @@ export class SnapshotSender {
 }
 
 /** Rejects if the connection fails before the answer is complete. */
-function answerTo(request: ClientRequest): Promise<Answer> {
+function answerTo(request: ClientRequest): Promise<PeerResponse> {
   return new Promise((resolve, reject) => {
     request.on('error', reject);
     request.on('response', (response) => {
-      readAnswer(response).then(resolve, reject);
+      readResponse(response).then(resolve, reject);
     });
     request.on('close', () => reject(new Error('the peer closed the connection')));
   });

@@ -5,7 +5,7 @@ import type { Message } from '../gen/raftpb.ts';
 import { MessageDecoder } from './codec/message-codec.ts';
 import { MsgAppDecoder } from './codec/msgapp-codec.ts';
 import type { StreamDecoder } from './codec/stream-codec.ts';
-import { readAnswer } from './dialer.ts';
+import { readResponse } from './dialer.ts';
 import { hexId, requestHeaders } from './headers.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { PeerStatus } from './peer-status.ts';
@@ -18,7 +18,7 @@ const CUT_OFF: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE']);
 
 export type StreamKind = 'msgapp' | 'message';
 
-export interface StreamReaderParts {
+export interface StreamReaderDeps {
   readonly context: PeerContext;
   readonly peer: bigint;
   readonly kind: StreamKind;
@@ -27,7 +27,7 @@ export interface StreamReaderParts {
 }
 
 export class StreamReader {
-  readonly #parts: StreamReaderParts;
+  readonly #deps: StreamReaderDeps;
   #request: ClientRequest | undefined;
   #cancelRedial: (() => void) | undefined;
   #isStopped = false;
@@ -38,8 +38,8 @@ export class StreamReader {
   /** Since when the stream stands; undefined while it does not. */
   #upSinceMs: number | undefined;
 
-  constructor(parts: StreamReaderParts) {
-    this.#parts = parts;
+  constructor(deps: StreamReaderDeps) {
+    this.#deps = deps;
   }
 
   start(): void {
@@ -53,7 +53,7 @@ export class StreamReader {
   }
 
   #dial(): void {
-    const { context, peer, kind, urls } = this.#parts;
+    const { context, peer, kind, urls } = this.#deps;
     const address = urls.pick();
     if (address === undefined) {
       this.#ended('no usable URL');
@@ -96,7 +96,7 @@ export class StreamReader {
   }
 
   #read(response: IncomingMessage): void {
-    const { context, peer, kind, status } = this.#parts;
+    const { context, peer, kind, status } = this.#deps;
     const decoder: StreamDecoder = kind === 'msgapp' ? new MsgAppDecoder(peer, context.self.id) : new MessageDecoder();
     const received = context.metrics.peerReceivedBytes.with(hexId(peer));
     status.seen(kind);
@@ -118,7 +118,7 @@ export class StreamReader {
 
   /** A message that went astray must not reach Raft. */
   #deliver(message: Message): void {
-    const { context, peer } = this.#parts;
+    const { context, peer } = this.#deps;
     if (this.#isStopped) return;
     if (message.to === context.self.id) context.handler.process(message);
     else {
@@ -137,19 +137,19 @@ export class StreamReader {
     if (NOBODY_THERE.has(code)) this.#refusalsUntilGone--;
     else if (CUT_OFF.has(code) && !this.#wasCutOff) {
       this.#wasCutOff = true;
-      this.#refusalsUntilGone = this.#parts.urls.count;
+      this.#refusalsUntilGone = this.#deps.urls.count;
     } else this.#refusalsUntilGone = undefined;
     if (this.#refusalsUntilGone !== 0) return;
     this.#refusalsUntilGone = undefined;
-    this.#parts.context.handler.reportGone(this.#parts.peer);
+    this.#deps.context.handler.reportGone(this.#deps.peer);
   }
 
   /** Resolves with why, when the request is over. */
   async #refused(response: IncomingMessage): Promise<string> {
     const { statusCode: status } = response;
-    if (status === 410) this.#parts.context.handler.removedFromCluster();
+    if (status === 410) this.#deps.context.handler.removedFromCluster();
     try {
-      const { body } = await readAnswer(response);
+      const { body } = await readResponse(response);
       return `the peer answered ${status} ${body.toString('utf8').trim()}`;
     } catch {
       return `the peer answered ${status}`;
@@ -157,13 +157,13 @@ export class StreamReader {
   }
 
   #ended(reason: string, isSilent = true): void {
-    const { context, kind, status } = this.#parts;
+    const { context, kind, status } = this.#deps;
     this.#request = undefined;
     if (this.#isStopped) return;
     status.lost(kind, reason, isSilent);
     const { redialMs } = context.timing;
     const stoodMs = this.#upSinceMs === undefined ? 0 : context.clock.monotonicMs() - this.#upSinceMs;
-    if (this.#upSinceMs !== undefined) this.#refusalsUntilGone = this.#parts.urls.count;
+    if (this.#upSinceMs !== undefined) this.#refusalsUntilGone = this.#deps.urls.count;
     this.#upSinceMs = undefined;
     // At once after a stream that stood for a while: whether somebody is there should be known soon.
     this.#cancelRedial = context.clock.after(stoodMs >= redialMs ? 0 : redialMs, () => this.#dial());

@@ -13,11 +13,11 @@ export interface PeerTiming {
   readonly redialMs: number;
   readonly probeMs: number;
   /** From the end of a request to its answer. */
-  readonly answerMs: number;
+  readonly responseMs: number;
   /** A snapshot of which nothing moved for so long is given up, by either side; the receiver may be busy with its disk. */
   readonly snapshotStallMs: number;
-  /** As answerMs, for a snapshot: the receiver has to sync it. */
-  readonly snapshotAnswerMs: number;
+  /** As responseMs, for a snapshot: the receiver has to sync it. */
+  readonly snapshotResponseMs: number;
   /** For what is queued to leave when a peer is removed or the transport stops. */
   readonly lingerMs: number;
 }
@@ -29,8 +29,8 @@ export const DEFAULT_TIMING: PeerTiming = {
   heartbeatMs: 5000 / 3,
   redialMs: 100,
   probeMs: 4000,
-  answerMs: 5000,
+  responseMs: 5000,
   snapshotStallMs: 30_000,
-  snapshotAnswerMs: 600_000,
+  snapshotResponseMs: 600_000,
   lingerMs: 500,
 };

@@ -24,10 +24,10 @@ interface Library {
  */
 export function readyNotifier(address: string): () => Promise<void> {
   const library = address.startsWith('@') ? undefined : loadLibrary();
-  return () => tellReady(library, address);
+  return () => notifyReady(library, address);
 }
 
-async function tellReady(library: Library | undefined, address: string): Promise<void> {
+async function notifyReady(library: Library | undefined, address: string): Promise<void> {
   // systemd listens to the main process only, which therefore says it itself where it can.
   if (library !== undefined) return send(library, address);
   // The library knows no abstract sockets, and is not there for every machine. systemd's own tool is heard when it runs as root,

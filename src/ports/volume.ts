@@ -6,4 +6,4 @@ export interface VolumeSpace {
 }
 
 /** How it looks now; undefined where the system does not say. */
-export type LookAtVolume = () => VolumeSpace | undefined;
+export type StatVolume = () => VolumeSpace | undefined;

@@ -21,7 +21,7 @@ export interface AcknowledgedState {
 }
 
 /** `message` is from the leader of the current term. */
-export function countsOnWhatIsLost({ log, acknowledged }: AcknowledgedState, message: Message): boolean {
+export function expectsLostEntries({ log, acknowledged }: AcknowledgedState, message: Message): boolean {
   const { type, commit, index, logTerm } = message;
   if (type === MessageType.MsgHeartbeat) return commit > (acknowledged.mayHaveSent ? log.lastIndex : 0);
   // An older copy of the log can be long enough and still end in entries that the leader has since replaced.

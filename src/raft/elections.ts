@@ -91,7 +91,7 @@ export function onVoteRequest(state: RaftState, message: Message): void {
   // A granted pre-vote is for the term asked about; a refusal tells the candidate where this member is.
   response.term = granted ? message.term : state.term;
   response.reject = !granted;
-  if (!granted) tellCommit(state, response);
+  if (!granted) sendCommit(state, response);
   state.send(response);
   if (preVote || isTooEarly) return;
   if (granted) {
@@ -114,7 +114,7 @@ export function sticksToLeader(state: RaftState, message: Message): boolean {
  * from members that have moved on and will not elect it: with this it moves on too. Others leave these fields unset and
  * ignore them.
  */
-function tellCommit({ log }: RaftState, response: Message): void {
+function sendCommit({ log }: RaftState, response: Message): void {
   response.commit = log.committed;
   response.logTerm = log.termAt(log.committed) ?? 0;
 }

@@ -14,7 +14,7 @@ import { onAppend, onHeartbeat, onSnapshot, onSnapshotInstalled } from './follow
 import { isForwardedRequest, isFromLeader, isLocalMessage, isPeerResponse, newMessage } from './messages.ts';
 import { onForwardedProposal, propose, proposeConfChange } from './proposals.ts';
 import { RaftState } from './raft-state.ts';
-import { onReadResponse, onReadRoundAnswer, readIndexAlone, requestRead } from './reads.ts';
+import { onReadResponse, onReadRoundResponse, readIndexAlone, requestRead } from './reads.ts';
 import { autoLeave, reconfigure } from './reconfiguration.ts';
 import { hasCaughtUp, noticeLoss } from './rejoining.ts';
 import {
@@ -129,7 +129,7 @@ export class Raft {
 
   /**
    * Whether a leader may keep a new commit index to itself until the next entries (or heartbeats) carry it, which saves a
-   * message and its answer. The caller bounds for how long, with tellCommit(). Not kept from a member that forwarded one
+   * message and its answer. The caller bounds for how long, with sendCommit(). Not kept from a member that forwarded one
    * of the entries: its client waits.
    */
   get holdsCommits(): boolean {
@@ -146,7 +146,7 @@ export class Raft {
   }
 
   /** Tells everybody now. */
-  tellCommit(): void {
+  sendCommit(): void {
     if (this.#state.role === 'leader') sendHeldCommit(this.#state);
   }
 
@@ -469,7 +469,7 @@ export class Raft {
         return onAppendResponse(state, message);
       case MessageType.MsgHeartbeatResp:
         onHeartbeatResponse(state, message);
-        onReadRoundAnswer(state, message);
+        onReadRoundResponse(state, message);
         return finishDeparture(state, message.from);
       case MessageType.MsgProp:
         return onForwardedProposal(state, message);

@@ -61,10 +61,10 @@ export class ReadOnly {
   answer(id: bigint, context: Uint8Array): void {
     if (context.length !== 8) return;
     const round = getUint64BE(context, 0);
-    if (round <= this.#round && round > this.answeredRound(id)) this.#answered.set(id, round);
+    if (round <= this.#round && round > this.acknowledgedRound(id)) this.#answered.set(id, round);
   }
 
-  answeredRound(id: bigint): number {
+  acknowledgedRound(id: bigint): number {
     return this.#answered.get(id) ?? 0;
   }
 

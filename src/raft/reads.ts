@@ -54,7 +54,7 @@ export function startRound(state: RaftState): void {
   serveConfirmedReads(state);
 }
 
-export function onReadRoundAnswer(state: RaftState, message: Message): void {
+export function onReadRoundResponse(state: RaftState, message: Message): void {
   if (message.context.length === 0) return;
   state.readOnly.answer(message.from, message.context);
   serveConfirmedReads(state);
@@ -63,7 +63,7 @@ export function onReadRoundAnswer(state: RaftState, message: Message): void {
 /** Also when the configuration changed: a smaller quorum may have answered already. */
 export function serveConfirmedReads(state: RaftState): void {
   if (state.readOnly.size === 0) return;
-  const round = state.tracker.quorumIndex((id) => state.readOnly.answeredRound(id));
+  const round = state.tracker.quorumIndex((id) => state.readOnly.acknowledgedRound(id));
   for (const read of state.readOnly.take(round)) answer(state, read);
 }
 

@@ -19,7 +19,7 @@
  */
 import { MessageType, type Message } from '../gen/raftpb.ts';
 import type { Logger } from '../ports/logger.ts';
-import { countsOnWhatIsLost, type AcknowledgedState } from './acknowledged.ts';
+import { expectsLostEntries, type AcknowledgedState } from './acknowledged.ts';
 import { addsVoter } from './conf-change.ts';
 import { newMessage } from './messages.ts';
 import { NONE, type RejoiningOptions, type RejoiningRole } from './types.ts';
@@ -95,7 +95,7 @@ export class Rejoining {
 
   /** Likewise, of the one that sent this message; another one is told to step down. */
   admits(state: RejoiningState, message: Message): boolean {
-    if (this.mayFollow(state, state.term) && !countsOnWhatIsLost(state, message)) return true;
+    if (this.mayFollow(state, state.term) && !expectsLostEntries(state, message)) return true;
     state.leader = NONE;
     if (this.#patienceTicks > 0) return false;
     this.#patienceTicks = PATIENCE_ELECTIONS * state.limits.electionTicks;
@@ -122,7 +122,7 @@ export function hasCaughtUp({ log, term }: Pick<RejoiningState, 'log' | 'term'>)
 
 /** Starts rejoining if the leader's message shows that this member has lost entries that it acknowledged. */
 export function noticeLoss(state: RejoiningState & Suspicion, message: Message): void {
-  if (state.rejoining !== undefined || !countsOnWhatIsLost(state, message)) return;
+  if (state.rejoining !== undefined || !expectsLostEntries(state, message)) return;
   const { newcomer, term } = state;
   if (newcomer === undefined) state.onRollback?.(term);
   else newcomer.onCertain?.();

@@ -44,7 +44,7 @@ export function depart(state: RaftState): void {
 export function finishDeparture(state: RaftState, to: bigint): void {
   const round = state.tracker.progress.get(to)?.commitRound ?? 0;
   if (!state.departing || !state.tracker.isVoter(to)) return;
-  if (round === 0 || state.readOnly.answeredRound(to) < round) return;
+  if (round === 0 || state.readOnly.acknowledgedRound(to) < round) return;
   sendTimeoutNow(state, to);
   state.becomeFollower(state.term, NONE);
 }

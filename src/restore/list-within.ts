@@ -1,13 +1,13 @@
 /** Lists a backup once, with an idle timeout, for a decision that the start waits for. */
 import type { Generation } from '../backup/catalog.ts';
 import { openObjectStore } from '../backup/open-store.ts';
-import { Patience } from '../backup/patience.ts';
+import { IdleTimeout } from '../backup/idle-timeout.ts';
 import { listBackup } from '../backup/read-chain.ts';
 import { untilAborted } from '../backup/until-aborted.ts';
 import { NodeClock } from '../platform/node-clock.ts';
 
 export async function listWithin(url: string, idleTimeoutMs: number): Promise<Generation[]> {
-  const timeout = new Patience(new NodeClock(), idleTimeoutMs, new AbortController().signal);
+  const timeout = new IdleTimeout(new NodeClock(), idleTimeoutMs, new AbortController().signal);
   const { signal } = timeout;
   const list = async (): Promise<Generation[]> => {
     const store = await openObjectStore(url);

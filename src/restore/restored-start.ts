@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { removeRestoreWork } from '../storage/restore-work.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import { FOUNDING_TERM } from '../server/raft/bootstrap.ts';
+import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
 import type { OpenedLog } from '../bootstrap/open-log.ts';
 import { ALL, isAutomaticRestore, readImportCopy, writeSuperseded } from '../bootstrap/restore-records.ts';
@@ -17,7 +17,7 @@ export async function completeRestore(
   { isRestored, hardState }: Pick<OpenedLog, 'isRestored' | 'hardState'>,
 ): Promise<void> {
   removeRestoreWork(dataDir);
-  if (!isRestored || hardState.term > FOUNDING_TERM) return;
+  if (!isRestored || hardState.term > BOOTSTRAP_TERM) return;
   const member = { files, dir: join(dataDir, 'member') };
   if (!isAutomaticRestore(member)) return writeSuperseded(member, ALL);
   const copy = readImportCopy(member);

@@ -7,7 +7,7 @@ import { CallBase, SEND_BYTES_MAX } from './call-base.ts';
 import type { CallEnvironment } from './call-environment.ts';
 import type { MethodMetrics } from './rpc-metrics.ts';
 import type { BidiMethod, ServerStreamMethod } from './service-registry.ts';
-import type { CallReceiver, PiecedMessage, RpcContext, StreamCall, TransportCall } from './transport.ts';
+import type { CallReceiver, BufferList, RpcContext, StreamCall, TransportCall } from './transport.ts';
 
 /** The set that the dispatcher stops, and this call's place in it. */
 export type OpenStreams = Set<StreamCallImpl>;
@@ -64,8 +64,8 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     this.transport.sendMessage(head, tail);
   }
 
-  sendPieces(message: PiecedMessage): void {
-    if (this.#maySend(message.length)) this.transport.sendPieces(message);
+  sendSegments(message: BufferList): void {
+    if (this.#maySend(message.length)) this.transport.sendSegments(message);
   }
 
   #maySend(bytes: number): boolean {

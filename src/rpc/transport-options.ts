@@ -2,7 +2,7 @@
 
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
-import { HeldBytes } from '../server/callers/held-bytes.ts';
+import { MemoryBudget } from '../server/callers/memory-budget.ts';
 import type { HttpExchangeHandler } from '../server/callers/http-exchange.ts';
 import type { ConnectionSink } from './connection.ts';
 import type { CallOpener } from './transport.ts';
@@ -14,7 +14,7 @@ export interface TransportOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Shared with others that hold something for clients; default: one of its own. */
-  readonly held?: HeldBytes;
+  readonly held?: MemoryBudget;
   /** --max-concurrent-streams; default: no limit but the protocol's. */
   readonly maxConcurrentStreams?: number;
   /** --grpc-keepalive-min-time; default 5 s. */
@@ -35,7 +35,7 @@ export function resolveTransportOptions(options: TransportOptions): ResolvedTran
     http: options.http,
     clock: options.clock,
     logger: options.logger,
-    held: options.held ?? new HeldBytes(options.clock),
+    held: options.held ?? new MemoryBudget(options.clock),
     maxConcurrentStreams: Math.min(options.maxConcurrentStreams ?? 0xffff_ffff, 0xffff_ffff),
     keepaliveMinTimeMs: options.keepaliveMinTimeMs ?? 5000,
     keepaliveIntervalMs: options.keepaliveIntervalMs ?? 7_200_000,

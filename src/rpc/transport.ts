@@ -53,10 +53,10 @@ export interface RpcMetadata {
 /** Throws (or rejects with) EtcdError for a status other than OK; any other error is a bug and answers Internal. */
 export type UnaryHandler = (ctx: RpcContext, request: Uint8Array) => UnaryResponse | Promise<UnaryResponse>;
 
-export type UnaryResponse = Uint8Array | PiecedMessage;
+export type UnaryResponse = Uint8Array | BufferList;
 
 /** A message in pieces, end to end: one too large to be put together, or copied, without holding up others. */
-export class PiecedMessage {
+export class BufferList {
   readonly pieces: readonly Uint8Array[];
   readonly length: number;
   /**
@@ -87,7 +87,7 @@ export interface StreamCall {
    */
   send(head: Uint8Array, tail?: Uint8Array): void;
   /** As send, of a message too large to be put together. */
-  sendPieces(message: PiecedMessage): void;
+  sendSegments(message: BufferList): void;
   /** Bytes queued by send that the socket and the client's flow control have not taken yet. The handler bounds it. */
   readonly backlogBytes: number;
   /** Runs each time backlogBytes falls to DRAIN_MARK_BYTES or less after having been above. One callback; the last set wins. */
@@ -118,7 +118,7 @@ export interface TransportCall {
   readonly backlogBytes: number;
   /** Headers if not sent yet, then the message. */
   sendMessage(head: Uint8Array, tail?: Uint8Array): void;
-  sendPieces(message: PiecedMessage): void;
+  sendSegments(message: BufferList): void;
   /** Ends the call with trailers after all messages. `code` 0 has no message. */
   sendStatus(code: number, message: string): void;
   /** sendMessage and an OK status in one. */

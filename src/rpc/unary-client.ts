@@ -24,7 +24,7 @@ export interface UnaryRequest {
 
 const IDLE_MS = 15_000;
 const HEAD_BYTES = 5;
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const RESPONSE_BYTES_MAX = 1024 * 1024;
 
 interface Kept {
   readonly session: ClientHttp2Session;
@@ -106,7 +106,7 @@ export class UnaryClient {
       });
       session.on('error', fail);
       stream.on('error', fail);
-      readAnswer(stream).then(
+      readResponse(stream).then(
         (message) => {
           session.off('error', fail);
           cancel();
@@ -127,7 +127,7 @@ function framed(message: Uint8Array): Buffer {
 }
 
 /** The message of a unary answer. Rejects with what its status says, and when it is cut off or too long. */
-function readAnswer(stream: ClientHttp2Stream): Promise<Uint8Array> {
+function readResponse(stream: ClientHttp2Stream): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let length = 0;
@@ -136,7 +136,7 @@ function readAnswer(stream: ClientHttp2Stream): Promise<Uint8Array> {
     stream.on('trailers', (headers) => (trailers = { ...trailers, ...headers }));
     stream.on('data', (chunk: Buffer) => {
       length += chunk.length;
-      if (length > ANSWER_BYTES_MAX) reject(new Error(`answer of more than ${ANSWER_BYTES_MAX} bytes`));
+      if (length > RESPONSE_BYTES_MAX) reject(new Error(`answer of more than ${RESPONSE_BYTES_MAX} bytes`));
       else chunks.push(chunk);
     });
     stream.on('close', () => {

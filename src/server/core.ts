@@ -60,7 +60,7 @@ export interface CoreLimits {
   readonly hasFastKeepAlive: boolean;
 }
 
-export interface CoreParts {
+export interface CoreDeps {
   readonly memberId: bigint;
   /** The release of etcd that this member behaves like. */
   readonly serverVersion: string;
@@ -94,44 +94,44 @@ export interface CoreParts {
  * The core and what it stands on. Nobody takes all of it: the type of a parameter picks what is used, so that a reader of a constructor
  * sees what the class touches.
  */
-export interface Server extends CoreParts {
+export interface Server extends CoreDeps {
   readonly core: ServerCore;
 }
 
 export class ServerCore {
-  readonly #parts: CoreParts;
+  readonly #deps: CoreDeps;
   #stopping = false;
   /** Whose NOSPACE alarm is a member's own doing, as far as is known here, and not a person's who wants no writes. */
   readonly raisedNoSpace = new Set<bigint>();
 
-  constructor(parts: CoreParts) {
-    this.#parts = parts;
+  constructor(deps: CoreDeps) {
+    this.#deps = deps;
   }
 
   /** Whether clients are sent to other members because the disk is stalled. Those of a sole voter have nowhere to go, and wait. */
   get isUnavailable(): boolean {
-    return this.#parts.disk.isStalled && !this.#parts.node.isSoleVoter;
+    return this.#deps.disk.isStalled && !this.#deps.node.isSoleVoter;
   }
 
   /** The header of an answer; the revision must be the one the answer was read or written at. */
   header(revision: number): ResponseHeaderInit {
-    const { clusterId, memberId, node } = this.#parts;
+    const { clusterId, memberId, node } = this.#deps;
     return { clusterId, memberId, revision, raftTerm: node.term };
   }
 
   /** Completes the header of an answer that apply made. */
   withHeader<T extends { header?: ResponseHeaderInit | undefined }>(response: T): T {
-    return { ...response, header: this.header(response.header?.revision ?? this.#parts.store.currentRev) };
+    return { ...response, header: this.header(response.header?.revision ?? this.#deps.store.currentRev) };
   }
 
   /** Bytes that count against the quota: what the backend holds, less free pages, and what is on its way there. */
   sizeBytes(): number {
-    return this.#parts.backend.sizeInUseBytes() + this.#parts.pendingBytes();
+    return this.#deps.backend.sizeInUseBytes() + this.#deps.pendingBytes();
   }
 
   /** By the quota, and on the disk. */
   hasRoom(costBytes: number): boolean {
-    const { limits, volumes } = this.#parts;
+    const { limits, volumes } = this.#deps;
     if (this.sizeBytes() - OWN_BYTES + costBytes >= limits.quotaBytes) return false;
     return volumes === undefined || volumes.hasRoom(costBytes);
   }
@@ -142,7 +142,7 @@ export class ServerCore {
    */
   propose<K extends Kind & keyof Responses>(caller: Caller, proposal: Proposal<K>): Promise<Responses[K]> {
     // A login makes credentials, so those that come with it, which may be out of date, mean nothing.
-    const who = proposal.kind === 'authenticate' ? NOBODY : this.#parts.authenticator.identify(caller);
+    const who = proposal.kind === 'authenticate' ? NOBODY : this.#deps.authenticator.identify(caller);
     if (who instanceof Promise) return who.then((found) => this.#submit(found, proposal)) as Promise<Responses[K]>;
     return this.#submit(who, proposal) as Promise<Responses[K]>;
   }
@@ -152,12 +152,12 @@ export class ServerCore {
    * right only as long as no other member leads. Rejects with NotLeader otherwise.
    */
   async proposeInternal(proposal: Proposal, ownTerm?: number): Promise<AnyResponse | undefined> {
-    return this.#submit(this.#parts.authenticator.self(), proposal, ownTerm);
+    return this.#submit(this.#deps.authenticator.self(), proposal, ownTerm);
   }
 
   /** Puts a change of the members through the log; resolves when it is applied. Rejects with what refused it. */
   async proposeConfChange(change: Omit<ConfChange, 'id'>): Promise<void> {
-    const { node, proposals, clock } = this.#parts;
+    const { node, proposals, clock } = this.#deps;
     const id = this.#admit('none');
     const outcome = proposals.add(id, { kind: 'none' }, clock.monotonicMs(), EMPTY);
     node.proposeConfChange({ ...change, id });
@@ -166,12 +166,12 @@ export class ServerCore {
 
   /** Until when a request that comes in now may take. */
   requestDeadlineMs(): number {
-    return this.#parts.clock.monotonicMs() + this.#parts.limits.requestMs;
+    return this.#deps.clock.monotonicMs() + this.#deps.limits.requestMs;
   }
 
   /** Before another attempt. Rejects with Timeout after `deadlineMs`, and with Stopped. */
   pause(ms: number, deadlineMs: number): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (this.#stopping) return Promise.reject(etcdError('Stopped'));
     if (clock.monotonicMs() >= deadlineMs) return Promise.reject(etcdError('Timeout'));
     return new Promise((resolve) => void clock.after(ms, resolve));
@@ -180,13 +180,13 @@ export class ServerCore {
   /** Resolves when this member has applied everything that was committed when it was called. */
   linearizable(): Promise<void> | undefined {
     if (this.#stopping) throw etcdError('Stopped');
-    return this.#parts.node.linearizable();
+    return this.#deps.node.linearizable();
   }
 
   /** Resolves when a quorum has confirmed that the leader still leads. */
   confirmLeader(): Promise<void> | undefined {
     if (this.#stopping) throw etcdError('Stopped');
-    return this.#parts.node.confirmLeader();
+    return this.#deps.node.confirmLeader();
   }
 
   /**
@@ -194,14 +194,14 @@ export class ServerCore {
    * than left for ever. Only one in nobody's name is certain to be a person's.
    */
   noteEarlierAlarms(): void {
-    for (const { memberID } of this.#parts.alarms.list(AlarmType.NOSPACE)) {
+    for (const { memberID } of this.#deps.alarms.list(AlarmType.NOSPACE)) {
       if (memberID !== 0n) this.raisedNoSpace.add(memberID);
     }
   }
 
   /** Raises the NOSPACE alarm of this member; resolves when it is set, or could not be. */
   async raiseNoSpace(): Promise<void> {
-    const { memberId, logger } = this.#parts;
+    const { memberId, logger } = this.#deps;
     this.raisedNoSpace.add(memberId);
     try {
       await this.raiseNoSpaceAlarm(memberId);
@@ -228,11 +228,11 @@ export class ServerCore {
 
   stop(): void {
     this.#stopping = true;
-    this.#parts.proposals.failAll(etcdError('Stopped'));
+    this.#deps.proposals.failAll(etcdError('Stopped'));
   }
 
   #admit(kind: Kind): bigint {
-    const { node, applyLoop, proposals, requestIds, limits } = this.#parts;
+    const { node, applyLoop, proposals, requestIds, limits } = this.#deps;
     if (this.#stopping) throw etcdError('Stopped');
     // What ends leases takes load off the cluster.
     const backlogMax = limits.hasPriorities && kind === 'leaseRevoke' ? 2 * APPLY_BACKLOG_MAX : APPLY_BACKLOG_MAX;
@@ -242,7 +242,7 @@ export class ServerCore {
   }
 
   #submit(who: AuthInfo, proposal: Proposal, ownTerm?: number): Promise<AnyResponse | undefined> {
-    const { limits, node, proposals, clock } = this.#parts;
+    const { limits, node, proposals, clock } = this.#deps;
     const id = this.#admit(proposal.kind);
     const header = { ID: id, username: who.username, authRevision: who.revision };
     const data = encodeProposal(proposal, header);

@@ -7,7 +7,7 @@ import type { BackendImage, StoredBackend } from '../mvcc/backend.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { DatabaseImage, ImageSource } from '../server/state/snapshot-source.ts';
 import type { Flusher } from '../server/state/flusher.ts';
-import { filePieces } from '../storage/file-pieces.ts';
+import { fileChunks } from '../storage/file-chunks.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 
 const PIECE_BYTES = 256 * 1024;
@@ -16,7 +16,7 @@ const PATIENCE_MS = 5000;
 /** With more free pages than this in the file, a copy without them is sooner there. */
 const FREE_SHARE_MAX = 0.5;
 
-export interface DatabaseImagesParts {
+export interface DatabaseImagesDeps {
   readonly backend: StoredBackend;
   readonly flusher: Flusher;
   readonly clock: Clock;
@@ -24,18 +24,18 @@ export interface DatabaseImagesParts {
 
 export class DatabaseImages implements ImageSource {
   readonly form: string;
-  readonly #parts: DatabaseImagesParts;
+  readonly #deps: DatabaseImagesDeps;
   readonly #open = new Set<OpenImage>();
   #isStopped = false;
 
-  constructor(parts: DatabaseImagesParts) {
-    this.#parts = parts;
-    this.form = parts.backend.imageForm;
+  constructor(deps: DatabaseImagesDeps) {
+    this.#deps = deps;
+    this.form = deps.backend.imageForm;
   }
 
   /** Of a state that is no older than the call. */
   open(): Promise<DatabaseImage | undefined> {
-    const { backend, flusher, clock } = this.#parts;
+    const { backend, flusher, clock } = this.#deps;
     if (backend.sizeInUseBytes() < (1 - FREE_SHARE_MAX) * backend.sizeBytes()) return Promise.resolve(undefined);
     return new Promise((resolve, reject) => {
       let isAwaited = true;
@@ -63,7 +63,7 @@ export class DatabaseImages implements ImageSource {
   }
 
   #take(): DatabaseImage {
-    const { backend, clock } = this.#parts;
+    const { backend, clock } = this.#deps;
     const image = new OpenImage(backend.image(), clock, () => this.#open.delete(image));
     this.#open.add(image);
     return image;
@@ -91,7 +91,7 @@ class OpenImage implements DatabaseImage {
       if (this.#isClosed) throw new Error('the database is being closed');
       this.#image.read(into, at);
     };
-    return filePieces(read, this.sizeBytes, PIECE_BYTES, this.#clock);
+    return fileChunks(read, this.sizeBytes, PIECE_BYTES, this.#clock);
   }
 
   close(): void {

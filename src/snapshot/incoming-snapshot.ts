@@ -176,7 +176,7 @@ function removeLarge(files: FileSystem, dir: string, name: string): void {
 
 /** The members of the cluster as the stored snapshot knows them: the old database may lack the leader. */
 export function incomingMembers(
-  { files, dir, open }: Pick<IncomingParts, 'files' | 'dir' | 'open'>,
+  { files, dir, open }: Pick<IncomingDeps, 'files' | 'dir' | 'open'>,
   metadata: SnapshotMetadata,
 ): Member[] {
   const path = databaseOf(files, dir, metadata);
@@ -196,7 +196,7 @@ function membersIn(view: BackendView): Member[] {
 }
 
 /** What it takes to make a database of the stored snapshot. */
-export interface IncomingParts {
+export interface IncomingDeps {
   readonly files: FileSystem;
   readonly dir: string;
   readonly clock: Clock;
@@ -206,7 +206,7 @@ export interface IncomingParts {
 
 /** Makes a database at `target` of the stored snapshot; durable when it resolves. Rejects soon after `signal` is aborted. */
 export async function importIncoming(
-  { files, dir, clock, open, importDatabase }: IncomingParts,
+  { files, dir, clock, open, importDatabase }: IncomingDeps,
   metadata: SnapshotMetadata,
   target: string,
   signal?: AbortSignal,

@@ -15,7 +15,7 @@ import type { DurableLog } from '../server/raft/durable-log.ts';
 import type { Flusher } from '../server/state/flusher.ts';
 import type { RaftNode } from '../server/raft/raft-node.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
-import { discardIncoming, importIncoming, type IncomingParts } from './incoming-snapshot.ts';
+import { discardIncoming, importIncoming, type IncomingDeps } from './incoming-snapshot.ts';
 
 /** The database while it is built. */
 const BUILT = 'taken.mdb';
@@ -26,7 +26,7 @@ const ROOM_LOOK_MS = 1000;
 /** Between two looks whether what was pushed to the apply loop is applied. */
 const LOOK_MS = 5;
 
-export interface TakeOverParts extends IncomingParts {
+export interface SnapshotInstallerDeps extends IncomingDeps {
   /** What is replaced. */
   readonly backend: StoredBackend;
   readonly log: DurableLog;
@@ -45,8 +45,8 @@ export interface TakeOverParts extends IncomingParts {
 /** Thrown to end the building of a database that is not wanted any more. */
 class Abandoned extends Error {}
 
-export class TakeOver {
-  readonly #parts: TakeOverParts;
+export class SnapshotInstaller {
+  readonly #deps: SnapshotInstallerDeps;
   /** Stored, and the log begins at it; undefined once its turn has come. */
   #next: SnapshotMetadata | undefined;
   /** Resolves when nothing is under way. */
@@ -55,8 +55,8 @@ export class TakeOver {
   #building: AbortController | undefined;
   #isStopped = false;
 
-  constructor(parts: TakeOverParts) {
-    this.#parts = parts;
+  constructor(deps: SnapshotInstallerDeps) {
+    this.#deps = deps;
   }
 
   /** A snapshot is stored, and the log begins at it. An earlier one that is being taken over is abandoned. */
@@ -87,17 +87,17 @@ export class TakeOver {
         await this.#takeOver(metadata);
       } catch (error) {
         if (!(error instanceof Abandoned)) {
-          this.#parts.onError(asError(error));
+          this.#deps.onError(asError(error));
           return;
         }
         // A later one counts.
-        if (!this.#isStopped) discardIncoming(this.#parts.files, this.#parts.dir, metadata);
+        if (!this.#isStopped) discardIncoming(this.#deps.files, this.#deps.dir, metadata);
       }
     }
   }
 
   async #takeOver(metadata: SnapshotMetadata): Promise<void> {
-    const { files, dir, clock, logger } = this.#parts;
+    const { files, dir, clock, logger } = this.#deps;
     const { index, term } = metadata;
     const startMs = clock.monotonicMs();
     logger.info('taking over a snapshot from the leader', { index, term });
@@ -120,8 +120,8 @@ export class TakeOver {
       } catch (error) {
         this.#checkWanted();
         if (!isDiskFull(error)) throw error;
-        this.#parts.logger.warn('no space left for the database of a snapshot; waiting for it', {
-          dir: this.#parts.dir,
+        this.#deps.logger.warn('no space left for the database of a snapshot; waiting for it', {
+          dir: this.#deps.dir,
         });
         await this.#pause(ROOM_LOOK_MS);
       }
@@ -129,16 +129,16 @@ export class TakeOver {
   }
 
   async #buildOnce(metadata: SnapshotMetadata): Promise<void> {
-    const { files, dir } = this.#parts;
+    const { files, dir } = this.#deps;
     for (const name of files.list(dir)) if (name.startsWith(BUILT)) files.remove(`${dir}/${name}`);
     this.#building = new AbortController();
-    await importIncoming(this.#parts, metadata, `${dir}/${BUILT}`, this.#building.signal);
+    await importIncoming(this.#deps, metadata, `${dir}/${BUILT}`, this.#building.signal);
     this.#checkWanted();
   }
 
   /** The moment from which the new database counts, for everybody who reads and after a crash. */
   async #replace(metadata: SnapshotMetadata): Promise<void> {
-    const { applyLoop, compactor, flusher, backend, dir, onReplaced } = this.#parts;
+    const { applyLoop, compactor, flusher, backend, dir, onReplaced } = this.#deps;
     // Entries from before the snapshot that were committed when it came.
     while (applyLoop.backlog > 0) await this.#pause(LOOK_MS);
     await compactor.suspend();
@@ -159,7 +159,7 @@ export class TakeOver {
 
   /** Applies what came after the snapshot and is not in memory any more. Raft offers the rest. */
   async #replay(from: number): Promise<void> {
-    const { node, log, applyLoop, clock } = this.#parts;
+    const { node, log, applyLoop, clock } = this.#deps;
     if (!node.awaitsSnapshot || this.#isAbandoned) return;
     const reader = log.read(from);
     while (node.awaitsSnapshot) {
@@ -181,7 +181,7 @@ export class TakeOver {
 
   async #pause(ms: number): Promise<void> {
     this.#checkWanted();
-    await new Promise<void>((resolve) => void this.#parts.clock.after(ms, resolve));
+    await new Promise<void>((resolve) => void this.#deps.clock.after(ms, resolve));
     this.#checkWanted();
   }
 

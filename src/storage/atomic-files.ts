@@ -6,7 +6,7 @@ const CHUNK_BYTES = 256 * 1024;
 const STEP_BYTES = 32 * CHUNK_BYTES;
 const ZEROS = Buffer.alloc(CHUNK_BYTES);
 
-export function readWhole(files: FileSystem, path: string): Uint8Array {
+export function readFileBytes(files: FileSystem, path: string): Uint8Array {
   const file = files.open(path, 'read');
   try {
     const bytes = new Uint8Array(file.size());
@@ -17,7 +17,7 @@ export function readWhole(files: FileSystem, path: string): Uint8Array {
 }
 
 /** The file has these bytes, durably, or does not change. */
-export function writeWhole(files: FileSystem, path: string, bytes: Uint8Array): void {
+export function writeFileAtomic(files: FileSystem, path: string, bytes: Uint8Array): void {
   const temporary = `${path}.tmp`;
   removeIfThere(files, temporary);
   const file = files.open(temporary, 'create');

@@ -15,7 +15,7 @@ import type { LogLock } from './wal/wal-options.ts';
 
 export const LOCK_FILE = 'lock';
 
-export interface LockedPlaces {
+export interface LockPaths {
   readonly files: FileSystem;
   /** The one that etcd calls member. It must exist. */
   readonly memberDir: string;
@@ -29,7 +29,7 @@ export class DirectoryInUseError extends Error {
 }
 
 export class DirectoryLock implements LogLock {
-  readonly #places: LockedPlaces;
+  readonly #places: LockPaths;
   readonly #member: File;
   /** The newest file of the log; undefined as long as there is none. */
   #newest: File | undefined;
@@ -37,7 +37,7 @@ export class DirectoryLock implements LogLock {
   #next: File | undefined;
 
   /** Throws DirectoryInUseError where another has one of the locks, and an Error of one line where there can be none. */
-  constructor(places: LockedPlaces) {
+  constructor(places: LockPaths) {
     this.#places = places;
     const { memberDir, flockHolder } = places;
     const etcd = flockHolder?.(join(memberDir, 'snap', 'db'));

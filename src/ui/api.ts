@@ -34,7 +34,7 @@ export interface RangeRequest {
   readonly keysOnly?: boolean;
 }
 
-export interface RangeAnswer {
+export interface RangeResult {
   readonly revision: number;
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
@@ -98,7 +98,7 @@ export class Api {
     return parseMetrics(await response.text());
   }
 
-  async range(request: RangeRequest): Promise<RangeAnswer> {
+  async range(request: RangeRequest): Promise<RangeResult> {
     const { key, rangeEnd, limit = 0, revision = 0, keysOnly = false } = request;
     const answer = await this.#post('kv/range', {
       ...interval(key, rangeEnd),

@@ -1,5 +1,5 @@
 /** The backup that the members write: how much would be lost, and the snapshots in it. */
-import type { ClusterView, MomentView } from './cluster-view.ts';
+import type { ClusterView, RestorePointView } from './cluster-view.ts';
 import { el, setText } from './dom.ts';
 import { bytes, count, duration } from './format.ts';
 
@@ -39,11 +39,11 @@ export class BackupsCard {
 }
 
 /** While nothing is written, an old state is all there is. */
-function stateOf(newest: MomentView, revision: number, now: number): string {
+function stateOf(newest: RestorePointView, revision: number, now: number): string {
   if (newest.revision >= revision) return `Latest restore point: revision ${count(newest.revision)} (up to date).`;
   return `Latest restore point: revision ${count(newest.revision)}, ${ageOf(newest, now)} ago.`;
 }
 
-function ageOf({ seconds }: MomentView, now: number): string {
+function ageOf({ seconds }: RestorePointView, now: number): string {
   return duration(Math.max(0, now - seconds));
 }

@@ -24,14 +24,14 @@ export interface ClusterView {
 
 export interface BackupsView {
   /** The newest state that can be restored; undefined where there is none, or it is not known yet. */
-  readonly newest?: MomentView;
+  readonly newest?: RestorePointView;
   /** The newest ones, the latest first. */
-  readonly snapshots: readonly (MomentView & { readonly bytes: number })[];
+  readonly snapshots: readonly (RestorePointView & { readonly bytes: number })[];
   /** The place where it is could not be read the last time. Why is in the log: it may name places that are nobody's business. */
   readonly isUnreadable?: boolean;
 }
 
-export interface MomentView {
+export interface RestorePointView {
   /** Unix time. */
   readonly seconds: number;
   readonly revision: number;

@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { FanOut } from './fan-out.ts';
-import { LargeRound, type LargeRoundParts } from './large-round.ts';
+import { LargeRound, type LargeRoundDeps } from './large-round.ts';
 import { Matched } from './matched.ts';
 import type { HistoryChunk, WatchHistory } from './ports.ts';
 import type { WatchResponseEncoder } from './watch-response-encoder.ts';
@@ -53,7 +53,7 @@ export class CatchUp {
   readonly #registry: WatcherRegistry;
   readonly #fanOut: FanOut;
   readonly #responseBytesMax: number;
-  readonly #largeParts: LargeRoundParts;
+  readonly #largeParts: LargeRoundDeps;
   #round: Round | undefined;
   /** In the place of #round, for a revision with too many events for a slice. */
   #large: LargeRound | undefined;
@@ -81,10 +81,10 @@ export class CatchUp {
 
   /** Works for about `unitsMax` units, and one stretch of history more. Returns whether there is more to do. */
   slice(unitsMax: number, currentRev: number): boolean {
-    const { catchingUp } = this.#registry;
+    const { unsynced } = this.#registry;
     let units = unitsMax;
     this.isWaiting = false;
-    while (units > 0 && catchingUp.size > 0 && !this.isWaiting) {
+    while (units > 0 && unsynced.size > 0 && !this.isWaiting) {
       if (this.#large !== undefined) {
         units -= this.#large.step(currentRev);
         if (this.#large.isOver) this.#large = undefined;
@@ -93,8 +93,8 @@ export class CatchUp {
       if (this.#round === undefined) units -= this.#begin(Math.min(unitsMax, ROUND_ROWS_MAX), currentRev);
       if (this.#round !== undefined) units -= this.#serve(this.#round, units, currentRev);
     }
-    if (catchingUp.size === 0) this.abandon();
-    return catchingUp.size > 0;
+    if (unsynced.size === 0) this.abandon();
+    return unsynced.size > 0;
   }
 
   /** Forgets the round under way: those it had not served yet are where they were before it. */
@@ -107,8 +107,8 @@ export class CatchUp {
   /** Reads and matches the next stretch. Returns the units used. */
   #begin(rowsMax: number, currentRev: number): number {
     this.#cancelCompacted();
-    const { catchingUp } = this.#registry;
-    if (catchingUp.size === 0) return 1;
+    const { unsynced } = this.#registry;
+    if (unsynced.size === 0) return 1;
     const next = this.#read(rowsMax, currentRev);
     if (next === undefined) {
       this.isWaiting = true;
@@ -134,14 +134,14 @@ export class CatchUp {
       }
     }
     const watchers: Watcher[] = [];
-    for (const watcher of catchingUp) {
+    for (const watcher of unsynced) {
       if (watcher.nextRev < from || watcher.nextRev >= to) continue;
       watcher.round = this.#rounds;
       watchers.push(watcher);
     }
     watchers.sort(byPosition);
     this.#round = { number: this.#rounds, to, watchers, at: 0, groups };
-    return 1 + chunk.events.length + Math.floor(catchingUp.size / WATCHERS_SEEN_PER_UNIT);
+    return 1 + chunk.events.length + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
   }
 
   /** The stretch whose turn it is, else the other one. undefined: both are still being read. */
@@ -157,7 +157,7 @@ export class CatchUp {
   }
 
   #isPrevWanted(): boolean {
-    for (const { variant } of this.#registry.catchingUp) if ((variant & PREV_KV) !== 0) return true;
+    for (const { variant } of this.#registry.unsynced) if ((variant & PREV_KV) !== 0) return true;
     return false;
   }
 
@@ -175,7 +175,7 @@ export class CatchUp {
       if (main > last && references >= ROUND_REFERENCES_MAX) return { matches, to: main };
       last = main;
       const groups: RangeGroup[] = [];
-      this.#registry.catchingUpIndex.match(event.key, groups);
+      this.#registry.unsyncedIndex.match(event.key, groups);
       if (groups.length === 0) continue;
       references += groups.length;
       const shared = new SharedEvent(event, this.#history);
@@ -211,7 +211,7 @@ export class CatchUp {
 
   #cancelCompacted(): void {
     const { compactRev } = this.#history;
-    for (const watcher of this.#registry.catchingUp) {
+    for (const watcher of this.#registry.unsynced) {
       if (watcher.nextRev < compactRev) watcher.stream.cancelCompacted(watcher);
     }
   }
@@ -220,13 +220,13 @@ export class CatchUp {
   #start(rowsMax: number, isFromBack: boolean): number {
     let lowest = Infinity;
     let highest = 0;
-    for (const { nextRev } of this.#registry.catchingUp) {
+    for (const { nextRev } of this.#registry.unsynced) {
       if (nextRev < lowest) lowest = nextRev;
       if (nextRev > highest) highest = nextRev;
     }
     if (isFromBack) return lowest;
     let start = highest;
-    for (const { nextRev } of this.#registry.catchingUp) {
+    for (const { nextRev } of this.#registry.unsynced) {
       if (nextRev < start && nextRev > highest - rowsMax) start = nextRev;
     }
     return start;

@@ -3,7 +3,7 @@
  * buffers, which can be handed over without a copy.
  */
 import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../base/wire.ts';
-import type { Borrower } from '../mvcc/backend.ts';
+import type { ValueVisitor } from '../mvcc/backend.ts';
 import { DELETE, type MvccEvent, PREV_UNKNOWN, PUT } from '../mvcc/event.ts';
 import { type HistoryLimits, type HistorySink, walkHistory } from '../mvcc/history.ts';
 import { encodeDeleted, KeyValueHead, keyOf } from '../mvcc/key-value.ts';
@@ -68,7 +68,7 @@ const FIRST_BYTES = 256 * 1024;
 /** What stands before the kv: the field's tag and length, the type, the tag and length of the kv. */
 const HEAD_BYTES_MAX = 14;
 
-class HistoryEncoder implements HistorySink, Borrower {
+class HistoryEncoder implements HistorySink, ValueVisitor {
   bytes = new Uint8Array(FIRST_BYTES);
   readonly facts: number[] = [];
   readonly #reader: ScanReader;
@@ -101,7 +101,7 @@ class HistoryEncoder implements HistorySink, Borrower {
     this.#used += HEAD_BYTES_MAX;
     const kv = this.#used;
     if (isDeleted) this.#append(encodeDeleted(keyOf(cursor.value), this.#main));
-    else cursor.lendValue(this);
+    else cursor.visitValue(this);
     const kvEnd = this.#used;
     this.#head.read(this.bytes, kv, kvEnd);
     const { keyStart, keyEnd, createRevision } = this.#head;

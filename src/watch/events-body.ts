@@ -1,5 +1,5 @@
 /** The events of one response, encoded one by one into pieces of bounded size: nobody ever copies them as a whole. */
-import { PieceWriter } from '../base/piece-writer.ts';
+import { SegmentWriter } from '../base/segment-writer.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
 import { eventFieldBytes, writeEventField } from './shared-event.ts';
 
@@ -16,7 +16,7 @@ export class EventsBody {
   readonly #fragmentBytes: number;
   readonly #fragments: Fragment[] = [];
   /** Writes the fragment under way; made with its first event. */
-  #writer: PieceWriter | undefined;
+  #writer: SegmentWriter | undefined;
   #writerBytes = 0;
   #writerEvents = 0;
   #bytes = 0;
@@ -35,7 +35,7 @@ export class EventsBody {
   add(event: MvccEvent, prev: Uint8Array | undefined): void {
     const length = eventFieldBytes(event, prev);
     if (this.#writerBytes + length >= this.#fragmentBytes) this.#endFragment();
-    this.#writer ??= new PieceWriter();
+    this.#writer ??= new SegmentWriter();
     writeEventField(this.#writer, event, prev);
     this.#writerBytes += length;
     this.#writerEvents++;

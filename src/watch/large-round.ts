@@ -16,7 +16,7 @@ const UNITS_PER_PREV = 4;
 /** All responses of a round together are no larger. Where they would be, some watchers wait for another round. */
 const BODY_BYTES_MAX = 64 << 20;
 
-export interface LargeRoundParts {
+export interface LargeRoundDeps {
   readonly history: WatchHistory;
   readonly encoder: WatchResponseEncoder;
   readonly registry: WatcherRegistry;
@@ -30,7 +30,7 @@ export interface LargeRoundParts {
 type Bodies = (EventsBody | undefined)[];
 
 export class LargeRound {
-  readonly #parts: LargeRoundParts;
+  readonly #deps: LargeRoundDeps;
   readonly #number: number;
   readonly #revision: number;
   readonly #watchers: readonly Watcher[];
@@ -44,11 +44,11 @@ export class LargeRound {
   #at = 0;
 
   /** `number`: marks the watchers that take part. Whatever happens to one of them takes the mark away. */
-  constructor(parts: LargeRoundParts, number: number, revision: number) {
-    this.#parts = parts;
+  constructor(deps: LargeRoundDeps, number: number, revision: number) {
+    this.#deps = deps;
     this.#number = number;
     this.#revision = revision;
-    this.#watchers = [...parts.registry.catchingUp].filter(({ nextRev }) => nextRev === revision);
+    this.#watchers = [...deps.registry.unsynced].filter(({ nextRev }) => nextRev === revision);
     for (const watcher of this.#watchers) {
       watcher.round = number;
       this.#bodyOf(watcher);
@@ -69,11 +69,11 @@ export class LargeRound {
     const group = watcher.group as RangeGroup;
     let bodies = this.#bodies.get(group);
     if (bodies === undefined) this.#bodies.set(group, (bodies = []));
-    return (bodies[watcher.variant] ??= new EventsBody(this.#parts.fragmentBytes));
+    return (bodies[watcher.variant] ??= new EventsBody(this.#deps.fragmentBytes));
   }
 
   #read(fromSub: number): number {
-    const { history, eventsPerStep } = this.#parts;
+    const { history, eventsPerStep } = this.#deps;
     const { events, nextSub } = history.readPart(this.#revision, fromSub, eventsPerStep);
     for (const event of events) this.#match(event);
     this.#nextSub = nextSub;
@@ -82,7 +82,7 @@ export class LargeRound {
 
   #match(event: MvccEvent): void {
     const found = this.#found;
-    this.#parts.registry.catchingUpIndex.match(event.key, found);
+    this.#deps.registry.unsyncedIndex.match(event.key, found);
     /** Looked up once for all. */
     let prev: { readonly kv: Uint8Array | undefined } | undefined;
     for (const group of found) {
@@ -91,7 +91,7 @@ export class LargeRound {
       for (let variant = 0; variant < bodies.length; variant++) {
         const body = bodies[variant];
         if (body === undefined || isFiltered(event, variant)) continue;
-        if ((variant & PREV_KV) !== 0) prev ??= { kv: this.#parts.history.prevKv(event) };
+        if ((variant & PREV_KV) !== 0) prev ??= { kv: this.#deps.history.prevKv(event) };
         const before = body.bytes;
         body.add(event, (variant & PREV_KV) === 0 ? undefined : prev?.kv);
         this.#bytes += body.bytes - before;
@@ -112,7 +112,7 @@ export class LargeRound {
   #serve(currentRev: number): number {
     const watcher = this.#watchers[this.#at++];
     if (watcher === undefined || watcher.round !== this.#number) return 1;
-    const { registry } = this.#parts;
+    const { registry } = this.#deps;
     const fragments = this.#bodyOf(watcher).finish();
     if (fragments.length > 0 && watcher.stream.full) {
       registry.toStalled(watcher, this.#revision);
@@ -126,7 +126,7 @@ export class LargeRound {
   }
 
   #send(watcher: Watcher, fragments: readonly Fragment[]): void {
-    const { encoder, onSent } = this.#parts;
+    const { encoder, onSent } = this.#deps;
     watcher.quiet = false;
     const whole: readonly Fragment[] = watcher.fragment
       ? fragments
@@ -138,7 +138,7 @@ export class LargeRound {
         ];
     for (const [at, { pieces, events }] of whole.entries()) {
       const first = encoder.beforeEvents(this.#revision, watcher.idField, at < whole.length - 1);
-      watcher.stream.sendPieces([first, ...pieces], events);
+      watcher.stream.sendSegments([first, ...pieces], events);
       onSent(events);
     }
   }

@@ -54,7 +54,7 @@ export interface WatchSink {
   /** Takes one encoded WatchResponse. The bytes are shared with other streams: they must never be written to. */
   send(bytes: Uint8Array): void;
   /** As send, of one in pieces, end to end. */
-  sendPieces(pieces: readonly Uint8Array[]): void;
+  sendSegments(pieces: readonly Uint8Array[]): void;
   /** Bytes taken and not yet handed to the network. */
   readonly backlogBytes: number;
 }

@@ -1,5 +1,5 @@
 import { FIELD_PREFIX_BYTES_MAX } from '../base/wire.ts';
-import type { PieceWriter } from '../base/piece-writer.ts';
+import type { SegmentWriter } from '../base/segment-writer.ts';
 import { DELETE, type MvccEvent } from '../mvcc/event.ts';
 import type { WatchHistory } from './ports.ts';
 
@@ -58,7 +58,7 @@ export function eventFieldBytes(event: MvccEvent, prev: Uint8Array | undefined):
 }
 
 /** The same field, behind what `writer` has. */
-export function writeEventField(writer: PieceWriter, event: MvccEvent, prev: Uint8Array | undefined): void {
+export function writeEventField(writer: SegmentWriter, event: MvccEvent, prev: Uint8Array | undefined): void {
   writer.begin(EVENTS_TAG, eventLength(event, prev));
   if (event.type === DELETE) writer.raw(DELETE_TYPE);
   writer.field(KV_TAG, event.kv);

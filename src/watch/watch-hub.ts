@@ -169,7 +169,7 @@ export class WatchHub {
 
   /** Whether catchUp has something to do. */
   get behind(): boolean {
-    return this.#registry.catchingUp.size > 0;
+    return this.#registry.unsynced.size > 0;
   }
 
   /**
@@ -199,7 +199,7 @@ export class WatchHub {
       this.#currentRev = now;
       for (const watcher of this.#registry.synced.all()) {
         const nextRev = Math.max(watcher.nextRev, before + 1);
-        if (nextRev <= now) this.#registry.toCatchingUp(watcher, nextRev);
+        if (nextRev <= now) this.#registry.toUnsynced(watcher, nextRev);
       }
     });
   }
@@ -242,7 +242,7 @@ export class WatchHub {
       this.#deferred.push(operation);
       return;
     }
-    const behindBefore = this.#registry.catchingUp.size;
+    const behindBefore = this.#registry.unsynced.size;
     const owed = this.owesHistory;
     this.#busy = true;
     try {
@@ -256,7 +256,7 @@ export class WatchHub {
       this.#busy = false;
     }
     // While history is being read for some, others may come who need not wait for it.
-    const isNew = behindBefore === 0 || (this.#catchUp.isWaiting && this.#registry.catchingUp.size > behindBefore);
+    const isNew = behindBefore === 0 || (this.#catchUp.isWaiting && this.#registry.unsynced.size > behindBefore);
     if (mayWake && isNew && this.behind) this.#wake();
     if (owed && !this.owesHistory) this.onDelivered?.();
   }

@@ -102,11 +102,11 @@ export class WatchStream implements WatcherStream {
   }
 
   /** For the hub: as sendEvents, of a response in pieces. */
-  sendPieces(pieces: readonly Uint8Array[], events: number): void {
+  sendSegments(pieces: readonly Uint8Array[], events: number): void {
     if (this.#closed) return;
     this.#pendingEvents += events;
     this.#host.backlogChanged(0, events);
-    this.#sink.sendPieces(pieces);
+    this.#sink.sendSegments(pieces);
     this.#sent();
   }
 
@@ -155,7 +155,7 @@ export class WatchStream implements WatcherStream {
     this.#send(encoder.created(id, currentRev));
     if (fromNow) registry.toSynced(watcher);
     else if (startRev < history.compactRev) this.cancelCompacted(watcher);
-    else registry.toCatchingUp(watcher, nextRev);
+    else registry.toUnsynced(watcher, nextRev);
   }
 
   /** Why the watch can not be, if it can not. */
@@ -219,7 +219,7 @@ export class WatchStream implements WatcherStream {
     }
     if (!this.#full || this.#backlogBytes > this.#host.streamBacklogBytesMax() / 2) return;
     this.#full = false;
-    for (const watcher of this.stalled) this.#host.registry.toCatchingUp(watcher, watcher.nextRev);
+    for (const watcher of this.stalled) this.#host.registry.toUnsynced(watcher, watcher.nextRev);
   }
 
   #account(): void {

@@ -8,8 +8,8 @@ import type { Watcher, WatcherState } from './watcher.ts';
  */
 export class WatcherRegistry {
   readonly synced = new RangeIndex();
-  readonly catchingUpIndex = new RangeIndex();
-  readonly catchingUp = new Set<Watcher>();
+  readonly unsyncedIndex = new RangeIndex();
+  readonly unsynced = new Set<Watcher>();
   /**
    * Watchers that were level when a large revision was applied, and are still being given it. Until there are none no compaction may
    * take from them what they would have had at once, had it been small.
@@ -21,7 +21,7 @@ export class WatcherRegistry {
 
   /** Watchers that are not closed. */
   get size(): number {
-    return this.synced.watchers + this.catchingUp.size + this.#stalled + this.#compacted;
+    return this.synced.watchers + this.unsynced.size + this.#stalled + this.#compacted;
   }
 
   /** The size of the keys and range ends of all watchers that are not closed. */
@@ -31,7 +31,7 @@ export class WatcherRegistry {
 
   /** Watchers that wait for events they should have. */
   get slow(): number {
-    return this.catchingUp.size + this.#stalled;
+    return this.unsynced.size + this.#stalled;
   }
 
   get owed(): number {
@@ -40,7 +40,7 @@ export class WatcherRegistry {
 
   /** Moves a synced watcher that is to read `revision`, just applied, from history. */
   oweRevision(watcher: Watcher, revision: number): void {
-    this.toCatchingUp(watcher, revision);
+    this.toUnsynced(watcher, revision);
     watcher.isOwed = true;
     this.#owed++;
   }
@@ -52,13 +52,13 @@ export class WatcherRegistry {
   }
 
   /** Events from `nextRev` on are to come from history. */
-  toCatchingUp(watcher: Watcher, nextRev: number): void {
+  toUnsynced(watcher: Watcher, nextRev: number): void {
     assert(nextRev >= watcher.nextRev, 'a watcher would go back', { from: watcher.nextRev, to: nextRev });
     this.#leave(watcher);
-    this.#enter(watcher, 'catchingUp');
+    this.#enter(watcher, 'unsynced');
     watcher.nextRev = nextRev;
-    this.catchingUp.add(watcher);
-    this.catchingUpIndex.add(watcher);
+    this.unsynced.add(watcher);
+    this.unsyncedIndex.add(watcher);
   }
 
   /** Events from `nextRev` on are to come from history, once the stream has drained. */
@@ -94,9 +94,9 @@ export class WatcherRegistry {
 
   #leave(watcher: Watcher): void {
     if (watcher.state === 'synced') this.synced.remove(watcher);
-    else if (watcher.state === 'catchingUp') {
-      this.catchingUp.delete(watcher);
-      this.catchingUpIndex.remove(watcher);
+    else if (watcher.state === 'unsynced') {
+      this.unsynced.delete(watcher);
+      this.unsyncedIndex.remove(watcher);
     } else if (watcher.state === 'stalled') {
       watcher.stream.stalled.delete(watcher);
       this.#stalled--;

@@ -3,12 +3,12 @@ import type { Matched } from './matched.ts';
 
 /**
  * synced: has every event up to the current revision that it asked for; gets new ones as they are applied.
- * catchingUp: is given events from history.
+ * unsynced: is given events from history.
  * stalled: its stream is over its limit; waits, outside of every index, until the stream has drained.
  * compacted: was told that its next event is gone; gets nothing any more, but keeps its id until the client cancels it.
  * closed: gets nothing any more.
  */
-export type WatcherState = 'synced' | 'catchingUp' | 'stalled' | 'compacted' | 'closed';
+export type WatcherState = 'synced' | 'unsynced' | 'stalled' | 'compacted' | 'closed';
 
 export interface WatcherOptions {
   readonly id: bigint;
@@ -28,7 +28,7 @@ export interface WatcherStream {
   readonly full: boolean;
   readonly stalled: Set<Watcher>;
   sendEvents(response: Uint8Array, events: number): void;
-  sendPieces(pieces: readonly Uint8Array[], events: number): void;
+  sendSegments(pieces: readonly Uint8Array[], events: number): void;
   cancelCompacted(watcher: Watcher): void;
 }
 

@@ -1,25 +1,25 @@
 /** What reader-threads.ts and reader-worker.ts tell each other. */
-import type { HandedRange } from '../mvcc/handed-range.ts';
+import type { RangeTask } from '../mvcc/range-task.ts';
 import type { PackedLayer } from '../mvcc/packed-layer.ts';
 import type { ChunkCut } from '../mvcc/range-chunk.ts';
-import type { DistantTask, SnapshotOrder } from '../server/state/readers.ts';
+import type { WorkerTask, SnapshotOrder } from '../server/state/readers.ts';
 import type { StoredPages } from '../storage/lmdb/shared-pages.ts';
 import type { HistoryQuery } from '../watch/encoded-history.ts';
 
 /** So much of a range's answer or of a snapshot comes at once. */
-export const PORTION_BYTES = 1024 ** 2;
+export const CHUNK_BYTES = 1024 ** 2;
 /** So many portions may be on their way or wait to be looked at: the next one is made meanwhile. */
 export const PORTIONS_AHEAD = 2;
 /** A thread keeps the memory for so many blocks of frames: enough for the portions that it may be ahead, and the one that it begins. */
 export const SPARE_BLOCKS_MAX = 6;
 
 export type ReadOrder =
-  | { readonly id: number; readonly pages: StoredPages; readonly range: HandedRange }
+  | { readonly id: number; readonly pages: StoredPages; readonly range: RangeTask }
   | { readonly id: number; readonly pages: StoredPages; readonly history: HistoryQuery }
   | {
       readonly id: number;
       readonly pages: StoredPages;
-      readonly task: DistantTask;
+      readonly task: WorkerTask;
       readonly layers: readonly PackedLayer[];
     }
   | {

@@ -6,12 +6,12 @@ import { HashKvJob } from '../mvcc/hash-kv.ts';
 import { type PackedLayer, packedState } from '../mvcc/packed-layer.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { Job } from '../ports/job.ts';
-import type { DistantTask } from '../server/state/readers.ts';
+import type { WorkerTask } from '../server/state/readers.ts';
 import { SnapshotFileJob } from '../storage/bbolt/snapshot-file-job.ts';
 
 /** `base` is the backend, `layers` what it lacks. */
 export function taskJob(
-  task: DistantTask,
+  task: WorkerTask,
   base: Reader,
   layers: readonly PackedLayer[],
   files: FileSystem,

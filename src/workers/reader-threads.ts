@@ -9,19 +9,19 @@ import { BLOCK_BYTES, FramedBlock } from '../base/framed-block.ts';
 import { reuseAfterwards } from '../base/shared-memory.ts';
 import { asError, messageOf } from '../base/thrown.ts';
 import type { StoredBackend } from '../mvcc/backend.ts';
-import type { HandedRange } from '../mvcc/handed-range.ts';
+import type { RangeTask } from '../mvcc/range-task.ts';
 import type { PackedLayer } from '../mvcc/packed-layer.ts';
 import { memoryLimitBytes } from '../platform/memory-limit.ts';
 import { startWorker } from '../platform/start-worker.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Logger } from '../ports/logger.ts';
-import type { DistantRead } from '../server/api/large-reads.ts';
+import type { WorkerRead } from '../server/api/large-reads.ts';
 import { LimitedLogger } from '../server/limited-logger.ts';
 import {
   LONG_RANGE_KEYS,
-  type DistantAnswer,
-  type DistantTask,
-  type HeldBackend,
+  type WorkerResponse,
+  type WorkerTask,
+  type PinnedBackend,
   type Readers,
 } from '../server/state/readers.ts';
 import { LmdbBackend } from '../storage/lmdb/backend.ts';
@@ -111,7 +111,7 @@ export class ReaderThreads implements Readers {
   }
 
   /** Not while the first thread starts: that takes longer than most ranges. */
-  begin(range: HandedRange): DistantRead<DistantAnswer> | undefined {
+  begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined {
     const ready = this.#ready();
     if (ready === undefined) return undefined;
     const { thread, shared } = ready;
@@ -173,7 +173,7 @@ export class ReaderThreads implements Readers {
     return this.#orNone(() => this.#source.sharePages());
   }
 
-  hold(): HeldBackend | undefined {
+  hold(): PinnedBackend | undefined {
     // Without a thread the caller has to do the work itself, and must learn that before it hands the work over.
     this.prepare();
     const shared = this.#isStopped || this.#threads.size === 0 ? undefined : this.#share();
@@ -183,7 +183,7 @@ export class ReaderThreads implements Readers {
       if (isOpen) shared.close();
       isOpen = false;
     };
-    const run = (layers: readonly PackedLayer[], task: DistantTask): Promise<unknown> =>
+    const run = (layers: readonly PackedLayer[], task: WorkerTask): Promise<unknown> =>
       new Promise((resolve, reject) => {
         const thread = this.#isStopped ? undefined : this.#freest();
         if (thread === undefined) return reject(new Error('there is no thread'));
@@ -194,7 +194,7 @@ export class ReaderThreads implements Readers {
         };
         this.#give(thread, { id: this.#nextId++, task, layers, pages: shared.pages }, { come });
       });
-    const snapshot: HeldBackend['snapshot'] = (layers, order) => {
+    const snapshot: PinnedBackend['snapshot'] = (layers, order) => {
       const thread = this.#isStopped ? undefined : this.#freest();
       if (thread === undefined) return undefined;
       const id = this.#nextId++;
@@ -202,7 +202,7 @@ export class ReaderThreads implements Readers {
       this.#give(thread, { id, snapshot: order, layers, pages: shared.pages }, reading);
       return reading;
     };
-    return { run: run as HeldBackend['run'], snapshot, release };
+    return { run: run as PinnedBackend['run'], snapshot, release };
   }
 
   async stop(): Promise<void> {
@@ -255,7 +255,7 @@ export class ReaderThreads implements Readers {
   }
 }
 
-class Reading implements DistantRead<DistantAnswer>, Listener {
+class Reading implements WorkerRead<WorkerResponse>, Listener {
   readonly #shared: SharedPages;
   readonly #want: (isWanted: boolean) => void;
   readonly #reuse: (buffer: ArrayBuffer) => void;
@@ -311,7 +311,7 @@ class Reading implements DistantRead<DistantAnswer>, Listener {
     return false;
   }
 
-  result(): DistantAnswer {
+  result(): WorkerResponse {
     const end = this.#end;
     if (end === undefined || !('count' in end)) throw new Error('result of an unfinished read');
     return { pieces: this.#pieces, count: end.count, more: end.more, cut: end.cut };

@@ -1,19 +1,19 @@
 /** The thread that src/workers/reader-threads.ts starts. Its own file, because threads begin with one. */
 import { parentPort } from 'node:worker_threads';
-import { handedAnswerJob } from '../apply/range-answer-job.ts';
+import { rangeTaskResponseJob } from '../apply/range-response-job.ts';
 import { BlockPool } from '../base/block-pool.ts';
 import { messageOf } from '../base/thrown.ts';
 import { packedState } from '../mvcc/packed-layer.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { Job } from '../ports/job.ts';
-import { SnapshotPiecesJob } from '../storage/bbolt/snapshot-pieces-job.ts';
+import { SnapshotStreamJob } from '../storage/bbolt/snapshot-stream-job.ts';
 import { PageCache } from '../storage/lmdb/reader/page-cache.ts';
 import { PageView } from '../storage/lmdb/reader/page-view.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
 import { taskJob } from './reader-tasks.ts';
 import {
   PORTIONS_AHEAD,
-  PORTION_BYTES,
+  CHUNK_BYTES,
   READY,
   SPARE_BLOCKS_MAX,
   type FromReader,
@@ -89,14 +89,14 @@ function end({ id, job, view }: Running, last: Last): void {
 
 /** Sends the answer in portions, no more of them than are wanted. Where little of what it reads is wanted, others have their turn in between. */
 function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: PageView): Running {
-  const job = handedAnswerJob(range, view, pool);
+  const job = rangeTaskResponseJob(range, view, pool);
   let credit = PORTIONS_AHEAD;
   // Memory for sorting is told of in portions too, so that a range waits for room before it takes more.
   let toldSortBytes = 0;
   const go: Running['go'] = () => {
     const startMs = performance.now();
     while (!job.step(STEP_UNITS)) {
-      if (job.heldBytes - toldSortBytes < PORTION_BYTES) {
+      if (job.heldBytes - toldSortBytes < CHUNK_BYTES) {
         if (performance.now() - startMs > TURN_MS) return undefined;
         continue;
       }
@@ -133,12 +133,12 @@ function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view
 
 /** Sends the pieces in portions, no more of them than are wanted. */
 function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: unknown }>, view: PageView): Running {
-  const job = new SnapshotPiecesJob(packedState(view, layers), snapshot, PORTION_BYTES);
+  const job = new SnapshotStreamJob(packedState(view, layers), snapshot, CHUNK_BYTES);
   let credit = PORTIONS_AHEAD;
   const go: Running['go'] = () => {
     const startMs = performance.now();
     while (!job.step(STEP_UNITS)) {
-      if (job.hasPortion) {
+      if (job.hasChunk) {
         credit--;
         tell({ id, pieces: job.take(), snapshotBytes: job.sizeBytes });
         return undefined;

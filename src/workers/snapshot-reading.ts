@@ -1,8 +1,8 @@
 /** The main thread's end of a snapshot that a reader thread makes. */
-import type { SnapshotPortion, SnapshotPortions } from '../server/state/readers.ts';
+import type { SnapshotChunk, SnapshotChunks } from '../server/state/readers.ts';
 import type { Heard } from './reader-messages.ts';
 
-export class SnapshotReading implements SnapshotPortions {
+export class SnapshotReading implements SnapshotChunks {
   readonly #release: () => void;
   readonly #want: (isWanted: boolean) => void;
   /** What next() has not handed on. The thread is never more than a few portions ahead. */
@@ -26,7 +26,7 @@ export class SnapshotReading implements SnapshotPortions {
     this.#wake?.();
   }
 
-  async next(): Promise<SnapshotPortion | undefined> {
+  async next(): Promise<SnapshotChunk | undefined> {
     if (this.#heard.length === 0 && !this.#isEnded && !this.#isClosed) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { RangeAnswerJob } from '../../src/apply/range-answer-job.ts';
+import { RangeResponseJob } from '../../src/apply/range-response-job.ts';
 import { RangeResponseBuilder } from '../../src/apply/range-response-builder.ts';
 import { must } from '../../src/base/assert.ts';
 import { concatBytes, fromBinaryString } from '../../src/base/bytes.ts';
@@ -14,11 +14,11 @@ import type { RangeQuery } from '../../src/mvcc/range.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeFileSystem } from '../../src/platform/node-file-system.ts';
-import { DistantJob, type DistantWorkParts, hashKv } from '../../src/server/state/distant-work.ts';
+import { WorkerJob, type WorkerJobDeps, hashKv } from '../../src/server/state/worker-job.ts';
 import { JobRunner } from '../../src/server/job-runner.ts';
 import { SnapshotFileJob } from '../../src/storage/bbolt/snapshot-file-job.ts';
-import type { DistantRead } from '../../src/server/api/large-reads.ts';
-import type { DistantAnswer } from '../../src/server/state/readers.ts';
+import type { WorkerRead } from '../../src/server/api/large-reads.ts';
+import type { WorkerResponse } from '../../src/server/state/readers.ts';
 import { type LmdbBackend, openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
 import { defragment } from '../conformance/backend/support.ts';
 import { modelQuery } from '../model/mvcc-model.ts';
@@ -66,13 +66,13 @@ async function readyThread(): Promise<void> {
   }
 }
 
-function begin(query: RangeQuery = ALL): DistantRead<DistantAnswer> | undefined {
-  const range = rig.store.handRange(query);
+function begin(query: RangeQuery = ALL): WorkerRead<WorkerResponse> | undefined {
+  const range = rig.store.offloadRange(query);
   return range && threads.begin(range);
 }
 
 async function finish(
-  read: DistantRead<DistantAnswer>,
+  read: WorkerRead<WorkerResponse>,
 ): Promise<{ keyValues: string[]; count: number; more: boolean }> {
   try {
     while (!(await read.next()));
@@ -124,14 +124,14 @@ test('a hash and a snapshot are of the moment in which they were asked for', { t
     if (round % 3 === 1) rig.store.compact(rig.store.currentRev - 2);
     if (round % 3 === 2) rig.beginFlush();
     const { store } = rig;
-    const parts = { jobs, logger, readers: threads, store } as unknown as DistantWorkParts;
+    const parts = { jobs, logger, readers: threads, store } as unknown as WorkerJobDeps;
     const wanted = await jobs.run(store.hashKvJob(0));
     const files = new NodeFileSystem();
     const [here, there] = [join(dir, 'here.db'), join(dir, 'there.db')];
     await jobs.run(new SnapshotFileJob(files, here, rig.buffer.pin(), meta));
     const hash = hashKv(parts, 0);
     const local = new SnapshotFileJob(files, there, rig.buffer.pin(), meta);
-    const job = new DistantJob(parts, { kind: 'snapshot', path: there, meta }, local);
+    const job = new WorkerJob(parts, { kind: 'snapshot', path: there, meta }, local);
     const written = jobs.run(job, () => job.isBlocked);
     write(random, 100);
     expect(await hash).toEqual(wanted);
@@ -153,7 +153,7 @@ test('what is held for sorting counts, however little is answered, and grows no 
   const bytes = rig.store.range(ALL).kvs.reduce((sum, kv) => sum + kv.length, 0);
   const query = { ...ALL, limit: 1, sortOrder: 1, sortTarget: 4 };
 
-  const here = new RangeAnswerJob(new RangeResponseBuilder(), (taker) => rig.store.rangeJob(query, taker));
+  const here = new RangeResponseJob(new RangeResponseBuilder(), (taker) => rig.store.rangeJob(query, taker));
   while (!here.step(100));
   const heldHere = here.heldBytes;
   here.close();

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { lastMoment } from '../../src/backup/catalog.ts';
+import { lastRestorePoint } from '../../src/backup/catalog.ts';
 import { objectText, type ObjectName } from '../../src/backup/names.ts';
 import { openObjectStore } from '../../src/backup/open-store.ts';
 import { listBackup } from '../../src/backup/read-chain.ts';
@@ -111,7 +111,7 @@ describe('a signal ends a member in order, and soon', () => {
     await expect.poll(() => first.log, { timeout: 30_000, interval: 5 }).toContain('wrote a snapshot into the backup');
     await ends(first, 'SIGTERM');
     const [found] = await listBackup({ store: await openObjectStore(url), signal: never });
-    const last = found && lastMoment(found);
+    const last = found && lastRestorePoint(found);
     if (found === undefined || last === undefined) throw new Error(`there is nothing in ${backup}`);
     // An election and new client URLs add the two entries that the planted objects name.
     const idle = await start('backed-up', false);

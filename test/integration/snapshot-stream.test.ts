@@ -10,8 +10,8 @@ import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeFileSystem } from '../../src/platform/node-file-system.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { JobRunner } from '../../src/server/job-runner.ts';
-import { streamSnapshot } from '../../src/server/state/distant-snapshot.ts';
-import { DistantJob, type DistantWorkParts } from '../../src/server/state/distant-work.ts';
+import { streamSnapshot } from '../../src/server/state/worker-snapshot.ts';
+import { WorkerJob, type WorkerJobDeps } from '../../src/server/state/worker-job.ts';
 import { DatabaseSnapshots } from '../../src/storage/bbolt/database-snapshots.ts';
 import { SnapshotFileJob } from '../../src/storage/bbolt/snapshot-file-job.ts';
 import { type LmdbBackend, openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
@@ -53,7 +53,7 @@ beforeEach(async () => {
   errors = [];
   random = new SeededRandom(3);
   const logger = { ...silentLogger, error: (message: string) => errors.push(message) };
-  const parts = { jobs, logger, readers: threads, store: rig.store } as unknown as DistantWorkParts;
+  const parts = { jobs, logger, readers: threads, store: rig.store } as unknown as WorkerJobDeps;
   snapshots = new DatabaseSnapshots({
     files,
     dir,
@@ -63,7 +63,7 @@ beforeEach(async () => {
     meta: () => META,
     version: () => '3.6.0',
     threads: {
-      write: (local, path, meta) => new DistantJob(parts, { kind: 'snapshot', path, meta }, local),
+      write: (local, path, meta) => new WorkerJob(parts, { kind: 'snapshot', path, meta }, local),
       stream: (order) => streamSnapshot(parts, order),
       databaseBytes: () => rig.backend.sizeBytes(),
     },

@@ -84,10 +84,10 @@ function oneOperation(rig: StoreRig, random: SeededRandom, txn: StagedTxn, run: 
     const range = [fromBinaryString(key), fromBinaryString(rangeEnd)] as const;
     const previous = run(txn.rangeWork(rangeOf(...range))).kvs;
     const lent: Uint8Array[] = [];
-    const borrower = {
+    const visitor = {
       take: (bytes: Uint8Array, start: number, end: number) => void lent.push(bytes.slice(start, end)),
     };
-    const deleted = run(txn.deleteRangeWork(...range, borrower));
+    const deleted = run(txn.deleteRangeWork(...range, visitor));
     assert.deepEqual(lent.map(toBinaryString), previous.map(toBinaryString));
     assert.equal(deleted, model.deleteRange(key, rangeEnd));
   } else if (choice < 10) {

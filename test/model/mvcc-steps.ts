@@ -1,6 +1,6 @@
 /** Random operations on a store and the model, each checked. */
 import assert from 'node:assert/strict';
-import { handedAnswerJob } from '../../src/apply/range-answer-job.ts';
+import { rangeTaskResponseJob } from '../../src/apply/range-response-job.ts';
 import { POOL, piecesOf } from '../support/blocks.ts';
 import { concatBytes, fromBinaryString, toBinaryString } from '../../src/base/bytes.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
@@ -205,7 +205,7 @@ function nextChunk(rig: StoreRig, random: SeededRandom, stream: RangeStream, kvs
   }
   const view = rig.backend.view();
   try {
-    const read = runJob(handedAnswerJob(range, view, POOL), random, between);
+    const read = runJob(rangeTaskResponseJob(range, view, POOL), random, between);
     kvs.push(...decodeRangeResponse(concatBytes(...piecesOf(read.builder.finish()))).kvs);
     return stream.took(read);
   } finally {

@@ -33,8 +33,8 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a member that was rolled back does not notice',
     'src/raft/rejoining.ts',
-    'if (state.rejoining !== undefined || !countsOnWhatIsLost(state, message)) return;',
-    'if (state.newcomer === undefined || !countsOnWhatIsLost(state, message)) return;',
+    'if (state.rejoining !== undefined || !expectsLostEntries(state, message)) return;',
+    'if (state.newcomer === undefined || !expectsLostEntries(state, message)) return;',
   ),
   mutation(
     'a rollback is noticed only where the log is too short',

@@ -119,7 +119,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   }),
   mutation('a read is confirmed by the leader alone', {
     file: 'src/raft/reads.ts',
-    before: 'const round = state.tracker.quorumIndex((id) => state.readOnly.answeredRound(id));',
+    before: 'const round = state.tracker.quorumIndex((id) => state.readOnly.acknowledgedRound(id));',
     after: 'const { round } = state.readOnly;',
   }),
   mutation('a new leader answers reads before it knows what is committed', {
@@ -128,9 +128,9 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'confirm(state, read);',
   }),
   mutation('a read does not wait until its index is applied', {
-    file: 'src/server/raft/read-rounds.ts',
-    before: 'this.#parts.whenApplied(index, () => {',
-    after: 'this.#parts.whenApplied(0, () => {',
+    file: 'src/server/raft/read-index-batcher.ts',
+    before: 'this.#deps.whenApplied(index, () => {',
+    after: 'this.#deps.whenApplied(0, () => {',
   }),
   mutation('what a deposed leader wanted ended is passed on to the next one', {
     file: 'src/server/raft/raft-node.ts',
@@ -184,7 +184,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
       after: 'if (!isRestored) return undefined;',
     },
     {
-      file: 'src/server/peers/earlier-life.ts',
+      file: 'src/server/peers/data-loss-check.ts',
       before: "return 'known';",
       after: "return 'none';",
     },
@@ -201,7 +201,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   }),
   mutation('a member that lost its log follows any leader', {
     file: 'src/raft/rejoining.ts',
-    before: 'if (this.mayFollow(state, state.term) && !countsOnWhatIsLost(state, message)) return true;',
+    before: 'if (this.mayFollow(state, state.term) && !expectsLostEntries(state, message)) return true;',
     after: 'if (state.term > 0) return true;',
   }),
   mutation('a member that lost its log forgets that at its next start', {
@@ -233,7 +233,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'return;',
   }),
   mutation('a range that others read lacks what is not in the database yet', {
-    file: 'src/mvcc/handed-range.ts',
+    file: 'src/mvcc/range-task.ts',
     before: 'changes: changes.pack(),',
     after: 'changes: [],',
   }),
@@ -276,9 +276,9 @@ export function mutated({ name, edits }: SourceMutation, path: string, source: s
   let text = source;
   for (const { file, before, after } of edits) {
     if (!path.endsWith(`/${file}`)) continue;
-    const parts = text.split(before);
-    if (parts.length !== 2) throw new Error(`mutation "${name}" fits ${parts.length - 1} times into ${file}`);
-    text = parts.join(after);
+    const deps = text.split(before);
+    if (deps.length !== 2) throw new Error(`mutation "${name}" fits ${deps.length - 1} times into ${file}`);
+    text = deps.join(after);
   }
   return text;
 }

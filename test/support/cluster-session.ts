@@ -18,7 +18,7 @@ export class ClusterSession {
   readonly #hashes: string[] = [];
   #transcript = '';
 
-  /** Founders are m1, m2 and m3; m1 leads. */
+  /** InitialCluster are m1, m2 and m3; m1 leads. */
   static async start(kind: ServerKind, flags: readonly string[]): Promise<ClusterSession> {
     const session = new ClusterSession(kind, await TestCluster.start([kind, kind, kind], flags));
     for (const member of session.cluster.members) session.#learn(member);

@@ -1,7 +1,7 @@
 /** The Backend port in memory: for tests and the simulator. Nothing survives the process. */
 import { assert } from '../../src/base/assert.ts';
 import { compareBytes, copyBytes } from '../../src/base/bytes.ts';
-import { type Borrower, TABLES } from '../../src/mvcc/backend.ts';
+import { type ValueVisitor, TABLES } from '../../src/mvcc/backend.ts';
 import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '../../src/mvcc/backend.ts';
 import { imageOf, rowsOf } from './memory-image.ts';
 import { SortedRows } from './sorted-rows.ts';
@@ -181,10 +181,10 @@ class MemoryView implements BackendView {
     return this.#rows(table).get(key)?.slice();
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
     const value = this.#rows(table).get(key);
     if (value === undefined) return false;
-    borrower.take(value, 0, value.length);
+    visitor.take(value, 0, value.length);
     return true;
   }
 
@@ -238,14 +238,14 @@ class MemoryCursor implements Cursor {
     return this.#current().value.slice();
   }
 
-  lendValue(borrower: Borrower): void {
+  visitValue(visitor: ValueVisitor): void {
     const { value } = this.#current();
-    borrower.take(value, 0, value.length);
+    visitor.take(value, 0, value.length);
   }
 
-  lendKey(borrower: Borrower): void {
+  visitKey(visitor: ValueVisitor): void {
     const { key } = this.#current();
-    borrower.take(key, 0, key.length);
+    visitor.take(key, 0, key.length);
   }
 
   compareKey(key: Uint8Array): number {

@@ -154,7 +154,9 @@ describe('layers', () => {
   test('the check itself finds an upward import, an impure one and a stray lmdb', () => {
     expect(violation({ file: 'base/x.ts', target: '../mvcc/backend.ts' })).toContain('not from a lower level');
     expect(violation({ file: 'raft/x.ts', target: 'node:fs' })).toContain('levels 0 to 4');
-    expect(violation({ file: 'member/x.ts', target: '../storage/lmdb/native/native.ts' })).toContain('only src/storage/lmdb');
+    expect(violation({ file: 'member/x.ts', target: '../storage/lmdb/native/native.ts' })).toContain(
+      'only src/storage/lmdb',
+    );
     expect(violation({ file: 'server/x.ts', target: '../base/bytes.ts' })).toBeUndefined();
   });
 

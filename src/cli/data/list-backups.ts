@@ -1,6 +1,6 @@
 /** `quorate backups`: which moments a backup holds, and whether its objects are whole. */
 import { messageOf } from '../../base/thrown.ts';
-import { chainFrom, lastMoment, newestChain, type Chain, type Generation } from '../../backup/catalog.ts';
+import { chainFrom, lastRestorePoint, newestChain, type Chain, type Generation } from '../../backup/catalog.ts';
 import { JUMP_TOLERANCE_MS } from '../../backup/clock-records.ts';
 import { keyId, type BackupKey } from '../../backup/key.ts';
 import { ObjectMissing, type ObjectStore } from '../../backup/object-store.ts';
@@ -90,7 +90,7 @@ async function stateOf(source: BackupSource, chain: Chain): Promise<string | Obj
 }
 
 function unreachableEnd(generation: Generation): string[] {
-  const [last, chain] = [lastMoment(generation), newestChain(generation)];
+  const [last, chain] = [lastRestorePoint(generation), newestChain(generation)];
   if (last === undefined || last.index === chain?.end.index) return [];
   const problem = chain === undefined ? 'no snapshot' : `a gap after revision ${chain.end.revision}`;
   return [`generation ${generation.text} has log objects up to revision ${last.revision}, but ${problem}`];

@@ -1,7 +1,7 @@
 /** Chooses the objects that a restore reads, avoids damaged ones, and detects when they fall short of the requested state. */
 import {
   chainFrom,
-  lastMoment,
+  lastRestorePoint,
   newestOf,
   type Chain,
   type Generation,
@@ -71,7 +71,7 @@ function missingNewest(generations: readonly Generation[], target: Target, chain
   const written = generations
     .filter(({ text }) => text.startsWith(target.generation ?? ''))
     .flatMap((generation) => {
-      const end = lastMoment(generation);
+      const end = lastRestorePoint(generation);
       return end === undefined ? [] : { generation, end };
     });
   const { generation, end } = newestOf(written) ?? chain;

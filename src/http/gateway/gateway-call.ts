@@ -91,7 +91,7 @@ export class GatewayCall implements GatewayTransportCall {
     this.#push(tail === undefined ? head : Buffer.concat([head, tail]));
   }
 
-  sendPieces({ pieces }: { readonly pieces: readonly Uint8Array[] }): void {
+  sendSegments({ pieces }: { readonly pieces: readonly Uint8Array[] }): void {
     this.#push(Buffer.concat(pieces));
   }
 

@@ -4,8 +4,8 @@
  */
 import { JSON_METHODS } from '../../gen/json-schema.ts';
 import { ALL_SERVICES } from '../../gen/services.ts';
-import type { HeldBytes } from '../../server/callers/held-bytes.ts';
-import { HeldByRequest } from '../held-by-request.ts';
+import type { MemoryBudget } from '../../server/callers/memory-budget.ts';
+import { RequestMemory } from '../request-memory.ts';
 import { goJson, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { CallSlots } from './call-slots.ts';
 import { GatewayCall } from './gateway-call.ts';
@@ -59,13 +59,13 @@ export class JsonGateway {
   readonly #routes: ReadonlyMap<string, Route>;
   /** Longer bodies are refused. */
   readonly bodyBytesMax: number;
-  readonly #held: HeldBytes;
+  readonly #held: MemoryBudget;
   readonly #slots: CallSlots;
   /** Large bodies, one in a turn of the event loop. */
   #decoded: Promise<void> = Promise.resolve();
 
   /** `callsMax`: how many calls may go on at a time; the others wait. */
-  constructor(calls: GatewayCalls, held: HeldBytes, callsMax: number) {
+  constructor(calls: GatewayCalls, held: MemoryBudget, callsMax: number) {
     this.#slots = new CallSlots(callsMax);
     this.#calls = calls;
     this.#held = held;
@@ -94,7 +94,7 @@ export class JsonGateway {
       receiver.message(message);
       receiver.halfClosed();
       if (route.responseStream) return await streamAnswer(route, call);
-      return await unaryAnswer(route, call, new HeldByRequest(this.#held, () => request.abort()));
+      return await unaryAnswer(route, call, new RequestMemory(this.#held, () => request.abort()));
     } catch (error) {
       return errorAnswer(statusOf(error));
     }
@@ -138,7 +138,7 @@ export class JsonGateway {
   /** The one message of a request without a stream: the first value in the body; none at all stands for an empty message. */
   async #readRequest(route: Route, request: HttpRequest): Promise<Uint8Array> {
     const body = new GrowingBuffer();
-    const held = new HeldByRequest(this.#held, () => request.abort());
+    const held = new RequestMemory(this.#held, () => request.abort());
     try {
       for await (const chunk of request.body) {
         const before = body.capacity;
@@ -188,7 +188,7 @@ function makeRoutes(): Map<string, Route> {
   );
 }
 
-async function unaryAnswer(route: Route, call: GatewayCall, held: HeldByRequest): Promise<HttpResponse> {
+async function unaryAnswer(route: Route, call: GatewayCall, held: RequestMemory): Promise<HttpResponse> {
   let body: HttpResponse['body'] | undefined;
   try {
     const message = await call.next();
@@ -232,7 +232,7 @@ async function* only(text: string): AsyncGenerator<string> {
   yield text;
 }
 
-async function* inChunks(pieces: readonly string[], held: HeldByRequest): AsyncGenerator<string> {
+async function* inChunks(pieces: readonly string[], held: RequestMemory): AsyncGenerator<string> {
   try {
     let chunk = '';
     for (const piece of pieces) {

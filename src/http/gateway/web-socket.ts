@@ -7,8 +7,8 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { WebSocketServer, type WebSocket } from 'ws';
-import type { HeldBytes } from '../../server/callers/held-bytes.ts';
-import { HeldByRequest } from '../held-by-request.ts';
+import type { MemoryBudget } from '../../server/callers/memory-budget.ts';
+import { RequestMemory } from '../request-memory.ts';
 import type { HttpRequest, HttpResponse } from '../http-message.ts';
 import { parseTarget } from '../http-target.ts';
 import type { JsonGateway } from './gateway.ts';
@@ -25,10 +25,10 @@ const FAILED = 1011;
 
 export class WebSocketGateway {
   readonly #gateway: JsonGateway;
-  readonly #held: HeldBytes;
+  readonly #held: MemoryBudget;
   readonly #server: WebSocketServer;
 
-  constructor(gateway: JsonGateway, held: HeldBytes) {
+  constructor(gateway: JsonGateway, held: MemoryBudget) {
     this.#gateway = gateway;
     this.#held = held;
     this.#server = new WebSocketServer({
@@ -57,7 +57,7 @@ export class WebSocketGateway {
     const gone = new AbortController();
     client.on('error', () => client.terminate());
     client.on('close', () => gone.abort());
-    const held = new HeldByRequest(this.#held, () => client.terminate());
+    const held = new RequestMemory(this.#held, () => client.terminate());
     const request = this.#requestOf(message, client, gone.signal, held);
     try {
       const { body } = await this.#gateway.handle(request);
@@ -73,7 +73,7 @@ export class WebSocketGateway {
     }
   }
 
-  #requestOf(message: IncomingMessage, client: WebSocket, signal: AbortSignal, held: HeldByRequest): HttpRequest {
+  #requestOf(message: IncomingMessage, client: WebSocket, signal: AbortSignal, held: RequestMemory): HttpRequest {
     const target = parseTarget((message.url ?? '/').replace(/^\/v3beta\//, '/v3/'));
     const token = tokenOf(message);
     const parts = partsOf(client, message.socket, held);
@@ -102,7 +102,7 @@ function tokenOf({ headers }: IncomingMessage): string | undefined {
 }
 
 /** Listens from now on, so that no message is missed before somebody reads. */
-function partsOf(client: WebSocket, socket: Socket, held: HeldByRequest): AsyncIterable<Uint8Array> {
+function partsOf(client: WebSocket, socket: Socket, held: RequestMemory): AsyncIterable<Uint8Array> {
   const messages = on(client, 'message', { close: ['close'], highWaterMark: WAITING_MAX, lowWaterMark: WAITING_MAX });
   // The library keeps what it has of a message until that is whole.
   let unfinishedBytes = 0;

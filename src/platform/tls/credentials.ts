@@ -37,7 +37,7 @@ export function fileBackedCredentials(
     make: (contents) => {
       const [cert, key] = pair === undefined ? [] : contents;
       if (pair !== undefined && cert !== undefined && key !== undefined) checkPair(pair, cert, key);
-      const ca = authorities === undefined ? systemAuthorities() : certificatesIn(authorities, contents.at(-1));
+      const ca = authorities === undefined ? systemCas() : certificatesIn(authorities, contents.at(-1));
       for (const [at, file] of files.entries()) {
         if (file === pair?.key) continue;
         for (const block of pemCertificates(contents[at])) {
@@ -93,7 +93,7 @@ function pemCertificates(content: Buffer | undefined): string[] {
 }
 
 /** undefined: those that come with Node. */
-function systemAuthorities(): string[] | undefined {
+function systemCas(): string[] | undefined {
   const found = tls.getCACertificates('system');
   return found.length === 0 ? undefined : found;
 }

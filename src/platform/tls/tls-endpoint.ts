@@ -17,7 +17,7 @@ import { FileBacked, FileProblem } from './file-backed.ts';
 import { parseRevocationLists } from './revocation-list.ts';
 import { CertificateRefusal, isRefusal } from './handshake-errors.ts';
 import { sendBadCertificate } from './refusal-alert.ts';
-import { isVouchedFor, SEEMS_SELF_SIGNED } from './second-look.ts';
+import { isIssuedByCa, SEEMS_SELF_SIGNED } from './fallback-verification.ts';
 import { createTlsServer } from './tls-server.ts';
 import { WeakKeyLog } from './weak-key-log.ts';
 
@@ -145,7 +145,7 @@ export class TlsEndpoint {
     socket.on('secureConnect', () => {
       const certificate = socket.getPeerX509Certificate();
       socket.destroy();
-      isVouched = certificate !== undefined && isVouchedFor(certificate, from.ca ?? [], 'server');
+      isVouched = certificate !== undefined && isIssuedByCa(certificate, from.ca ?? [], 'server');
       if (certificate === undefined || !isVouched || this.#vouchedFor.length >= VOUCHED_FOR_MAX) return;
       this.#vouchedFor.push(certificate.toString());
       const ca = [...(from.ca ?? []), ...this.#vouchedFor];

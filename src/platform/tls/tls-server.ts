@@ -7,8 +7,8 @@ import type { FileBacked } from './file-backed.ts';
 import type { TlsCredentials } from './credentials.ts';
 import { handshakeError } from './handshake-errors.ts';
 import { HandshakeGate } from './handshake-gate.ts';
-import { endRefused, rememberSecret } from './refusal-of-client.ts';
-import { deservesSecondLook, isVouchedFor } from './second-look.ts';
+import { endRefused, rememberSecret } from './client-rejection.ts';
+import { needsFallbackVerification, isIssuedByCa } from './fallback-verification.ts';
 
 export interface TlsServerOptions {
   readonly credentials: FileBacked<TlsCredentials>;
@@ -41,7 +41,7 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
     handshakeTimeout: handshakeTimeoutMs,
     noDelay: true,
   });
-  trustEveryAuthority(shaking);
+  trustEveryCa(shaking);
   const gate = new HandshakeGate({
     waitMs: handshakeTimeoutMs,
     begin: (socket) => {
@@ -49,7 +49,7 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
       if (current !== inUse) {
         inUse = current;
         shaking.setSecureContext({ ...current, secureOptions });
-        trustEveryAuthority(shaking);
+        trustEveryCa(shaking);
       }
       shaking.emit('connection', socket);
     },
@@ -86,7 +86,7 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
  * option `allowPartialTrustChain`, which says so, whenever it makes its context. That is in a private field: without it, only those
  * that signed themselves vouch for anybody.
  */
-function trustEveryAuthority(server: tls.Server): void {
+function trustEveryCa(server: tls.Server): void {
   const { _sharedCreds: shared } = server as unknown as {
     readonly _sharedCreds?: { readonly context?: { readonly setAllowPartialTrustChain?: () => void } };
   };
@@ -110,8 +110,8 @@ function isVerified(socket: TLSSocket, { ca }: TlsCredentials): boolean {
   if (socket.authorized) return true;
   // A string, whatever the types say.
   const reason: unknown = socket.authorizationError;
-  const certificate = deservesSecondLook(reason) ? socket.getPeerX509Certificate() : undefined;
-  if (certificate === undefined || !isVouchedFor(certificate, ca ?? [], 'client')) return false;
+  const certificate = needsFallbackVerification(reason) ? socket.getPeerX509Certificate() : undefined;
+  if (certificate === undefined || !isIssuedByCa(certificate, ca ?? [], 'client')) return false;
   socket.authorized = true;
   return true;
 }

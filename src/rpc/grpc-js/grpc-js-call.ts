@@ -2,7 +2,7 @@
 
 import type { Metadata, ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
-import { PiecedMessage } from '../transport.ts';
+import { BufferList } from '../transport.ts';
 import type { CallOpener, CallReceiver, Peer, RpcMetadata, TransportCall, UnaryResponse } from '../transport.ts';
 
 type SentStatus = Parameters<ServerInterceptingCallInterface['sendStatus']>[0];
@@ -97,7 +97,7 @@ export class GrpcJsCall implements TransportCall, RpcMetadata {
     });
   }
 
-  sendPieces({ pieces }: PiecedMessage): void {
+  sendSegments({ pieces }: BufferList): void {
     this.sendMessage(Buffer.concat(pieces));
   }
 
@@ -108,7 +108,7 @@ export class GrpcJsCall implements TransportCall, RpcMetadata {
   }
 
   sendUnary(message: UnaryResponse): void {
-    if (message instanceof PiecedMessage) this.sendPieces(message);
+    if (message instanceof BufferList) this.sendSegments(message);
     else this.sendMessage(message);
     this.sendStatus(0, '');
   }

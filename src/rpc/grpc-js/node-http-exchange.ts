@@ -3,7 +3,7 @@
 import http2 from 'node:http2';
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { TLSSocket } from 'node:tls';
-import type { HeldBytes, Holder } from '../../server/callers/held-bytes.ts';
+import type { MemoryBudget, Holder } from '../../server/callers/memory-budget.ts';
 import type { HttpExchange } from '../../server/callers/http-exchange.ts';
 
 /** What an exchange takes in memory with everything that answers it, roughly. */
@@ -17,11 +17,11 @@ export class NodeHttpExchange implements HttpExchange, Holder {
   releasedBytes = 0;
   readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
-  readonly #held: HeldBytes;
+  readonly #held: MemoryBudget;
   readonly #gone = new AbortController();
   #isAnswered = false;
 
-  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, held: HeldBytes) {
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, held: MemoryBudget) {
     this.#stream = stream;
     this.#headers = headers;
     this.#held = held;

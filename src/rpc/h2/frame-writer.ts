@@ -8,15 +8,15 @@ import { type FramedBlock, STRIDE_BYTES } from '../../base/framed-block.ts';
 import { letGo } from '../../base/shared-memory.ts';
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
 import type { ErrorCode } from './protocol.ts';
-import { LARGE_TLS_PORTION_BYTES, PORTION_BYTES } from './socket-room.ts';
+import { LARGE_TLS_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES } from './socket-capacity.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 /**
  * For large answers: all that a socket is given at once, and the frame with which it becomes too much. Over TLS, Node encrypts one buffer where
  * it is, but copies several into one first.
  */
-const PORTION_CHUNK_BYTES = PORTION_BYTES + 2 * FRAME_BYTES_MAX;
-const LARGE_CHUNK_BYTES = LARGE_TLS_PORTION_BYTES + 2 * FRAME_BYTES_MAX;
+const PORTION_CHUNK_BYTES = WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
+const LARGE_CHUNK_BYTES = LARGE_TLS_WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
 /** Kept for reuse by all connections, of each size. */
 const SPARE_BYTES_MAX = 2 * 1024 ** 2;
 const spareChunks = new Map<number, Buffer[]>([
@@ -24,7 +24,7 @@ const spareChunks = new Map<number, Buffer[]>([
   [PORTION_CHUNK_BYTES, []],
   [LARGE_CHUNK_BYTES, []],
 ]);
-/** More chunks and blocks than a socket is given while it does not send: see SocketRoom. */
+/** More chunks and blocks than a socket is given while it does not send: see SocketCapacity. */
 const GIVEN_MAX = 16;
 /** Fewer bytes are copied in less time than a socket needs for one more piece. */
 const BORROWED_BYTES_MIN = 4096;
@@ -80,7 +80,7 @@ export class FrameWriter {
   prepareFor(bytes: number): void {
     this.#portionBytes = bytes;
     if (bytes <= CHUNK_BYTES) return;
-    this.#chunkBytes = bytes <= PORTION_BYTES || this.#borrows ? PORTION_CHUNK_BYTES : LARGE_CHUNK_BYTES;
+    this.#chunkBytes = bytes <= WRITE_CHUNK_BYTES || this.#borrows ? PORTION_CHUNK_BYTES : LARGE_CHUNK_BYTES;
   }
 
   /** Writes a header and leaves room for the payload, whose place in `target` it returns. */

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { Code } from '../../base/etcd-error.ts';
-import type { Holder } from '../../server/callers/held-bytes.ts';
+import type { Holder } from '../../server/callers/memory-budget.ts';
 import { peerOf } from '../connection.ts';
 import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
 import { isPlainHttp } from '../plain-http.ts';
@@ -15,7 +15,7 @@ import type { TimedConnection } from './connection-timers.ts';
 import { FloodGuard, calm } from './flood-guard.ts';
 import { FrameParser } from './frame-parser.ts';
 import type { FrameSink } from './frame-parser.ts';
-import { FrameTurns } from './frame-turns.ts';
+import { ReadScheduler } from './read-scheduler.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { dependencyAt, frameSizeError, paddingOf } from './frame-fields.ts';
 import { H2Stream } from './h2-stream.ts';
@@ -39,8 +39,8 @@ import type { RequestHeaders } from './request-headers.ts';
 import type { Refusal } from './request-refusal.ts';
 import { ResponseEncoder } from './response-encoder.ts';
 import { SendScheduler } from './send-scheduler.ts';
-import type { SendTurns, TurnSender } from './send-turns.ts';
-import { PORTION_BYTES, SocketRoom } from './socket-room.ts';
+import type { WriteScheduler, ScheduledWriter } from './write-scheduler.ts';
+import { WRITE_CHUNK_BYTES, SocketCapacity } from './socket-capacity.ts';
 import { StreamTable } from './stream-table.ts';
 
 /** What the client may send on all streams together ahead of our reading it off the socket. */
@@ -57,11 +57,11 @@ const LINGER_MS = 500;
 
 export interface ConnectionOwner {
   readonly options: ResolvedTransportOptions;
-  readonly sendTurns: SendTurns;
+  readonly writeScheduler: WriteScheduler;
   closed(connection: H2Connection): void;
 }
 
-export class H2Connection implements FrameSink, StreamOwner, TimedConnection, TurnSender, Holder {
+export class H2Connection implements FrameSink, StreamOwner, TimedConnection, ScheduledWriter, Holder {
   readonly peer: Peer;
   readonly writer: FrameWriter;
   readonly encoder = new ResponseEncoder();
@@ -70,7 +70,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
   isFlushDue = false;
   readonly #owner: ConnectionOwner;
   readonly #socket: Socket;
-  readonly #turns: FrameTurns;
+  readonly #turns: ReadScheduler;
   readonly #decoder = new HpackDecoder();
   readonly #settings = new PeerSettings();
   readonly #guard = new FloodGuard();
@@ -83,7 +83,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
   #headerBlock: HeaderBlock | undefined;
   #hasSettings = false;
   readonly #receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
-  readonly #room: SocketRoom;
+  readonly #room: SocketCapacity;
   /** Whether a call has given a short answer since the last flush, written or queued. */
   #hasAnswered = false;
   readonly #recentlyClosed = new RecentlyClosed();
@@ -102,11 +102,11 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
     const { options } = owner;
     this.peer = peerOf(socket);
     this.writer = new FrameWriter({ borrows: !this.peer.isTls });
-    this.#room = new SocketRoom(options.clock, this.peer.isTls);
+    this.#room = new SocketCapacity(options.clock, this.peer.isTls);
     this.maxReceiveBytes = options.opener.maxReceiveBytes;
     this.#pings = pingPolicy(options, this.peer.isTls);
     this.#streamsMax = Math.min(options.maxConcurrentStreams, OPEN_STREAMS_MAX);
-    this.#turns = new FrameTurns({
+    this.#turns = new ReadScheduler({
       socket,
       clock: options.clock,
       parser: new FrameParser(this),
@@ -123,22 +123,22 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
     this.#sendSettings();
   }
 
-  // ---- TurnSender ----
+  // ---- ScheduledWriter ----
 
-  get hasPortion(): boolean {
-    return !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasRoom(PORTION_BYTES);
+  get hasChunk(): boolean {
+    return !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasRoom(WRITE_CHUNK_BYTES);
   }
 
   flush(): boolean {
     const hasAnswered = this.#hasAnswered;
     this.#hasAnswered = false;
-    if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? PORTION_BYTES : 0);
+    if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? WRITE_CHUNK_BYTES : 0);
     return hasAnswered;
   }
 
   sendPortion(isQuiet: boolean): void {
     // After GOAWAY the last portion has only LINGER_MS to leave.
-    this.#write(isQuiet && !this.#isGoingAway ? this.#room.portionBytesMax : PORTION_BYTES);
+    this.#write(isQuiet && !this.#isGoingAway ? this.#room.portionBytesMax : WRITE_CHUNK_BYTES);
   }
 
   // ---- Towards the transport ----
@@ -180,7 +180,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
 
   mayWrite(bytes: number): boolean {
     this.#hasAnswered = true;
-    return bytes <= this.scheduler.window && this.#hasRoom(PORTION_BYTES);
+    return bytes <= this.scheduler.window && this.#hasRoom(WRITE_CHUNK_BYTES);
   }
 
   written(): void {
@@ -189,7 +189,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Tu
   }
 
   queued(): void {
-    this.#owner.sendTurns.add(this);
+    this.#owner.writeScheduler.add(this);
   }
 
   get heldBytes(): number {

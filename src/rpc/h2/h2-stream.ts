@@ -3,7 +3,7 @@
 import type { EtcdError } from '../../base/etcd-error.ts';
 import { parseGrpcTimeout } from '../grpc-timeout.ts';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
-import { PiecedMessage } from '../transport.ts';
+import { BufferList } from '../transport.ts';
 import type { CallReceiver, Peer, RpcMetadata, TransportCall, UnaryResponse } from '../transport.ts';
 import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
@@ -148,10 +148,10 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#owner.written();
   }
 
-  sendPieces(message: PiecedMessage): void {
+  sendSegments(message: BufferList): void {
     if (this.#isEnding || this.#isOver) return;
     this.#outbound ??= new Outbound();
-    this.#outbound.pushPieces(message);
+    this.#outbound.pushSegments(message);
     this.#queued(this.#outbound);
   }
 
@@ -163,7 +163,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   sendUnary(message: UnaryResponse): void {
-    if (message instanceof PiecedMessage) this.sendPieces(message);
+    if (message instanceof BufferList) this.sendSegments(message);
     else this.sendMessage(message);
     this.sendStatus(0, '');
   }

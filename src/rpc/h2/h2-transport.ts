@@ -8,17 +8,17 @@ import { resolveTransportOptions } from '../transport-options.ts';
 import type { ResolvedTransportOptions, RpcTransport, TransportOptions } from '../transport-options.ts';
 import { H2Connection } from './h2-connection.ts';
 import type { ConnectionOwner } from './h2-connection.ts';
-import { SendTurns } from './send-turns.ts';
+import { WriteScheduler } from './write-scheduler.ts';
 
 export class H2Transport implements RpcTransport, ConnectionOwner {
   readonly options: ResolvedTransportOptions;
-  readonly sendTurns: SendTurns;
+  readonly writeScheduler: WriteScheduler;
   readonly #connections = new Set<H2Connection>();
   #onIdle: (() => void) | undefined;
 
   constructor(options: TransportOptions) {
     this.options = resolveTransportOptions(options);
-    this.sendTurns = new SendTurns(this.options.clock, this.options.held);
+    this.writeScheduler = new WriteScheduler(this.options.clock, this.options.held);
   }
 
   get connections(): number {

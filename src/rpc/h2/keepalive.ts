@@ -1,6 +1,6 @@
 import type { Clock } from '../../ports/clock.ts';
 
-export interface KeepaliveParts {
+export interface KeepaliveDeps {
   readonly clock: Clock;
   /** 0: no keepalive. */
   readonly intervalMs: number;
@@ -14,13 +14,13 @@ export interface KeepaliveParts {
 
 /** Pings after an interval without a byte from the client, and says so when none comes within the timeout either. */
 export class Keepalive {
-  readonly #parts: KeepaliveParts;
+  readonly #deps: KeepaliveDeps;
   #pingSentMs: number | undefined;
   #cancelTimer: (() => void) | undefined;
 
-  constructor(parts: KeepaliveParts) {
-    this.#parts = parts;
-    this.#arm(parts.intervalMs);
+  constructor(deps: KeepaliveDeps) {
+    this.#deps = deps;
+    this.#arm(deps.intervalMs);
   }
 
   stop(): void {
@@ -29,13 +29,13 @@ export class Keepalive {
   }
 
   #arm(delayMs: number): void {
-    const { clock, intervalMs } = this.#parts;
+    const { clock, intervalMs } = this.#deps;
     if (intervalMs === 0) return;
     this.#cancelTimer = clock.after(delayMs, () => this.#look());
   }
 
   #look(): void {
-    const { clock, intervalMs, timeoutMs, heardMs } = this.#parts;
+    const { clock, intervalMs, timeoutMs, heardMs } = this.#deps;
     const nowMs = clock.monotonicMs();
     // The timeout may be longer than the interval: what counts is whether anything came since the ping.
     const hasAnswered = this.#pingSentMs !== undefined && heardMs() > this.#pingSentMs;
@@ -44,10 +44,10 @@ export class Keepalive {
       this.#pingSentMs = undefined;
       this.#arm(Math.max(intervalMs - silentMs, 0));
     } else if (this.#pingSentMs !== undefined) {
-      this.#parts.onSilence();
+      this.#deps.onSilence();
     } else {
       this.#pingSentMs = nowMs;
-      this.#parts.sendPing();
+      this.#deps.sendPing();
       this.#arm(timeoutMs);
     }
   }

@@ -2,12 +2,12 @@
 
 import { FramedBlock, GAP_BYTES, PAYLOAD_BYTES, STRIDE_BYTES } from '../../base/framed-block.ts';
 import { Queue } from '../../base/queue.ts';
-import type { PiecedMessage } from '../transport.ts';
+import type { BufferList } from '../transport.ts';
 import { type FrameWriter, MESSAGE_PREFIX_BYTES, putMessagePrefix } from './frame-writer.ts';
 
 /**
  * Up to this size a message is copied behind its prefix instead of being a piece of its own: short answers are cut from memory that others
- * have, too (OneKeyAnswer), and one that waits for its client would keep all of it.
+ * have, too (SingleKeyResponse), and one that waits for its client would keep all of it.
  */
 const COPIED_BYTES_MAX = 4096;
 /** Smaller pieces may be cut from buffers that others have, too, and are not worth it. */
@@ -51,7 +51,7 @@ export class Outbound {
     this.#bytes += MESSAGE_PREFIX_BYTES + length;
   }
 
-  pushPieces({ pieces, length, isOwn }: PiecedMessage): void {
+  pushSegments({ pieces, length, isOwn }: BufferList): void {
     const prefix = Buffer.allocUnsafe(MESSAGE_PREFIX_BYTES);
     putMessagePrefix(prefix, 0, length);
     this.#pieces.push(prefix);

@@ -7,14 +7,14 @@ import {
   encodeTxnResponse,
 } from '../../gen/rpc.ts';
 import { KVService } from '../../gen/services.ts';
-import { answerPieces } from '../../apply/pieced-answer.ts';
+import { responseSegments } from '../../apply/segmented-response.ts';
 import { received } from '../../apply/proposal.ts';
 import { isReadOnlyTxn } from '../../apply/txn-kind.ts';
 import type { Server } from '../../server/core.ts';
 import type { KvApi } from '../../server/api/kv-api.ts';
 import { checkTxnSize } from '../message-size.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
-import { PiecedMessage, type UnaryResponse } from '../transport.ts';
+import { BufferList, type UnaryResponse } from '../transport.ts';
 import { drained } from './drained.ts';
 
 /** Pages that the client has not taken; beyond, reading on waits. */
@@ -39,13 +39,15 @@ export function registerKv(
   );
   registry.unary(DeleteRange.path, async (ctx, bytes) => {
     const response = await kv.deleteRange(ctx, received('deleteRange', bytes));
-    return messageOf(answerPieces(core.withHeader(response), encodeDeleteRangeResponse));
+    return messageOf(responseSegments(core.withHeader(response), encodeDeleteRangeResponse));
   });
   registry.unary(Txn.path, (ctx, bytes) => {
     checkTxnSize(bytes, limits.txnOpsMax);
     const txn = received('txn', bytes);
     if (!isReadOnlyTxn(txn.request)) {
-      return kv.txn(ctx, txn).then((written) => messageOf(answerPieces(core.withHeader(written), encodeTxnResponse)));
+      return kv
+        .txn(ctx, txn)
+        .then((written) => messageOf(responseSegments(core.withHeader(written), encodeTxnResponse)));
     }
     const response = kv.readTxn(ctx, txn.request);
     return response instanceof Promise ? response.then(ownMessageOf) : ownMessageOf(response);
@@ -57,7 +59,7 @@ export function registerKv(
   registry.serverStream(RangeStream.path, async (call, bytes) => {
     for await (const pieces of kv.rangeStream(call.ctx, decodeRangeRequest(bytes))) {
       if (call.ctx.cancelled) return;
-      call.sendPieces(new PiecedMessage(pieces, true));
+      call.sendSegments(new BufferList(pieces, true));
       if (call.backlogBytes > STREAM_BACKLOG_BYTES) await drained(call);
     }
     call.end();
@@ -75,6 +77,6 @@ function ownMessageOf(pieces: readonly Uint8Array[]): UnaryResponse {
 function messageOf(pieces: readonly Uint8Array[], isOwn = false): UnaryResponse {
   const [only] = pieces;
   if (only !== undefined && pieces.length === 1) return only;
-  const message = new PiecedMessage(pieces, isOwn);
+  const message = new BufferList(pieces, isOwn);
   return message.length <= JOINED_BYTES_MAX ? Buffer.concat(pieces) : message;
 }

@@ -19,12 +19,12 @@ import { etcdError } from '../../base/etcd-error.ts';
 import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../../base/wire.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Server } from '../../server/core.ts';
-import { downgrade, type DowngradeParts } from '../../server/api/downgrade.ts';
-import { moveLeader, type LeadershipParts } from '../../server/api/leadership.ts';
+import { downgrade, type DowngradeDeps } from '../../server/api/downgrade.ts';
+import { moveLeader, type LeadershipDeps } from '../../server/api/leadership.ts';
 import type { MaintenanceApi } from '../../server/api/maintenance-api.ts';
 import type { SnapshotSource } from '../../server/state/snapshot-source.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
-import { PiecedMessage, type StreamCall } from '../transport.ts';
+import { BufferList, type StreamCall } from '../transport.ts';
 import { drainedWithin } from './drained.ts';
 
 /** For clients, at a time: each may need a copy of the database on disk, and takes its time. */
@@ -38,7 +38,7 @@ const SNAPSHOT_STALL_MS = 60_000;
 
 export function registerMaintenance(
   registry: ServiceRegistry,
-  server: DowngradeParts & LeadershipParts & Pick<Server, 'authenticator'>,
+  server: DowngradeDeps & LeadershipDeps & Pick<Server, 'authenticator'>,
   maintenance: MaintenanceApi,
   snapshots: SnapshotSource,
 ): void {
@@ -109,7 +109,7 @@ async function streamSnapshot(call: StreamCall, snapshots: SnapshotSource, clock
       hash.update(blob);
       sentBytes += blob.length;
       const before = beforeBlob(snapshot.sizeBytes - sentBytes, snapshot.version, blob.length);
-      call.sendPieces(new PiecedMessage([before, blob], true));
+      call.sendSegments(new BufferList([before, blob], true));
       if (call.backlogBytes > SNAPSHOT_BACKLOG_BYTES) await drainedWithin(call, clock, SNAPSHOT_STALL_MS);
     }
     call.send(encodeSnapshotResponse({ remainingBytes: 0, blob: hash.digest(), version: snapshot.version }));

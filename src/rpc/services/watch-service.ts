@@ -8,16 +8,16 @@ import type { WatchSink } from '../../watch/ports.ts';
 import type { WatchHub } from '../../watch/watch-hub.ts';
 import type { WatchStream } from '../../watch/watch-stream.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
-import { PiecedMessage, type StreamCall } from '../transport.ts';
+import { BufferList, type StreamCall } from '../transport.ts';
 import { statusOf } from '../status.ts';
 
 /** What a watch needs of the server to know who may see what. */
-export type WatchServiceParts = Pick<Server, 'auth' | 'authenticator'>;
+export type WatchServiceDeps = Pick<Server, 'auth' | 'authenticator'>;
 
 /** `onBadMessage`: told of a stream that ends because a message of the client cannot be read. */
 export function registerWatch(
   registry: ServiceRegistry,
-  server: WatchServiceParts,
+  server: WatchServiceDeps,
   hub: WatchHub,
   onBadMessage: () => void = () => {},
 ): void {
@@ -26,7 +26,7 @@ export function registerWatch(
 
 class WatchCall {
   readonly #call: StreamCall;
-  readonly #server: WatchServiceParts;
+  readonly #server: WatchServiceDeps;
   readonly #stream: WatchStream;
   readonly #onBadMessage: () => void;
   /** Who the caller is, or why that cannot be told; as of the create request in hand. Undefined while auth is off. */
@@ -34,7 +34,7 @@ class WatchCall {
   /** A create request waits for the caller to be identified; the requests behind it wait too, in order. */
   #pending: Promise<void> | undefined;
 
-  constructor(call: StreamCall, server: WatchServiceParts, hub: WatchHub, onBadMessage: () => void) {
+  constructor(call: StreamCall, server: WatchServiceDeps, hub: WatchHub, onBadMessage: () => void) {
     this.#call = call;
     this.#onBadMessage = onBadMessage;
     this.#server = server;
@@ -160,7 +160,7 @@ class CallSink implements WatchSink {
     this.#call.send(bytes);
   }
 
-  sendPieces(pieces: readonly Uint8Array[]): void {
-    this.#call.sendPieces(new PiecedMessage(pieces));
+  sendSegments(pieces: readonly Uint8Array[]): void {
+    this.#call.sendSegments(new BufferList(pieces));
   }
 }

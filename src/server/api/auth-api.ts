@@ -21,7 +21,7 @@ import type { TokenProvider } from '../callers/token-provider.ts';
 /** The server log shows no more than this of a name. */
 const NAME_CHARS_MAX = 64;
 
-export interface AuthApiParts extends Pick<Server, 'core' | 'authenticator' | 'clock' | 'logger'> {
+export interface AuthApiDeps extends Pick<Server, 'core' | 'authenticator' | 'clock' | 'logger'> {
   readonly store: AuthStore;
   readonly hasher: PasswordHasher;
   readonly tokens: TokenProvider;
@@ -30,13 +30,13 @@ export interface AuthApiParts extends Pick<Server, 'core' | 'authenticator' | 'c
 
 export class AuthApi {
   readonly #core: ServerCore;
-  readonly #parts: AuthApiParts;
+  readonly #deps: AuthApiDeps;
   readonly #refused: LimitedLogger;
 
-  constructor(parts: AuthApiParts) {
-    this.#core = parts.core;
-    this.#parts = parts;
-    this.#refused = new LimitedLogger(parts.logger, () => parts.clock.monotonicMs());
+  constructor(deps: AuthApiDeps) {
+    this.#core = deps.core;
+    this.#deps = deps;
+    this.#refused = new LimitedLogger(deps.logger, () => deps.clock.monotonicMs());
   }
 
   /** Requests without a password in them. */
@@ -67,7 +67,7 @@ export class AuthApi {
   /** Rejects with AuthNotEnabled, AuthFailed or TooManyRequests. */
   async authenticate(caller: Caller, { name, password }: AuthenticateRequest): Promise<AuthenticateResponseInit> {
     await this.#core.linearizable();
-    const { store, tokens } = this.#parts;
+    const { store, tokens } = this.#deps;
     for (;;) {
       const { revision } = store;
       await this.#checkPassword(name, password);
@@ -79,7 +79,7 @@ export class AuthApi {
   }
 
   async #checkPassword(name: string, password: string): Promise<void> {
-    const { store, hasher } = this.#parts;
+    const { store, hasher } = this.#deps;
     if (!store.enabled) throw etcdError('AuthNotEnabled');
     try {
       const credentials = store.credentialsOf(name);
@@ -100,7 +100,7 @@ export class AuthApi {
 
   /** Nobody makes the server hash who may not add users anyway. What this member knows may be old: it looks twice. */
   async #beforeHashing(caller: Caller): Promise<void> {
-    const { authenticator } = this.#parts;
+    const { authenticator } = this.#deps;
     try {
       await authenticator.requireAdmin(caller);
     } catch (error) {
@@ -111,7 +111,7 @@ export class AuthApi {
   }
 
   async #hash(password: string): Promise<string> {
-    return this.#parts.base64(await this.#parts.hasher.hash(password));
+    return this.#deps.base64(await this.#deps.hasher.hash(password));
   }
 
   async #propose<K extends AuthKind>(caller: Caller, kind: K, request: AuthRequest<K>): Promise<Responses[K]> {

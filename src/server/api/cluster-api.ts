@@ -22,36 +22,36 @@ const HEALTH_INTERVAL_MS = 5000;
 const READY_FRACTION = 0.9;
 const RETRY_MS = 50;
 
-export type ClusterApiParts = Pick<
+export type ClusterApiDeps = Pick<
   Server,
   'core' | 'authenticator' | 'calls' | 'clock' | 'cluster' | 'limits' | 'memberId' | 'node' | 'transport'
 >;
 
 export class ClusterApi {
   readonly #core: ServerCore;
-  readonly #parts: ClusterApiParts;
+  readonly #deps: ClusterApiDeps;
   readonly #sha1: Sha1;
   /** Told how each promotion ended that this member decided on: why it failed, or undefined. */
   onPromotion: ((failure: string | undefined) => void) | undefined;
 
-  constructor(parts: ClusterApiParts, sha1: Sha1) {
-    this.#core = parts.core;
-    this.#parts = parts;
+  constructor(deps: ClusterApiDeps, sha1: Sha1) {
+    this.#core = deps.core;
+    this.#deps = deps;
     this.#sha1 = sha1;
   }
 
   /** Its header has revision 0, as everything about members. */
   async list(caller: Caller, linearizable: boolean): Promise<MemberListResponseInit> {
     if (linearizable) await this.#core.linearizable();
-    await this.#parts.authenticator.requireUser(caller);
+    await this.#deps.authenticator.requireUser(caller);
     return this.#members();
   }
 
   /** This and the other changes are for root. */
   async add(caller: Caller, request: MemberAddRequest): Promise<MemberAddResponseInit> {
     const peerURLs = checkPeerUrls(request.peerURLs);
-    await this.#parts.authenticator.requireAdmin(caller);
-    const { cluster, clock, limits } = this.#parts;
+    await this.#deps.authenticator.requireAdmin(caller);
+    const { cluster, clock, limits } = this.#deps;
     const { isLearner } = request;
     const id = memberId(this.#sha1, peerURLs, '', Math.floor(clock.wallMs() / 1000));
     const member: Member = { id, name: '', peerURLs, clientURLs: [], isLearner };
@@ -63,9 +63,9 @@ export class ClusterApi {
   }
 
   async remove(caller: Caller, id: bigint): Promise<MemberListResponseInit> {
-    await this.#parts.authenticator.requireAdmin(caller);
+    await this.#deps.authenticator.requireAdmin(caller);
     this.#require(id);
-    const { cluster, limits } = this.#parts;
+    const { cluster, limits } = this.#deps;
     if (limits.strictReconfigCheck) {
       checkRemoval(cluster, id, {
         isActive: (other) => this.#isActive(other),
@@ -78,7 +78,7 @@ export class ClusterApi {
 
   async update(caller: Caller, request: MemberUpdateRequest): Promise<MemberListResponseInit> {
     const peerURLs = checkPeerUrls(request.peerURLs);
-    await this.#parts.authenticator.requireAdmin(caller);
+    await this.#deps.authenticator.requireAdmin(caller);
     // An etcd before 3.5.31 or 3.6.12 takes over whether it is a learner, too, and would refuse its promotion later.
     const { isLearner } = this.#require(request.ID);
     const member: Member = { id: request.ID, name: '', peerURLs, clientURLs: [], isLearner };
@@ -89,8 +89,8 @@ export class ClusterApi {
 
   /** Only the leader knows how far the learner is: another member asks it. */
   async promote(caller: Caller, id: bigint): Promise<MemberListResponseInit> {
-    await this.#parts.authenticator.requireAdmin(caller);
-    const { node, cluster, calls } = this.#parts;
+    await this.#deps.authenticator.requireAdmin(caller);
+    const { node, cluster, calls } = this.#deps;
     const deadlineMs = this.#core.requestDeadlineMs();
     for (;;) {
       if (node.isLeader) {
@@ -122,7 +122,7 @@ export class ClusterApi {
   }
 
   async #promote(id: bigint): Promise<void> {
-    const { node, cluster, limits } = this.#parts;
+    const { node, cluster, limits } = this.#deps;
     if (!this.#require(id).isLearner) throw etcdError('MemberNotLearner');
     if (!node.isLeader) throw etcdError('NotLeader');
     const { progress, lastIndex } = node.status();
@@ -134,20 +134,20 @@ export class ClusterApi {
   }
 
   #isActive(id: bigint, forMs = HEALTH_INTERVAL_MS): boolean {
-    const { memberId: self, transport, clock } = this.#parts;
+    const { memberId: self, transport, clock } = this.#deps;
     if (id === self) return true;
     const sinceMs = transport.activeSince(id);
     return sinceMs !== undefined && clock.monotonicMs() - sinceMs >= forMs;
   }
 
   #require(id: bigint): Member {
-    const member = this.#parts.cluster.member(id);
+    const member = this.#deps.cluster.member(id);
     if (member === undefined) throw etcdError('MemberNotFound');
     return member;
   }
 
   #members(): { header: MemberListResponseInit['header']; members: MemberInit[] } {
-    return { header: this.#core.header(0), members: this.#parts.cluster.members().map(memberMessage) };
+    return { header: this.#core.header(0), members: this.#deps.cluster.members().map(memberMessage) };
   }
 }
 

@@ -4,24 +4,24 @@ import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { DowngradeAction, type DowngradeRequest, type DowngradeResponseInit } from '../../gen/rpc.ts';
 import { isDowngradeFrom, isReached, isSupportedTarget, parseTarget, shortVersion } from '../../membership/versions.ts';
 import type { Server, ServerCore } from '../core.ts';
-import { memberVersions, type MemberVersionsParts } from '../peers/member-versions.ts';
+import { memberVersions, type MemberVersionsDeps } from '../peers/member-versions.ts';
 
-export type DowngradeParts = MemberVersionsParts & Pick<Server, 'core' | 'store'>;
+export type DowngradeDeps = MemberVersionsDeps & Pick<Server, 'core' | 'store'>;
 
 /** Rejects with WrongDowngradeVersionFormat, InvalidDowngradeTargetVersion, DowngradeInProcess, ClusterVersionUnavailable. */
-export async function downgrade(parts: DowngradeParts, request: DowngradeRequest): Promise<DowngradeResponseInit> {
+export async function downgrade(deps: DowngradeDeps, request: DowngradeRequest): Promise<DowngradeResponseInit> {
   switch (request.action) {
     case DowngradeAction.VALIDATE:
-      await validate(parts, request.version);
-      return answer(parts);
+      await validate(deps, request.version);
+      return answer(deps);
     case DowngradeAction.ENABLE:
-      await setDowngrade(parts.core, { enabled: true, ver: await validate(parts, request.version) });
-      return answer(parts);
+      await setDowngrade(deps.core, { enabled: true, ver: await validate(deps, request.version) });
+      return answer(deps);
     case DowngradeAction.CANCEL:
-      await parts.core.linearizable();
+      await deps.core.linearizable();
       // Where there is nothing to cancel etcd says OK too.
-      if (parts.cluster.downgrade.isEnabled) await setDowngrade(parts.core, { enabled: false, ver: '' });
-      return answer(parts);
+      if (deps.cluster.downgrade.isEnabled) await setDowngrade(deps.core, { enabled: false, ver: '' });
+      return answer(deps);
     default:
       throw new EtcdError(Code.Unknown, 'etcdserver: unknown method');
   }
@@ -33,32 +33,32 @@ export async function setDowngrade(core: ServerCore, request: { enabled: boolean
 }
 
 /** The target as a version of the cluster. */
-async function validate(parts: DowngradeParts, text: string): Promise<string> {
+async function validate(deps: DowngradeDeps, text: string): Promise<string> {
   const target = parseTarget(text);
   if (target === undefined) throw etcdError('WrongDowngradeVersionFormat');
-  clusterVersion(parts);
-  await parts.core.linearizable();
-  if (!isDowngradeFrom(clusterVersion(parts), target)) throw etcdError('InvalidDowngradeTargetVersion');
-  if (await isUnderWay(parts)) throw etcdError('DowngradeInProcess');
+  clusterVersion(deps);
+  await deps.core.linearizable();
+  if (!isDowngradeFrom(clusterVersion(deps), target)) throw etcdError('InvalidDowngradeTargetVersion');
+  if (await isUnderWay(deps)) throw etcdError('DowngradeInProcess');
   if (!isSupportedTarget(target)) throw etcdError('InvalidDowngradeTargetVersion');
   return target;
 }
 
 /** Not any more once every member stands for the version that was wanted: then the cluster can go on to the next one. */
-async function isUnderWay(parts: DowngradeParts): Promise<boolean> {
-  const { cluster } = parts;
+async function isUnderWay(deps: DowngradeDeps): Promise<boolean> {
+  const { cluster } = deps;
   const { isEnabled, targetVersion } = cluster.downgrade;
   if (!isEnabled) return false;
-  return cluster.version !== targetVersion || !isReached(targetVersion, await memberVersions(parts));
+  return cluster.version !== targetVersion || !isReached(targetVersion, await memberVersions(deps));
 }
 
-function clusterVersion({ cluster }: DowngradeParts): string {
+function clusterVersion({ cluster }: DowngradeDeps): string {
   const { version } = cluster;
   if (version === undefined) throw etcdError('ClusterVersionUnavailable');
   return version;
 }
 
-function answer(parts: DowngradeParts): DowngradeResponseInit {
-  const { core, store } = parts;
-  return { header: core.header(store.currentRev), version: shortVersion(clusterVersion(parts)) };
+function answer(deps: DowngradeDeps): DowngradeResponseInit {
+  const { core, store } = deps;
+  return { header: core.header(store.currentRev), version: shortVersion(clusterVersion(deps)) };
 }

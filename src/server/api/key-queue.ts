@@ -3,7 +3,7 @@
  * (etcd-behaviour §2.13). Locks and elections are such lines.
  */
 import { received } from '../../apply/proposal.ts';
-import { answerBytes } from '../../apply/pieced-answer.ts';
+import { responseBytes } from '../../apply/segmented-response.ts';
 import { concatBytes, prefixEnd } from '../../base/bytes.ts';
 import { contextCanceled, etcdError, type EtcdError } from '../../base/etcd-error.ts';
 import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
@@ -31,7 +31,7 @@ import type { ServerCore } from '../core.ts';
 import { KeyWatch } from './key-watch.ts';
 import type { KvApi } from './kv-api.ts';
 import type { LeaseApi } from './lease-api.ts';
-import { Turns } from '../turns.ts';
+import { Semaphore } from '../semaphore.ts';
 
 /** A caller that may go away while it waits. */
 export interface WaitingCaller extends Caller {
@@ -61,7 +61,7 @@ interface Waiting {
   watch: KeyWatch | undefined;
 }
 
-export interface KeyQueueParts {
+export interface KeyQueueDeps {
   readonly core: ServerCore;
   readonly logger: Logger;
   readonly kv: KvApi;
@@ -70,14 +70,14 @@ export interface KeyQueueParts {
 }
 
 export class KeyQueue {
-  readonly #parts: KeyQueueParts;
+  readonly #deps: KeyQueueDeps;
   readonly #waiting = new Set<Waiting>();
-  readonly #looks = new Turns(LOOKS_MAX);
+  readonly #looks = new Semaphore(LOOKS_MAX);
   #inLine = 0;
   #isStopped = false;
 
-  constructor(parts: KeyQueueParts) {
-    this.#parts = parts;
+  constructor(deps: KeyQueueDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -97,20 +97,20 @@ export class KeyQueue {
   /** The lease as it is, or a new one. Nobody keeps it alive but the client. */
   async leaseFor(caller: Caller, lease: bigint): Promise<bigint> {
     if (lease !== 0n) return lease;
-    const { ID = 0n } = await this.#parts.leases.grant(caller, { ID: 0n, TTL: LEASE_SECONDS });
+    const { ID = 0n } = await this.#deps.leases.grant(caller, { ID: 0n, TTL: LEASE_SECONDS });
     return ID;
   }
 
   async range(caller: Caller, request: RangeRequestInit): Promise<RangeResponse> {
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     const pieces = await this.#look(caller, () => kv.range(caller, decodeRangeRequest(encodeRangeRequest(request))));
     return decodeRangeResponse(concatBytes(...pieces));
   }
 
   async txn(caller: Caller, request: TxnRequestInit): Promise<TxnResponse> {
-    const { core, kv } = this.#parts;
+    const { core, kv } = this.#deps;
     const response = await this.#look(caller, () => kv.txn(caller, received('txn', encodeTxnRequest(request))));
-    return decodeTxnResponse(answerBytes(core.withHeader(response), encodeTxnResponse));
+    return decodeTxnResponse(responseBytes(core.withHeader(response), encodeTxnResponse));
   }
 
   #look<T>(caller: Caller, look: () => T | Promise<T>): Promise<T> {
@@ -157,7 +157,7 @@ export class KeyQueue {
   /** Ends the wait when the key of the one who waits is deleted. */
   async #watchOwn(caller: WaitingCaller, waiting: Waiting, place: Place): Promise<KeyWatch> {
     const { header } = await this.#stillThere(caller, place);
-    const watch = new KeyWatch(this.#parts.hub, { key: place.key, startRevision: (header?.revision ?? 0) + 1 });
+    const watch = new KeyWatch(this.#deps.hub, { key: place.key, startRevision: (header?.revision ?? 0) + 1 });
     void untilDeleted(watch).then(
       () => interrupt(waiting, place.gone),
       // The watch may end for other reasons, which tell nothing of the key: it is looked at when its turn comes.
@@ -172,7 +172,7 @@ export class KeyQueue {
    * the client may come back to another member, and finds its place kept until its lease ends.
    */
   async leave(key: Uint8Array, createRev: number): Promise<void> {
-    if (this.#isStopped || this.#parts.core.isUnavailable) return;
+    if (this.#isStopped || this.#deps.core.isUnavailable) return;
     try {
       await this.txn(SELF, {
         compare: [createdAt(key, createRev)],
@@ -180,7 +180,7 @@ export class KeyQueue {
       });
     } catch (error) {
       // Its lease will end.
-      const { logger } = this.#parts;
+      const { logger } = this.#deps;
       logger.warn('failed to remove the key of a client that gave up waiting', { error: String(error) });
     }
   }
@@ -197,7 +197,7 @@ export class KeyQueue {
 
   async #untilGone(waiting: Waiting, key: Uint8Array, startRevision: number): Promise<void> {
     if (waiting.error !== undefined) throw waiting.error;
-    const watch = new KeyWatch(this.#parts.hub, { key, startRevision });
+    const watch = new KeyWatch(this.#deps.hub, { key, startRevision });
     waiting.watch = watch;
     try {
       await untilDeleted(watch);

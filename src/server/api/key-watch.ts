@@ -23,7 +23,7 @@ export class KeyWatch {
     const queuedBytes = (): number => this.#queuedBytes;
     this.#stream = hub.openStream({
       send: (bytes) => this.#push(bytes),
-      sendPieces: (pieces) => this.#push(concatBytes(...pieces)),
+      sendSegments: (pieces) => this.#push(concatBytes(...pieces)),
       get backlogBytes() {
         return queuedBytes();
       },

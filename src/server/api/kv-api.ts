@@ -2,74 +2,74 @@
 import type { Responses } from '../../apply/applier.ts';
 import { authorizeTxn } from '../../apply/authorize.ts';
 import { readOnlyTxn } from '../../apply/kv.ts';
-import { OneKeyAnswer } from '../../apply/one-key-answer.ts';
+import { SingleKeyResponse } from '../../apply/single-key-response.ts';
 import type { Proposal } from '../../apply/proposal.ts';
 import { isCompactionMark, putCost, txnCost } from '../../apply/quota-cost.ts';
-import { RangeAnswerJob } from '../../apply/range-answer-job.ts';
-import { rangeAnswer, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
+import { RangeResponseJob } from '../../apply/range-response-job.ts';
+import { rangeResult, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { isSerializableTxn } from '../../apply/txn-kind.ts';
 import { validateDeleteRange, validatePut, validateRange, validateTxn } from '../../apply/validate.ts';
 import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { AlarmType, encodeTxnResponse } from '../../gen/rpc.ts';
 import type { CompactionResponseInit, PutResponseInit, RangeRequest, TxnRequest } from '../../gen/rpc.ts';
-import type { HandedRange } from '../../mvcc/handed-range.ts';
+import type { RangeTask } from '../../mvcc/range-task.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';
-import type { HeldBytes } from '../callers/held-bytes.ts';
-import { readDistant } from './distant-ranges.ts';
+import type { MemoryBudget } from '../callers/memory-budget.ts';
+import { readInWorker } from './worker-ranges.ts';
 import { LargeReads } from './large-reads.ts';
 import { MeasuredReads, type ReadDurations } from './measured-reads.ts';
 import { rangeStream } from './range-stream.ts';
 import { planRange, planTxn, type RangePlan, type ReadPlan } from './read-plan.ts';
 import { SharedRanges, type OnBegun, type ReadRange } from './shared-ranges.ts';
-import { TxnAnswerJob, encodeTxnAnswer } from './txn-answer-job.ts';
+import { TxnResponseJob, encodeTxnResult } from './txn-response-job.ts';
 
 /** How often a write that makes room is tried, where others use up the room in between. */
 const MARK_ATTEMPTS = 5;
 
-export type KvApiParts = Pick<
+export type KvApiDeps = Pick<
   Server,
   'core' | 'alarms' | 'auth' | 'authenticator' | 'clock' | 'jobs' | 'limits' | 'logger' | 'readers' | 'store'
 >;
 
 export class KvApi {
   readonly #core: ServerCore;
-  readonly #parts: KvApiParts;
+  readonly #deps: KvApiDeps;
   readonly #compactor: Compactor;
   readonly #reads: MeasuredReads;
   readonly #large: LargeReads;
-  readonly #held: HeldBytes;
+  readonly #held: MemoryBudget;
   readonly #shared: SharedRanges;
-  readonly #oneKeyAnswer = new OneKeyAnswer();
+  readonly #singleKeyResponse = new SingleKeyResponse();
 
-  constructor(parts: KvApiParts, compactor: Compactor, held: HeldBytes, durations?: ReadDurations) {
-    this.#core = parts.core;
-    this.#parts = parts;
-    this.#reads = new MeasuredReads(parts.clock, durations);
+  constructor(deps: KvApiDeps, compactor: Compactor, held: MemoryBudget, durations?: ReadDurations) {
+    this.#core = deps.core;
+    this.#deps = deps;
+    this.#reads = new MeasuredReads(deps.clock, durations);
     this.#compactor = compactor;
-    this.#large = new LargeReads(parts.jobs, held);
+    this.#large = new LargeReads(deps.jobs, held);
     this.#held = held;
-    this.#shared = new SharedRanges(parts.store);
+    this.#shared = new SharedRanges(deps.store);
   }
 
   /** One key's answer comes at once, without a promise: nothing else may run between the read and its header. */
   range(caller: Caller, request: RangeRequest): Uint8Array[] | Promise<Uint8Array[]> {
     validateRange(request);
     const waiting = request.serializable ? undefined : this.#core.linearizable();
-    if (waiting === undefined && request.rangeEnd.length === 0 && !this.#parts.auth.enabled) {
-      return this.#reads.atOnce('Range', () => this.#execute(caller, planRange(this.#parts, request)));
+    if (waiting === undefined && request.rangeEnd.length === 0 && !this.#deps.auth.enabled) {
+      return this.#reads.atOnce('Range', () => this.#execute(caller, planRange(this.#deps, request)));
     }
     return this.#reads.run('Range', waiting, () =>
-      this.#parts.auth.enabled
+      this.#deps.auth.enabled
         ? this.#authorizedRange(caller, request)
-        : this.#execute(caller, planRange(this.#parts, request)),
+        : this.#execute(caller, planRange(this.#deps, request)),
     );
   }
 
   /** The encoded messages of the stream, each in pieces. */
   rangeStream(caller: Caller, request: RangeRequest): AsyncGenerator<Uint8Array[]> {
-    return rangeStream({ server: this.#parts, large: this.#large, held: this.#held }, caller, request);
+    return rangeStream({ server: this.#deps, large: this.#large, held: this.#held }, caller, request);
   }
 
   put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
@@ -87,9 +87,9 @@ export class KvApi {
   txn(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
     const { request } = txn;
     const cost = txnCost(request);
-    const isMark = cost > 0 && this.#parts.limits.autoDisarm && isCompactionMark(request);
+    const isMark = cost > 0 && this.#deps.limits.autoDisarm && isCompactionMark(request);
     if (cost > 0 && !isMark) this.#refuseWithoutRoom(cost);
-    validateTxn(request, this.#parts.limits.txnOpsMax);
+    validateTxn(request, this.#deps.limits.txnOpsMax);
     return isMark && this.#isShortOfSpace() ? this.#proposeMark(caller, txn) : this.#core.propose(caller, txn);
   }
 
@@ -100,7 +100,7 @@ export class KvApi {
   async #proposeMark(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
     for (let attempt = 1; ; attempt++) {
       const lifted: bigint[] = [];
-      for (const { memberID } of this.#parts.alarms.list(AlarmType.NOSPACE)) {
+      for (const { memberID } of this.#deps.alarms.list(AlarmType.NOSPACE)) {
         if (await this.#core.clearNoSpaceAlarm(memberID)) lifted.push(memberID);
       }
       try {
@@ -115,36 +115,36 @@ export class KvApi {
   }
 
   #isShortOfSpace(): boolean {
-    return this.#parts.alarms.isActive(AlarmType.NOSPACE);
+    return this.#deps.alarms.isActive(AlarmType.NOSPACE);
   }
 
   /** One that isReadOnlyTxn. The encoded answer in pieces. */
   readTxn(caller: Caller, request: TxnRequest): Uint8Array[] | Promise<Uint8Array[]> {
-    validateTxn(request, this.#parts.limits.txnOpsMax);
+    validateTxn(request, this.#deps.limits.txnOpsMax);
     const waiting = isSerializableTxn(request) ? undefined : this.#core.linearizable();
     return this.#reads.run('ReadonlyTxn', waiting, () =>
-      this.#parts.auth.enabled ? this.#authorizedTxn(caller, request) : this.#execute(caller, planTxn(request)),
+      this.#deps.auth.enabled ? this.#authorizedTxn(caller, request) : this.#execute(caller, planTxn(request)),
     );
   }
 
   /** With `physical` the answer comes when the old revisions are gone and that is on disk. */
   async compact(caller: Caller, compaction: Proposal<'compaction'>): Promise<CompactionResponseInit> {
-    await this.#parts.authenticator.requireAdmin(caller);
+    await this.#deps.authenticator.requireAdmin(caller);
     const response = await this.#core.propose(caller, compaction);
     if (compaction.request.physical) await this.#compactor.whenDone();
     return response;
   }
 
   async #authorizedRange(caller: Caller, request: RangeRequest): Promise<Uint8Array[]> {
-    const { authenticator } = this.#parts;
+    const { authenticator } = this.#deps;
     const { who, parts } = await authenticator.permitRange(caller, request);
-    const response = await this.#execute(caller, planRange(this.#parts, request, parts));
+    const response = await this.#execute(caller, planRange(this.#deps, request, parts));
     authenticator.checkFresh(who);
     return response;
   }
 
   async #authorizedTxn(caller: Caller, request: TxnRequest): Promise<Uint8Array[]> {
-    const { auth, authenticator, store } = this.#parts;
+    const { auth, authenticator, store } = this.#deps;
     const who = await authenticator.permit(caller, (_, user) => authorizeTxn(auth, store, user, request));
     const response = await this.#execute(caller, planTxn(request));
     authenticator.checkFresh(who);
@@ -153,10 +153,10 @@ export class KvApi {
 
   /** Returns the encoded response in segments. A read that takes several slices sees one revision throughout. */
   #execute(caller: Caller, plan: ReadPlan): Uint8Array[] | Promise<Uint8Array[]> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     switch (plan.kind) {
       case 'key': {
-        const response = this.#oneKeyAnswer;
+        const response = this.#singleKeyResponse;
         response.begin(this.#core.header(store.currentRev));
         return [response.finish(store.range(plan.request, response))];
       }
@@ -172,34 +172,34 @@ export class KvApi {
         return [encodeTxnResponse(this.#core.withHeader(readOnlyTxn(store, plan.request)))];
       case 'rangeTxn':
         return this.#large
-          .run(caller, () => new TxnAnswerJob(store, plan.request))
-          .then((result) => encodeTxnAnswer(result, this.#core.header(result.revision)));
+          .run(caller, () => new TxnResponseJob(store, plan.request))
+          .then((result) => encodeTxnResult(result, this.#core.header(result.revision)));
     }
   }
 
   async #rangeResponse(scan: Promise<ReadRange>): Promise<Uint8Array[]> {
     const { pieces, count, more, revision } = await scan;
-    return rangeAnswer(this.#core.header(revision), pieces, count, more);
+    return rangeResult(this.#core.header(revision), pieces, count, more);
   }
 
   /** Falls back to this thread if no reader thread can take the range. */
   async #scanOffThread(caller: Caller, plan: RangePlan, onBegun?: OnBegun): Promise<ReadRange> {
-    const { store, readers } = this.#parts;
+    const { store, readers } = this.#deps;
     let revision = 0;
-    const hand = (): HandedRange | undefined => {
+    const hand = (): RangeTask | undefined => {
       revision = store.currentRev;
       onBegun?.(revision);
-      return store.handRange(plan.request, plan.permitted);
+      return store.offloadRange(plan.request, plan.permitted);
     };
-    const answer = readers && (await readDistant(this.#parts, this.#large, caller, hand));
+    const answer = readers && (await readInWorker(this.#deps, this.#large, caller, hand));
     return answer === undefined ? this.#scanInSlices(caller, plan, onBegun) : { ...answer, revision };
   }
 
   async #scanInSlices(caller: Caller, { request, permitted }: RangePlan, onBegun?: OnBegun): Promise<ReadRange> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const { builder, ...read } = await this.#large.run(caller, () => {
       onBegun?.(store.currentRev);
-      return new RangeAnswerJob(new RangeResponseBuilder(), (taker) => store.rangeJob(request, taker, permitted));
+      return new RangeResponseJob(new RangeResponseBuilder(), (taker) => store.rangeJob(request, taker, permitted));
     });
     return { pieces: builder.finish(), ...read };
   }

@@ -2,15 +2,15 @@
  * Ranges whose answers take longer than a slice to read: so many at a time, connection by connection, and no more of them than
  * memory has room for. Whoever asks for little is not held up by it.
  */
-import type { AnswerJob } from '../../apply/range-answer-job.ts';
+import type { ResponseJob } from '../../apply/range-response-job.ts';
 import { contextCanceled, etcdError, type EtcdError } from '../../base/etcd-error.ts';
 import type { Job } from '../../ports/job.ts';
 import type { Caller } from '../callers/caller.ts';
-import type { HeldBytes } from '../callers/held-bytes.ts';
+import type { MemoryBudget } from '../callers/memory-budget.ts';
 import type { JobRunner } from '../job-runner.ts';
 
 /** A read whose steps somebody else does, off this thread. */
-export interface DistantRead<T> {
+export interface WorkerRead<T> {
   /** What has come of it so far. */
   readonly heldBytes: number;
   /** Resolves with whether it is over. */
@@ -35,7 +35,7 @@ interface Waiting {
 
 export class LargeReads {
   readonly #jobs: JobRunner;
-  readonly #held: HeldBytes;
+  readonly #held: MemoryBudget;
   /** Oldest first. */
   readonly #running = new Set<object>();
   /** By connection; none of the lists is empty. The first connection is the next. */
@@ -44,13 +44,13 @@ export class LargeReads {
   /** Between a job's end and the start of the one that waited for it. */
   #promised = 0;
 
-  constructor(jobs: JobRunner, held: HeldBytes) {
+  constructor(jobs: JobRunner, held: MemoryBudget) {
     this.#jobs = jobs;
     this.#held = held;
   }
 
   /** Rejects with TooManyRequests, with Canceled once nobody waits for the answer, and with what the job throws. */
-  async run<T>(caller: Caller, make: () => AnswerJob<T>): Promise<T> {
+  async run<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T> {
     if (!this.#hasPlace) {
       const short = await this.#jobs.runShort(make());
       if (short !== undefined) return short;
@@ -73,13 +73,13 @@ export class LargeReads {
    * As run, for a read that others do. `begin` is called when its turn has come; where that gives undefined, so does this. Rejects with
    * what the read rejects with.
    */
-  async runDistant<T>(caller: Caller, begin: () => DistantRead<T> | undefined): Promise<T | undefined> {
+  async runInWorker<T>(caller: Caller, begin: () => WorkerRead<T> | undefined): Promise<T | undefined> {
     if (!this.#hasPlace) {
       await this.#turn(caller);
       this.#promised--;
     }
     const report = reporter((bytes) => this.#held.otherChanged(bytes));
-    let read: DistantRead<T> | undefined;
+    let read: WorkerRead<T> | undefined;
     // Whatever becomes of it, its place is the next one's.
     try {
       read = begin();
@@ -169,10 +169,10 @@ function reporter(changed: (byBytes: number) => void): (bytes: number) => void {
 /** Reports what it holds until it is closed, and ends when its caller is gone. */
 class CountedJob<T> implements Job<T> {
   readonly #caller: Caller;
-  readonly #job: AnswerJob<T>;
+  readonly #job: ResponseJob<T>;
   readonly #report: (bytes: number) => void;
 
-  constructor(caller: Caller, job: AnswerJob<T>, changed: (byBytes: number) => void) {
+  constructor(caller: Caller, job: ResponseJob<T>, changed: (byBytes: number) => void) {
     this.#caller = caller;
     this.#job = job;
     this.#report = reporter(changed);

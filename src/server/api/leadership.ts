@@ -4,7 +4,7 @@ import type { Server } from '../core.ts';
 
 const LOOK_MS = 10;
 
-export type LeadershipParts = Pick<
+export type LeadershipDeps = Pick<
   Server,
   'core' | 'node' | 'cluster' | 'clock' | 'limits' | 'transport' | 'memberId' | 'logger'
 >;
@@ -13,8 +13,8 @@ export type LeadershipParts = Pick<
  * Resolves when `target` leads. Rejects with NotLeader, BadLeaderTransferee or Stopped, and with TimeoutLeaderTransfer once
  * Raft has given up, after an election timeout.
  */
-export async function moveLeader(parts: LeadershipParts, target: bigint): Promise<void> {
-  const { core, node, cluster, clock, limits } = parts;
+export async function moveLeader(deps: LeadershipDeps, target: bigint): Promise<void> {
+  const { core, node, cluster, clock, limits } = deps;
   if (!node.isLeader) throw etcdError('NotLeader');
   if (cluster.member(target)?.isLearner !== false) throw etcdError('BadLeaderTransferee');
   const deadlineMs = clock.monotonicMs() + limits.electionMs;
@@ -29,8 +29,8 @@ export async function moveLeader(parts: LeadershipParts, target: bigint): Promis
  * To the voter that has been heard from for longest, preferring those that have stored every committed entry: a voter with a stalled disk
  * is connected too. Whatever comes of it, this member may stop.
  */
-export async function handOver(parts: LeadershipParts): Promise<void> {
-  const { node, cluster, transport, memberId, logger } = parts;
+export async function handOver(deps: LeadershipDeps): Promise<void> {
+  const { node, cluster, transport, memberId, logger } = deps;
   if (!node.isLeader) return;
   const active = cluster
     .voters()
@@ -41,7 +41,7 @@ export async function handOver(parts: LeadershipParts): Promise<void> {
   const target = (active.find(({ id }) => (progress.get(id)?.match ?? 0) >= committed) ?? active[0])?.id;
   if (target === undefined) return;
   try {
-    await moveLeader(parts, target);
+    await moveLeader(deps, target);
     logger.info('handed the leadership over', { to: target.toString(16) });
   } catch (error) {
     logger.warn('failed to hand the leadership over', { to: target.toString(16), error: String(error) });

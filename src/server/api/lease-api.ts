@@ -33,7 +33,7 @@ export interface LeaseDetails {
   readonly keys: Uint8Array[];
 }
 
-export type LeaseApiParts = Pick<
+export type LeaseApiDeps = Pick<
   Server,
   | 'core'
   | 'applyLoop'
@@ -52,21 +52,21 @@ export type LeaseApiParts = Pick<
 
 export class LeaseApi {
   readonly #core: ServerCore;
-  readonly #parts: LeaseApiParts;
+  readonly #deps: LeaseApiDeps;
 
-  constructor(parts: LeaseApiParts) {
-    this.#core = parts.core;
-    this.#parts = parts;
+  constructor(deps: LeaseApiDeps) {
+    this.#core = deps.core;
+    this.#deps = deps;
   }
 
   async grant(caller: Caller, request: LeaseGrantRequest): Promise<LeaseGrantResponseInit> {
-    await this.#parts.authenticator.requireUser(caller);
+    await this.#deps.authenticator.requireUser(caller);
     if (!this.#core.hasRoom(LEASE_COST_BYTES)) {
       void this.#core.raiseNoSpace();
       throw etcdError('NoSpace');
     }
     if (request.TTL > TTL_SECONDS_MAX) throw etcdError('LeaseTTLTooLarge');
-    const { requestIds, lessor } = this.#parts;
+    const { requestIds, lessor } = this.#deps;
     if (lessor.size >= LEASES_MAX) throw etcdError('TooManyRequests');
     let ID = request.ID;
     while (ID === 0n || (request.ID === 0n && lessor.has(ID))) ID = requestIds.nextLeaseId();
@@ -75,7 +75,7 @@ export class LeaseApi {
 
   /** Needs WRITE on the keys that are attached. */
   async revoke(caller: Caller, request: LeaseRevokeRequest): Promise<LeaseRevokeResponseInit> {
-    await this.#parts.authenticator.requireUser(caller);
+    await this.#deps.authenticator.requireUser(caller);
     return this.#core.propose(caller, received('leaseRevoke', encodeLeaseRevokeRequest(request)));
   }
 
@@ -85,11 +85,11 @@ export class LeaseApi {
    * are attached.
    */
   keepAlive(caller: Caller, ID: bigint): LeaseKeepAliveResponseInit | Promise<LeaseKeepAliveResponseInit> {
-    return this.#parts.auth.enabled ? this.#keepAliveAs(caller, ID) : this.#keepAlive(ID);
+    return this.#deps.auth.enabled ? this.#keepAliveAs(caller, ID) : this.#keepAlive(ID);
   }
 
   async #keepAliveAs(caller: Caller, ID: bigint): Promise<LeaseKeepAliveResponseInit> {
-    const { authenticator, store } = this.#parts;
+    const { authenticator, store } = this.#deps;
     await authenticator.permit(caller, (auth, who) => {
       auth.checkUser(who);
       authorizeLeaseWrite(auth, store, who, ID);
@@ -98,7 +98,7 @@ export class LeaseApi {
   }
 
   #keepAlive(ID: bigint): LeaseKeepAliveResponseInit | Promise<LeaseKeepAliveResponseInit> {
-    const { lessor, store, clock, node } = this.#parts;
+    const { lessor, store, clock, node } = this.#deps;
     if (!node.isSoleVoter) return this.#keepAliveLater(ID);
     const renewal = lessor.renew(ID, clock.monotonicMs());
     if (renewal.status !== 'renewed') return this.#keepAliveLater(ID);
@@ -108,7 +108,7 @@ export class LeaseApi {
 
   /** Answers TTL -1 for a lease that does not exist. The caller gets its keys only with READ on all of them. */
   async timeToLive(caller: Caller, request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponseInit> {
-    const { authenticator, store } = this.#parts;
+    const { authenticator, store } = this.#deps;
     let checked = NOBODY;
     await authenticator.permit(caller, (auth, who) => {
       auth.checkUser(who);
@@ -122,7 +122,7 @@ export class LeaseApi {
   }
 
   #timeToLive(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponseInit> {
-    const { lessor, store, node, applyLoop } = this.#parts;
+    const { lessor, store, node, applyLoop } = this.#deps;
     const header = this.#core.header(store.currentRev);
     // What others were told of may be committed, and not applied here.
     const isLevel = applyLoop.appliedIndex >= node.commitIndex;
@@ -132,7 +132,7 @@ export class LeaseApi {
 
   /** For another member. Rejects with LeaseNotFound, or with an error where this member does not lead. */
   async renewAsLeader(ID: bigint): Promise<number> {
-    const { lessor, clock, limits } = this.#parts;
+    const { lessor, clock, limits } = this.#deps;
     // A lease that is known here needs nothing of what is still to be applied: large writes must not end it.
     await (limits.hasFastKeepAlive && lessor.has(ID) ? this.#core.confirmLeader() : this.#catchUp());
     for (;;) {
@@ -154,7 +154,7 @@ export class LeaseApi {
   /** For another member. undefined where the lease is not there; rejects where this member does not lead. */
   async timeToLiveAsLeader(request: LeaseTimeToLiveRequest): Promise<LeaseDetails | undefined> {
     await this.#catchUp();
-    if (!this.#parts.lessor.primary) throw etcdError('LeaderChanged');
+    if (!this.#deps.lessor.primary) throw etcdError('LeaderChanged');
     return this.#timeToLiveHere(request);
   }
 
@@ -166,7 +166,7 @@ export class LeaseApi {
 
   /** Needs READ on the keys of all of them. */
   leases(caller: Caller): LeaseLeasesResponseInit | Promise<LeaseLeasesResponseInit> {
-    const { auth, authenticator, store, lessor } = this.#parts;
+    const { auth, authenticator, store, lessor } = this.#deps;
     if (!auth.enabled) return this.#leases();
     const check = (_: unknown, who: AuthInfo): void => {
       auth.checkUser(who);
@@ -176,17 +176,17 @@ export class LeaseApi {
   }
 
   #leases(): LeaseLeasesResponseInit {
-    const { lessor, store } = this.#parts;
+    const { lessor, store } = this.#deps;
     return { header: this.#core.header(store.currentRev), leases: lessor.leases().map((ID) => ({ ID })) };
   }
 
   async #keepAliveLater(ID: bigint): Promise<LeaseKeepAliveResponseInit> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const header = this.#core.header(store.currentRev);
     try {
       const TTL = await this.#atLeader(
         () => this.renewAsLeader(ID),
-        (urls) => this.#parts.calls.renewLease(urls, ID),
+        (urls) => this.#deps.calls.renewLease(urls, ID),
       );
       return { header, ID, TTL };
     } catch (error) {
@@ -196,11 +196,11 @@ export class LeaseApi {
   }
 
   async #timeToLiveOfLeader(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponseInit> {
-    const header = this.#core.header(this.#parts.store.currentRev);
+    const header = this.#core.header(this.#deps.store.currentRev);
     try {
       const found = await this.#atLeader<LeaseDetails | undefined>(
         () => this.timeToLiveAsLeader(request),
-        (urls) => this.#parts.calls.leaseTimeToLive(urls, request),
+        (urls) => this.#deps.calls.leaseTimeToLive(urls, request),
       );
       if (found === undefined) return { header, ID: request.ID, TTL: -1 };
       const { TTL, grantedTTL, keys } = found;
@@ -213,7 +213,7 @@ export class LeaseApi {
 
   /** Only the leader knows the time. Asks whoever leads until someone answers; rejects with LeaseNotFound or Timeout. */
   async #atLeader<T>(here: () => Promise<T>, there: (urls: readonly string[]) => Promise<T>): Promise<T> {
-    const { node, cluster, lessor } = this.#parts;
+    const { node, cluster, lessor } = this.#deps;
     const deadlineMs = this.#core.requestDeadlineMs();
     for (;;) {
       try {
@@ -232,7 +232,7 @@ export class LeaseApi {
    * the lease may have ended. Rejects with LeaderChanged where this member does not lead any more by then.
    */
   async #timeToLiveHere({ ID, keys }: LeaseTimeToLiveRequest): Promise<LeaseDetails | undefined> {
-    const { lessor, store, clock, jobs } = this.#parts;
+    const { lessor, store, clock, jobs } = this.#deps;
     if (!lessor.has(ID)) return undefined;
     const attached = keys ? await jobs.run(store.leaseKeysJob(ID)) : [];
     if (!lessor.primary) throw etcdError('LeaderChanged');

@@ -15,7 +15,7 @@ import type { HashKv } from '../../mvcc/hash-kv.ts';
 import type { Gauge, Histogram } from '../../ports/metrics.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
-import { hashKv } from '../state/distant-work.ts';
+import { hashKv } from '../state/worker-job.ts';
 import type { Flusher } from '../state/flusher.ts';
 
 /** Seconds, of what succeeded. */
@@ -26,7 +26,7 @@ export interface MaintenanceMetrics {
   readonly defragInflight: Gauge;
 }
 
-export type MaintenanceApiParts = Pick<
+export type MaintenanceApiDeps = Pick<
   Server,
   | 'core'
   | 'alarms'
@@ -49,7 +49,7 @@ export type MaintenanceApiParts = Pick<
 
 export class MaintenanceApi {
   readonly #core: ServerCore;
-  readonly #parts: MaintenanceApiParts;
+  readonly #deps: MaintenanceApiDeps;
   readonly #flusher: Flusher;
   readonly #metrics: MaintenanceMetrics | undefined;
   readonly #onDefragment: (isUnderWay: boolean) => void;
@@ -59,13 +59,13 @@ export class MaintenanceApi {
 
   /** `onDefragment`: called when one begins (true), and when it is over. */
   constructor(
-    parts: MaintenanceApiParts,
+    deps: MaintenanceApiDeps,
     flusher: Flusher,
     metrics?: MaintenanceMetrics,
     onDefragment: (isUnderWay: boolean) => void = () => {},
   ) {
-    this.#core = parts.core;
-    this.#parts = parts;
+    this.#core = deps.core;
+    this.#deps = deps;
     this.#metrics = metrics;
     this.#onDefragment = onDefragment;
     this.#flusher = flusher;
@@ -73,7 +73,7 @@ export class MaintenanceApi {
 
   /** All three actions go through the log, GET too. Any user may ask; setting and clearing are for root. */
   async alarm(caller: Caller, request: AlarmRequest): Promise<AlarmResponseInit> {
-    const { authenticator } = this.#parts;
+    const { authenticator } = this.#deps;
     if (request.action === AlarmAction.GET) await authenticator.requireUser(caller);
     else await authenticator.requireAdmin(caller);
     return this.#core.propose(caller, composed<'alarm'>({ alarm: request }));
@@ -81,13 +81,13 @@ export class MaintenanceApi {
 
   /** For any user. */
   status(caller: Caller): StatusResponseInit | Promise<StatusResponseInit> {
-    const { auth, authenticator } = this.#parts;
+    const { auth, authenticator } = this.#deps;
     return auth.enabled ? authenticator.requireUser(caller).then(() => this.ownStatus()) : this.ownStatus();
   }
 
   /** For this server's own use. */
   ownStatus(): StatusResponseInit {
-    const { store, node, applyLoop, backend, limits, memberId, cluster, serverVersion } = this.#parts;
+    const { store, node, applyLoop, backend, limits, memberId, cluster, serverVersion } = this.#deps;
     const { isEnabled: enabled, targetVersion } = cluster.downgrade;
     return {
       header: this.#core.header(store.currentRev),
@@ -108,8 +108,8 @@ export class MaintenanceApi {
 
   /** For root. */
   async hash(caller: Caller): Promise<HashResponseInit> {
-    await this.#parts.authenticator.requireAdmin(caller);
-    const { store, jobs } = this.#parts;
+    await this.#deps.authenticator.requireAdmin(caller);
+    const { store, jobs } = this.#deps;
     const header = this.#core.header(store.currentRev);
     const { hash } = await this.#timed('hashDuration', () => jobs.run(store.hashJob()));
     return { header, hash };
@@ -117,16 +117,16 @@ export class MaintenanceApi {
 
   /** For root. */
   async hashKv(caller: Caller, revision: number): Promise<HashKVResponseInit> {
-    await this.#parts.authenticator.requireAdmin(caller);
-    const header = this.#core.header(this.#parts.store.currentRev);
-    const work = (): Promise<HashKv> => hashKv(this.#parts, revision);
+    await this.#deps.authenticator.requireAdmin(caller);
+    const header = this.#core.header(this.#deps.store.currentRev);
+    const work = (): Promise<HashKv> => hashKv(this.#deps, revision);
     const { hash, compactRevision, hashRevision } = await this.#timed('hashRevDuration', work);
     return { header, hash, compactRevision, hashRevision };
   }
 
   /** Rewrites the database file without its free pages. Reads and writes go on; flushes wait. For root. */
   async defragment(caller: Caller): Promise<void> {
-    await this.#parts.authenticator.requireAdmin(caller);
+    await this.#deps.authenticator.requireAdmin(caller);
     return this.rewriteDatabase();
   }
 
@@ -151,7 +151,7 @@ export class MaintenanceApi {
     histogram: 'hashDuration' | 'hashRevDuration' | 'backendDefragDuration',
     work: () => Promise<T>,
   ): Promise<T> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const startMs = clock.monotonicMs();
     const result = await work();
     this.#metrics?.[histogram].observe((clock.monotonicMs() - startMs) / 1000);
@@ -159,7 +159,7 @@ export class MaintenanceApi {
   }
 
   #defragmentNow(): Promise<void> {
-    const { backend, store, logger, clock } = this.#parts;
+    const { backend, store, logger, clock } = this.#deps;
     const startMs = clock.monotonicMs();
     const before = backend.sizeBytes();
     return new Promise((resolve, reject) => {
@@ -186,7 +186,7 @@ export class MaintenanceApi {
 
   /** In Go's text form of the messages, as clients print them. */
   #errors(): string[] {
-    const { node, alarms, disk } = this.#parts;
+    const { node, alarms, disk } = this.#deps;
     const errors = node.leader === 0n ? [etcdError('NoLeader').message] : [];
     if (disk.isStalled) errors.push(diskStalled().message);
     for (const { memberID, alarm } of alarms.list(AlarmType.NONE)) {

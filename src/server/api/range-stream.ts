@@ -1,25 +1,25 @@
 /** RangeStream: a range in chunks at one revision, so that a long answer is never whole in memory. */
 import { authorizeRange } from '../../apply/authorize.ts';
-import { rangeAnswer, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
+import { rangeResult, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { validateRange } from '../../apply/validate.ts';
 import { Code, EtcdError } from '../../base/etcd-error.ts';
-import { PieceWriter } from '../../base/piece-writer.ts';
+import { SegmentWriter } from '../../base/segment-writer.ts';
 import type { AuthInfo } from '../../auth/auth-info.ts';
 import { SortOrder, SortTarget, type RangeRequest } from '../../gen/rpc.ts';
 import type { RangeChunk } from '../../mvcc/range-stream.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
-import type { HeldBytes } from '../callers/held-bytes.ts';
-import { isLong, readDistant } from './distant-ranges.ts';
+import type { MemoryBudget } from '../callers/memory-budget.ts';
+import { isLong, readInWorker } from './worker-ranges.ts';
 import type { LargeReads } from './large-reads.ts';
 
 /** The tag of the field RangeStreamResponse.range_response. */
 const RESPONSE_TAG = 0x0a;
 
-export interface RangeStreamParts {
+export interface RangeStreamDeps {
   readonly server: Pick<Server, 'core' | 'authenticator' | 'jobs' | 'limits' | 'logger' | 'readers' | 'store'>;
   readonly large: LargeReads;
-  readonly held: HeldBytes;
+  readonly held: MemoryBudget;
 }
 
 interface Chunk extends RangeChunk {
@@ -32,22 +32,22 @@ interface Chunk extends RangeChunk {
  * header, `more` and `count`. The revision is fixed by the first chunk; compacting it meanwhile fails the stream.
  */
 export async function* rangeStream(
-  parts: RangeStreamParts,
+  deps: RangeStreamDeps,
   caller: Caller,
   request: RangeRequest,
 ): AsyncGenerator<Uint8Array[]> {
   validateRange(request);
   refuseUnsupported(request);
-  const { core, authenticator } = parts.server;
+  const { core, authenticator } = deps.server;
   if (!request.serializable) await core.linearizable();
   const who = await authenticator.permit(caller, (auth, user) => authorizeRange(auth, user, request));
   yield* request.sortTarget === SortTarget.KEY || request.countOnly
-    ? inKeyOrder(parts, caller, who, request)
-    : sorted(parts, caller, who, request);
+    ? inKeyOrder(deps, caller, who, request)
+    : sorted(deps, caller, who, request);
 }
 
 async function* inKeyOrder(
-  { server, large }: RangeStreamParts,
+  { server, large }: RangeStreamDeps,
   caller: Caller,
   who: AuthInfo,
   request: RangeRequest,
@@ -55,7 +55,7 @@ async function* inKeyOrder(
   const { core, store, jobs, authenticator, limits } = server;
   const stream = store.rangeStream(request, limits.rangeChunkBytes);
   const readElsewhere = async (): Promise<Chunk | undefined> => {
-    const read = await readDistant(server, large, caller, () => stream.hand());
+    const read = await readInWorker(server, large, caller, () => stream.hand());
     return read && { ...stream.took(read), kvs: read.pieces };
   };
   const readHere = async (): Promise<Chunk> => {
@@ -72,7 +72,7 @@ async function* inKeyOrder(
       continue;
     }
     authenticator.checkFresh(who);
-    yield messageOf(rangeAnswer(core.header(revision), kvs, count, more));
+    yield messageOf(rangeResult(core.header(revision), kvs, count, more));
     return;
   }
 }
@@ -82,7 +82,7 @@ async function* inKeyOrder(
  * message is known: etcd sorts each chunk by itself, and repeats and loses keys where there are several.
  */
 async function* sorted(
-  { server, large, held }: RangeStreamParts,
+  { server, large, held }: RangeStreamDeps,
   caller: Caller,
   who: AuthInfo,
   request: RangeRequest,
@@ -114,7 +114,7 @@ async function* sorted(
 }
 
 function messageOf(response: readonly Uint8Array[]): Uint8Array[] {
-  const message = new PieceWriter();
+  const message = new SegmentWriter();
   message.message(RESPONSE_TAG, response);
   return message.finish();
 }

@@ -3,7 +3,7 @@ import { readsSingleKeys } from '../../apply/txn-kind.ts';
 import type { KeyInterval } from '../../auth/key-interval.ts';
 import type { RangeRequest, TxnRequest } from '../../gen/rpc.ts';
 import type { Server } from '../core.ts';
-import { isLong } from './distant-ranges.ts';
+import { isLong } from './worker-ranges.ts';
 
 /**
  * - `key`: one key, read synchronously.

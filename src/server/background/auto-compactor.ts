@@ -7,23 +7,23 @@ import type { LogFields } from '../../ports/logger.ts';
 import { compactionSchedule, type AutoCompaction, type CompactionSchedule } from './compaction-schedule.ts';
 import type { Server, ServerCore } from '../core.ts';
 
-export type AutoCompactorParts = Pick<Server, 'core' | 'clock' | 'logger' | 'node' | 'store'>;
+export type AutoCompactorDeps = Pick<Server, 'core' | 'clock' | 'logger' | 'node' | 'store'>;
 
 export class AutoCompactor {
   readonly #core: ServerCore;
-  readonly #parts: AutoCompactorParts;
+  readonly #deps: AutoCompactorDeps;
   readonly #wanted: AutoCompaction;
   #cancel: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(parts: AutoCompactorParts, wanted: AutoCompaction) {
-    this.#core = parts.core;
-    this.#parts = parts;
+  constructor(deps: AutoCompactorDeps, wanted: AutoCompaction) {
+    this.#core = deps.core;
+    this.#deps = deps;
     this.#wanted = wanted;
   }
 
   start(): void {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     this.#wait(compactionSchedule(this.#wanted, clock.monotonicMs(), store.currentRev));
   }
 
@@ -35,13 +35,13 @@ export class AutoCompactor {
   /** One at a time: the next look comes an interval after this one has ended. */
   #wait(schedule: CompactionSchedule): void {
     if (this.#isStopped) return;
-    this.#cancel = this.#parts.clock.after(schedule.intervalMs, () => {
+    this.#cancel = this.#deps.clock.after(schedule.intervalMs, () => {
       void this.#look(schedule).finally(() => this.#wait(schedule));
     });
   }
 
   async #look(schedule: CompactionSchedule): Promise<void> {
-    const { clock, store, node } = this.#parts;
+    const { clock, store, node } = this.#deps;
     const target = schedule.due(clock.monotonicMs(), store.currentRev);
     if (target === undefined || !node.isLeader) return;
     if (await this.#compact(target, schedule.intervalMs)) schedule.done(clock.monotonicMs(), target);
@@ -49,7 +49,7 @@ export class AutoCompactor {
 
   /** Whether nothing is left to be done: a client may have compacted that far. */
   async #compact(revision: number, retryMs: number): Promise<boolean> {
-    const { clock, logger, node } = this.#parts;
+    const { clock, logger, node } = this.#deps;
     const { mode } = this.#wanted;
     const fields = { revision, ...this.#retention() };
     const startMs = clock.monotonicMs();

@@ -8,22 +8,22 @@ import { memberVersions } from '../peers/member-versions.ts';
 /** As etcd. */
 const PERIOD_MS = 4000;
 
-export type ClusterVersionKeeperParts = Pick<
+export type ClusterVersionMonitorDeps = Pick<
   Server,
   'core' | 'calls' | 'clock' | 'cluster' | 'logger' | 'memberId' | 'node' | 'serverVersion'
 >;
 
-export class ClusterVersionKeeper {
+export class ClusterVersionMonitor {
   readonly #core: ServerCore;
-  readonly #parts: ClusterVersionKeeperParts;
+  readonly #deps: ClusterVersionMonitorDeps;
   /** Between two looks whether a downgrade is done; 0: never. */
   readonly #downgradeCheckMs: number;
   readonly #cancels = new Set<() => void>();
   #deciding = false;
 
-  constructor(parts: ClusterVersionKeeperParts, downgradeCheckMs: number) {
-    this.#core = parts.core;
-    this.#parts = parts;
+  constructor(deps: ClusterVersionMonitorDeps, downgradeCheckMs: number) {
+    this.#core = deps.core;
+    this.#deps = deps;
     this.#downgradeCheckMs = downgradeCheckMs;
   }
 
@@ -39,13 +39,13 @@ export class ClusterVersionKeeper {
 
   /** Sets the version now if it has to change. */
   async decide(): Promise<void> {
-    const { node, cluster, logger } = this.#parts;
+    const { node, cluster, logger } = this.#deps;
     if (!node.isLeader || this.#deciding) return;
     this.#deciding = true;
     // What the members say now must not be set by a later leader, after what that one has set.
     const { term } = node;
     try {
-      const versions = await memberVersions(this.#parts);
+      const versions = await memberVersions(this.#deps);
       const current = cluster.version;
       const ver = nextClusterVersion(current, lowestOf(versions), cluster.downgrade);
       if (ver === undefined || !node.isLeader) return;
@@ -63,10 +63,10 @@ export class ClusterVersionKeeper {
    * that holds the cluster there: it stays until it is cancelled, or a member joins that has only that version.
    */
   async #endDowngrade(): Promise<void> {
-    const { node, cluster, logger } = this.#parts;
+    const { node, cluster, logger } = this.#deps;
     const { isEnabled, targetVersion } = cluster.downgrade;
     if (!node.isLeader || !isEnabled) return;
-    const versions = await memberVersions(this.#parts);
+    const versions = await memberVersions(this.#deps);
     if (!isReached(targetVersion, versions) || wouldRise(targetVersion, versions)) return;
     try {
       await setDowngrade(this.#core, { enabled: false, ver: '' });
@@ -77,7 +77,7 @@ export class ClusterVersionKeeper {
   }
 
   #every(periodMs: number, act: () => Promise<void>): void {
-    const cancel = this.#parts.clock.after(periodMs, () => {
+    const cancel = this.#deps.clock.after(periodMs, () => {
       this.#cancels.delete(cancel);
       this.#every(periodMs, act);
       void act();

@@ -6,7 +6,7 @@ import { composed } from '../../apply/proposal.ts';
 import { AlarmType } from '../../gen/rpc.ts';
 import type { HashKv } from '../../mvcc/hash-kv.ts';
 import type { Server, ServerCore } from '../core.ts';
-import { hashKv } from '../state/distant-work.ts';
+import { hashKv } from '../state/worker-job.ts';
 import { compactionVerdict, differing, suspectOf, type PeerHash } from './corruption-rules.ts';
 
 export interface CorruptionCheckerOptions {
@@ -16,7 +16,7 @@ export interface CorruptionCheckerOptions {
   readonly compactionPeriodMs: number;
 }
 
-export type CorruptionCheckerParts = Pick<
+export type CorruptionCheckerDeps = Pick<
   Server,
   | 'core'
   | 'alarms'
@@ -34,16 +34,16 @@ export type CorruptionCheckerParts = Pick<
 
 export class CorruptionChecker {
   readonly #core: ServerCore;
-  readonly #parts: CorruptionCheckerParts;
+  readonly #deps: CorruptionCheckerDeps;
   readonly #options: CorruptionCheckerOptions;
   readonly #cancels = new Set<() => void>();
   #isStopped = false;
   /** Compactions up to this revision were found equal on all members. */
   #compactionsCheckedRev = 0;
 
-  constructor(parts: CorruptionCheckerParts, options: CorruptionCheckerOptions) {
-    this.#core = parts.core;
-    this.#parts = parts;
+  constructor(deps: CorruptionCheckerDeps, options: CorruptionCheckerOptions) {
+    this.#core = deps.core;
+    this.#deps = deps;
     this.#options = options;
   }
 
@@ -52,7 +52,7 @@ export class CorruptionChecker {
    * nothing. Rejects when one has other data.
    */
   async initialCheck(): Promise<void> {
-    const { memberId, logger, limits } = this.#parts;
+    const { memberId, logger, limits } = this.#deps;
     const own = await this.#hash();
     const peers = await this.#askPeers(own.hashRevision, limits.requestMs);
     const different = differing(own, peers);
@@ -79,7 +79,7 @@ export class CorruptionChecker {
 
   /** Compares all data at the current revision. */
   async check(): Promise<void> {
-    const { node, memberId, logger } = this.#parts;
+    const { node, memberId, logger } = this.#deps;
     if (!node.isLeader) return;
     const before = await this.#hash();
     const peers = await this.#askPeers(before.hashRevision);
@@ -93,7 +93,7 @@ export class CorruptionChecker {
 
   /** Compares what compactions hashed, from the newest one that was not found equal yet. */
   async checkCompactions(): Promise<void> {
-    const { node, store, memberId, logger } = this.#parts;
+    const { node, store, memberId, logger } = this.#deps;
     if (!node.isLeader) return;
     let checked = 0;
     const unchecked = store.compactionHashes.filter(({ hashRevision }) => hashRevision > this.#compactionsCheckedRev);
@@ -116,7 +116,7 @@ export class CorruptionChecker {
   /** One at a time: however long it takes, the next begins `periodMs` after it has ended. */
   #every(periodMs: number, check: () => Promise<void>): void {
     if (this.#isStopped) return;
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     const cancel = clock.after(periodMs, () => {
       this.#cancels.delete(cancel);
       check()
@@ -127,11 +127,11 @@ export class CorruptionChecker {
   }
 
   #hash(): Promise<HashKv> {
-    return hashKv(this.#parts, 0);
+    return hashKv(this.#deps, 0);
   }
 
   async #askPeers(revision: number, timeoutMs = Infinity): Promise<PeerHash[]> {
-    const { cluster, memberId, calls, logger } = this.#parts;
+    const { cluster, memberId, calls, logger } = this.#deps;
     const others = cluster.members().filter(({ id }) => id !== memberId);
     return Promise.all(
       others.map(async ({ id, peerURLs }) => {
@@ -148,7 +148,7 @@ export class CorruptionChecker {
 
   #within<T>(timeoutMs: number, work: Promise<T>): Promise<T> {
     if (timeoutMs === Infinity) return work;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const cancel = clock.after(timeoutMs, () => reject(new Error(`no answer within ${timeoutMs} ms`)));
       work.then(resolve, reject).finally(cancel);
@@ -157,7 +157,7 @@ export class CorruptionChecker {
 
   /** Raises the CORRUPT alarm of a member, unless it is raised. */
   async #accuse(id: bigint, revision: number): Promise<void> {
-    const { alarms, logger } = this.#parts;
+    const { alarms, logger } = this.#deps;
     if (alarms.list(AlarmType.CORRUPT).some(({ memberID }) => memberID === id)) return;
     logger.error('the data of members differ', { corrupt: id === 0n ? 'unknown' : hex(id), revision });
     await this.#core.proposeInternal(composed({ alarm: { action: 1, memberID: id, alarm: AlarmType.CORRUPT } }));

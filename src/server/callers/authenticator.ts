@@ -8,7 +8,7 @@ import type { RangeRequest } from '../../gen/rpc.ts';
 import { SELF, type Caller } from './caller.ts';
 import type { Identity, TokenProvider } from './token-provider.ts';
 
-export interface AuthenticatorParts {
+export interface AuthenticatorDeps {
   readonly store: AuthStore;
   readonly tokens: TokenProvider;
   /** Whether the common name of a verified certificate is a user's name (client-cert-auth). */
@@ -26,19 +26,19 @@ export interface PermittedRange {
 }
 
 export class Authenticator {
-  readonly #parts: AuthenticatorParts;
+  readonly #deps: AuthenticatorDeps;
 
-  constructor(parts: AuthenticatorParts) {
-    this.#parts = parts;
+  constructor(deps: AuthenticatorDeps) {
+    this.#deps = deps;
   }
 
   get enabled(): boolean {
-    return this.#parts.store.enabled;
+    return this.#deps.store.enabled;
   }
 
   /** NOBODY without credentials, and while auth is off. Throws (or rejects with) InvalidAuthToken. A token wins over a certificate. */
   identify(caller: Caller): AuthInfo | Promise<AuthInfo> {
-    const { store, tokens, certificateNames } = this.#parts;
+    const { store, tokens, certificateNames } = this.#deps;
     if (!store.enabled) return NOBODY;
     if (caller === SELF) return this.self();
     const { token, commonName } = caller;
@@ -52,13 +52,13 @@ export class Authenticator {
 
   /** For entries that this server makes itself. */
   self(): AuthInfo {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     return store.enabled ? { username: ROOT, revision: store.revision } : NOBODY;
   }
 
   /** Rejects with InvalidAuthToken, and with what `check` throws of the caller. */
   async permit(caller: Caller, check: (store: AuthStore, who: AuthInfo) => void): Promise<AuthInfo> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     if (!store.enabled) return NOBODY;
     const who = await this.identify(caller);
     check(store, who);
@@ -77,7 +77,7 @@ export class Authenticator {
   async permitRange(caller: Caller, request: RangeRequest): Promise<PermittedRange> {
     let parts: PermittedRange['parts'];
     const who = await this.permit(caller, (store, user) => {
-      if (this.#parts.partialRanges) parts = store.readableParts(user, request.key, request.rangeEnd);
+      if (this.#deps.partialRanges) parts = store.readableParts(user, request.key, request.rangeEnd);
       else authorizeRange(store, user, request);
     });
     return { who, parts };
@@ -85,7 +85,7 @@ export class Authenticator {
 
   /** As requireAdmin, but lets those make snapshots, too, who have the role for it. */
   async requireSnapshots(caller: Caller): Promise<void> {
-    if (this.enabled) await this.permit(caller, (store, who) => store.checkAdmin(who, this.#parts.snapshotRole));
+    if (this.enabled) await this.permit(caller, (store, who) => store.checkAdmin(who, this.#deps.snapshotRole));
   }
 
   /** Rejects with UserEmpty or InvalidAuthToken. */
@@ -95,7 +95,7 @@ export class Authenticator {
 
   /** After a read: what allowed it must not have changed meanwhile. Throws AuthOldRevision. */
   checkFresh(who: AuthInfo): void {
-    if (who.revision !== 0 && who.revision !== this.#parts.store.revision) throw etcdError('AuthOldRevision');
+    if (who.revision !== 0 && who.revision !== this.#deps.store.revision) throw etcdError('AuthOldRevision');
   }
 }
 

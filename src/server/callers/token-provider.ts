@@ -15,7 +15,7 @@ export interface TokenProvider {
 
 export type Identity = AuthInfo | undefined;
 
-export interface SimpleTokenParts {
+export interface SimpleTokenDeps {
   readonly tokens: SimpleTokens;
   readonly monotonicMs: () => number;
   /** Letters that nobody can guess. */
@@ -31,15 +31,15 @@ export interface SimpleTokenParts {
 const WAITING_MAX = 4096;
 
 export class SimpleTokenProvider implements TokenProvider {
-  readonly #parts: SimpleTokenParts;
+  readonly #deps: SimpleTokenDeps;
   #waiting = 0;
 
-  constructor(parts: SimpleTokenParts) {
-    this.#parts = parts;
+  constructor(deps: SimpleTokenDeps) {
+    this.#deps = deps;
   }
 
   newPrefix(): string {
-    return this.#parts.newPrefix();
+    return this.#deps.newPrefix();
   }
 
   issue(_username: string, _authRevision: number, logged: string): string {
@@ -49,18 +49,18 @@ export class SimpleTokenProvider implements TokenProvider {
   identify(token: string, authRevision: number, caller: Caller): Identity | Promise<Identity> {
     const index = indexOfToken(token);
     if (index === undefined) return undefined;
-    if (index <= this.#parts.appliedIndex()) return this.#known(token, authRevision);
+    if (index <= this.#deps.appliedIndex()) return this.#known(token, authRevision);
     return this.#waiting < WAITING_MAX ? this.#whenApplied(index, token, authRevision, caller) : undefined;
   }
 
   #known(token: string, revision: number): Identity {
-    const username = this.#parts.tokens.use(token, this.#parts.monotonicMs());
+    const username = this.#deps.tokens.use(token, this.#deps.monotonicMs());
     return username === undefined ? undefined : { username, revision };
   }
 
   /** The login may have been answered by a member that is ahead of this one. */
   async #whenApplied(index: number, token: string, authRevision: number, caller: Caller): Promise<Identity> {
-    const { appliedIndex, pause, monotonicMs, waitMs } = this.#parts;
+    const { appliedIndex, pause, monotonicMs, waitMs } = this.#deps;
     const untilMs = monotonicMs() + waitMs;
     this.#waiting++;
     try {

@@ -7,13 +7,13 @@
  */
 import { MessageType, type Message } from '../../gen/raftpb.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { moveLeader, type LeadershipParts } from '../api/leadership.ts';
+import { moveLeader, type LeadershipDeps } from '../api/leadership.ts';
 import type { Server } from '../core.ts';
 
 /** Between two checks for a voter that can take over. */
 const POLL_MS = 50;
 
-export interface StallFailoverDeps extends LeadershipParts, Pick<Server, 'disk' | 'proposals'> {
+export interface StallFailoverDeps extends LeadershipDeps, Pick<Server, 'disk' | 'proposals'> {
   readonly raft: Raft;
   /** Whether applying waits for a database commit. */
   readonly isApplyBlocked: () => boolean;

@@ -25,7 +25,7 @@ const FUTILE_MAX = 5;
 /** So long after it has caught up, or after it was heard of last, a member is like any other. */
 const CARE_MS = 60_000;
 
-export interface LogFeedParts {
+export interface LogFeedDeps {
   readonly node: RaftNode;
   readonly log: DurableLog;
   readonly transport: PeerTransport;
@@ -49,17 +49,17 @@ interface Fed {
 }
 
 export class LogFeed {
-  readonly #parts: LogFeedParts;
+  readonly #deps: LogFeedDeps;
   readonly #members = new Map<bigint, Fed>();
   #cancelLook: (() => void) | undefined;
 
-  constructor(parts: LogFeedParts) {
-    this.#parts = parts;
+  constructor(deps: LogFeedDeps) {
+    this.#deps = deps;
   }
 
   /** A snapshot of this place in the log is on its way to `id`: what follows it is kept. */
   begin(id: bigint, has: LogPosition): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#members.set(id, { has, isTaken: false, isFed: false, futile: 0, careMs: clock.monotonicMs() });
     this.#hold();
     this.#cancelLook ??= clock.after(RELEASE_LOOK_MS, () => this.#look());
@@ -75,7 +75,7 @@ export class LogFeed {
 
   /** Raft has nothing in memory that `id` could go on with. False where the disk does not help either: it needs a snapshot. */
   feed(id: bigint): boolean {
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     const member = this.#members.get(id);
     if (member?.isTaken !== true || !node.isLeader) return false;
     // When that ends, it tells Raft to ask again.
@@ -101,7 +101,7 @@ export class LogFeed {
    * Raft probes it once it is heard of, and finds what it needs now.
    */
   async #run(id: bigint, member: Fed): Promise<void> {
-    const { logger, node } = this.#parts;
+    const { logger, node } = this.#deps;
     const { term } = node;
     const fields = { id: id.toString(16), from: member.has.index };
     const match = this.#progressOf(id)?.match ?? 0;
@@ -123,7 +123,7 @@ export class LogFeed {
 
   /** Sends what follows `member.has`, until Raft can go on or the answers are not those to what was sent. */
   async #send(id: bigint, member: Fed, isWanted: () => boolean): Promise<void> {
-    const { node, log, clock } = this.#parts;
+    const { node, log, clock } = this.#deps;
     const reader = log.read(member.has.index);
     /** Where each message ends that is not answered. */
     const unanswered: LogPosition[] = [];
@@ -158,11 +158,11 @@ export class LogFeed {
 
   /** Whether a member has everything that is not in memory. */
   #hasAll({ match }: ProgressStatus): boolean {
-    return match + 1 >= this.#parts.node.firstIndex;
+    return match + 1 >= this.#deps.node.firstIndex;
   }
 
   #sendEntries(id: bigint, previous: LogPosition, entries: Entry[]): void {
-    const { node, memberId, transport } = this.#parts;
+    const { node, memberId, transport } = this.#deps;
     const message = newMessage(MessageType.MsgApp, id);
     message.from = memberId;
     message.term = node.term;
@@ -175,7 +175,7 @@ export class LogFeed {
 
   /** Lets go of what every member has by now. */
   #look(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#cancelLook = undefined;
     const nowMs = clock.monotonicMs();
     for (const [id, member] of this.#members) {
@@ -190,7 +190,7 @@ export class LogFeed {
 
   /** Whether Raft sends it from memory what it lacks. */
   #isUp(member: Fed, { state, match }: ProgressStatus): boolean {
-    const term = this.#parts.node.termAt(match);
+    const term = this.#deps.node.termAt(match);
     if (state !== 'replicate' || term === undefined) return false;
     member.has = { index: match, term };
     return true;
@@ -203,11 +203,11 @@ export class LogFeed {
 
   #hold(): void {
     const indexes = [...this.#members.values()].map(({ has }) => has.index);
-    this.#parts.log.hold(indexes.length === 0 ? undefined : Math.min(...indexes));
+    this.#deps.log.hold(indexes.length === 0 ? undefined : Math.min(...indexes));
   }
 
   #progressOf(id: bigint): ProgressStatus | undefined {
-    return this.#parts.node.status().progress.get(id);
+    return this.#deps.node.status().progress.get(id);
   }
 }
 

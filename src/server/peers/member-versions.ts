@@ -2,7 +2,7 @@
 import { type MemberVersion, standsFor } from '../../membership/versions.ts';
 import type { Server } from '../core.ts';
 
-export type MemberVersionsParts = Pick<Server, 'calls' | 'cluster' | 'memberId' | 'serverVersion'>;
+export type MemberVersionsDeps = Pick<Server, 'calls' | 'cluster' | 'memberId' | 'serverVersion'>;
 
 /** This member's. */
 export function ownVersion({ serverVersion, cluster }: Pick<Server, 'cluster' | 'serverVersion'>): MemberVersion {
@@ -10,9 +10,9 @@ export function ownVersion({ serverVersion, cluster }: Pick<Server, 'cluster' | 
 }
 
 /** Every member's, this one's first; undefined where one does not answer. */
-export async function memberVersions(parts: MemberVersionsParts): Promise<(MemberVersion | undefined)[]> {
-  const { cluster, memberId, calls } = parts;
+export async function memberVersions(deps: MemberVersionsDeps): Promise<(MemberVersion | undefined)[]> {
+  const { cluster, memberId, calls } = deps;
   const others = cluster.members().filter(({ id }) => id !== memberId);
   const answers = others.map(({ peerURLs }) => calls.versions(peerURLs).catch(() => undefined));
-  return [ownVersion(parts), ...(await Promise.all(answers))];
+  return [ownVersion(deps), ...(await Promise.all(answers))];
 }

@@ -13,8 +13,8 @@ import { storageVersionOf } from '../../membership/versions.ts';
 import { ownVersion } from './member-versions.ts';
 import type { ClusterApi } from '../api/cluster-api.ts';
 import type { Server } from '../core.ts';
-import { hashKv } from '../state/distant-work.ts';
-import type { FirstContact } from './first-contact.ts';
+import { hashKv } from '../state/worker-job.ts';
+import type { PeerAdmission } from './peer-admission.ts';
 import type { HistoryGuard } from './history-guard.ts';
 import type { LeaseApi } from '../api/lease-api.ts';
 import type { MemberProgress, PeerHandler, PeerVersions } from './peer-transport.ts';
@@ -29,7 +29,7 @@ export interface StoredSnapshot {
   discard(): void;
 }
 
-export interface PeerServiceParts {
+export interface PeerServiceDeps {
   readonly server: Pick<
     Server,
     | 'applyLoop'
@@ -47,7 +47,7 @@ export interface PeerServiceParts {
     | 'store'
   >;
   /** Looks at members before they are listened to, where that is necessary. */
-  readonly firstContact?: FirstContact | undefined;
+  readonly peerAdmission?: PeerAdmission | undefined;
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
   /** Called with the sender of each Raft message that the guard admits. */
   readonly onMessage: (from: bigint) => void;
@@ -68,48 +68,48 @@ export interface PeerServiceParts {
 }
 
 export class PeerService implements PeerHandler {
-  readonly #parts: PeerServiceParts;
+  readonly #deps: PeerServiceDeps;
   #isReceiving = false;
 
-  constructor(parts: PeerServiceParts) {
-    this.#parts = parts;
+  constructor(deps: PeerServiceDeps) {
+    this.#deps = deps;
   }
 
   process(message: Message): void {
     // A snapshot comes with its database, or is of no use.
     if (message.type === MessageType.MsgSnap) return;
-    const { server, firstContact, historyGuard, onMessage } = this.#parts;
+    const { server, peerAdmission, historyGuard, onMessage } = this.#deps;
     if (!historyGuard.admits(message)) return;
     onMessage(message.from);
-    if (firstContact === undefined) server.node.step(message);
-    else firstContact.take(message);
+    if (peerAdmission === undefined) server.node.step(message);
+    else peerAdmission.take(message);
   }
 
   isRemoved(id: bigint): boolean {
-    return this.#parts.server.cluster.isRemoved(id);
+    return this.#deps.server.cluster.isRemoved(id);
   }
 
   reportUnreachable(id: bigint): void {
-    this.#parts.server.node.reportUnreachable(id);
+    this.#deps.server.node.reportUnreachable(id);
   }
 
   reportGone(id: bigint): void {
-    this.#parts.server.node.reportGone(id);
+    this.#deps.server.node.reportGone(id);
   }
 
   reportUnknownPeer(id: bigint): void {
-    this.#parts.historyGuard.dialedBy(id);
+    this.#deps.historyGuard.dialedBy(id);
   }
 
   reportSnapshot(id: bigint, ok: boolean): void {
-    this.#parts.server.node.reportSnapshot(id, ok);
+    this.#deps.server.node.reportSnapshot(id, ok);
   }
 
   async receiveSnapshot(message: Message, database: AsyncIterable<Uint8Array>, isImage = false): Promise<void> {
-    const { node, memberId } = this.#parts.server;
+    const { node, memberId } = this.#deps.server;
     const metadata = message.snapshot?.metadata;
     if (metadata?.confState === undefined) throw new Error('the snapshot says nothing of the members');
-    if (!this.#parts.historyGuard.admits(message)) throw new Error('the sender may have a conflicting history');
+    if (!this.#deps.historyGuard.admits(message)) throw new Error('the sender may have a conflicting history');
     this.#checkTerm(message);
     if (node.holds(metadata.index, metadata.term)) {
       // Raft tells the leader so.
@@ -122,9 +122,9 @@ export class PeerService implements PeerHandler {
     if (this.#isReceiving) throw new Error('another snapshot is being received');
     this.#isReceiving = true;
     try {
-      if ((await this.#parts.firstContact?.admits(message.from)) === false)
+      if ((await this.#deps.peerAdmission?.admits(message.from)) === false)
         throw new Error('it may be of another cluster');
-      const store = (): Promise<StoredSnapshot> => this.#parts.storeSnapshot(metadata, database, isImage);
+      const store = (): Promise<StoredSnapshot> => this.#deps.storeSnapshot(metadata, database, isImage);
       await this.#take(message, metadata, store);
     } finally {
       this.#isReceiving = false;
@@ -136,7 +136,7 @@ export class PeerService implements PeerHandler {
    * that is refused.
    */
   async #take(message: Message, metadata: SnapshotMetadata, store: () => Promise<StoredSnapshot>): Promise<void> {
-    const { server, onSnapshotTaken } = this.#parts;
+    const { server, onSnapshotTaken } = this.#deps;
     const { node, logger } = server;
     const { index, term } = metadata;
     const stored = await store();
@@ -154,57 +154,57 @@ export class PeerService implements PeerHandler {
   }
 
   #checkTerm({ term }: Message): void {
-    if (!this.#parts.server.node.mayFollow(term)) throw new Error('the snapshot is of a former leader');
+    if (!this.#deps.server.node.mayFollow(term)) throw new Error('the snapshot is of a former leader');
   }
 
   removedFromCluster(): void {
-    this.#parts.onRemoved();
+    this.#deps.onRemoved();
   }
 
   members(): readonly Member[] {
-    return this.#parts.server.cluster.members();
+    return this.#deps.server.cluster.members();
   }
 
   progress(): MemberProgress {
-    const { node, applyLoop } = this.#parts.server;
+    const { node, applyLoop } = this.#deps.server;
     return { ...node.logEnd, appliedIndex: applyLoop.appliedIndex };
   }
 
   versions(): PeerVersions {
-    const { cluster } = this.#parts.server;
+    const { cluster } = this.#deps.server;
     return {
-      ...ownVersion(this.#parts.server),
+      ...ownVersion(this.#deps.server),
       cluster: cluster.version,
       storage: storageVersionOf(cluster.version),
-      imageForm: this.#parts.imageForm,
+      imageForm: this.#deps.imageForm,
     };
   }
 
   async promoteMember(id: bigint, authorization: string | undefined): Promise<readonly Member[]> {
     const caller = { token: authorization, commonName: undefined, cancelled: false };
-    await this.#parts.server.authenticator.requireAdmin(caller);
-    await this.#parts.cluster.promoteAsLeader(id);
+    await this.#deps.server.authenticator.requireAdmin(caller);
+    await this.#deps.cluster.promoteAsLeader(id);
     return this.members();
   }
 
   async hashKv(revision: number): Promise<HashKVResponse> {
-    const { store, clusterId, memberId, node } = this.#parts.server;
+    const { store, clusterId, memberId, node } = this.#deps.server;
     const currentRev = store.currentRev;
-    const { hash, compactRevision, hashRevision } = await hashKv(this.#parts.server, revision);
+    const { hash, compactRevision, hashRevision } = await hashKv(this.#deps.server, revision);
     const header = { clusterId, memberId, revision: currentRev, raftTerm: node.term };
     return { header, hash, compactRevision, hashRevision };
   }
 
   async renewLease({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> {
-    const ttl = await this.#parts.leases.renewAsLeader(ID);
-    const { clusterId, memberId, node, store } = this.#parts.server;
+    const ttl = await this.#deps.leases.renewAsLeader(ID);
+    const { clusterId, memberId, node, store } = this.#deps.server;
     const header = { clusterId, memberId, revision: store.currentRev, raftTerm: node.term };
     return { header, ID, TTL: ttl };
   }
 
   async leaseTimeToLive(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
-    const { clusterId, memberId, node, store } = this.#parts.server;
-    const found = await this.#parts.leases.timeToLiveAsLeader(request);
+    const { clusterId, memberId, node, store } = this.#deps.server;
+    const found = await this.#deps.leases.timeToLiveAsLeader(request);
     if (found === undefined) throw etcdError('LeaseNotFound');
     const header = { clusterId, memberId, revision: store.currentRev, raftTerm: node.term };
     return { header, ID: request.ID, TTL: found.TTL, grantedTTL: found.grantedTTL, keys: found.keys };
@@ -216,7 +216,7 @@ export class PeerService implements PeerHandler {
    * the one who asks may be the one who is needed for it: then what is applied here has to do.
    */
   async isDowngradeEnabled(): Promise<boolean> {
-    const { core, clock, cluster } = this.#parts.server;
+    const { core, clock, cluster } = this.#deps.server;
     await new Promise<void>((resolve) => {
       const cancel = clock.after(QUORUM_PATIENCE_MS, resolve);
       Promise.resolve(core.linearizable())

@@ -12,7 +12,7 @@ import type { LogFeed } from './log-feed.ts';
 import type { PeerCalls, PeerTransport } from './peer-transport.ts';
 import type { DatabaseImage, DatabaseSnapshot, ImageSource, SnapshotSource } from '../state/snapshot-source.ts';
 
-export interface SnapshotDispatchParts {
+export interface SnapshotDispatchDeps {
   readonly snapshots: SnapshotSource;
   readonly images: ImageSource;
   /** Position and members of what is applied now. */
@@ -35,11 +35,11 @@ interface Made {
 }
 
 export class SnapshotDispatch {
-  readonly #parts: SnapshotDispatchParts;
+  readonly #deps: SnapshotDispatchDeps;
   #isStopped = false;
 
-  constructor(parts: SnapshotDispatchParts) {
-    this.#parts = parts;
+  constructor(deps: SnapshotDispatchDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -47,19 +47,19 @@ export class SnapshotDispatch {
    * when nothing is under way.
    */
   send(message: Message): void {
-    this.#parts.clock.soon(() => {
-      if (!this.#isStopped && !this.#parts.feed.feed(message.to)) void this.#send(message);
+    this.#deps.clock.soon(() => {
+      if (!this.#isStopped && !this.#deps.feed.feed(message.to)) void this.#send(message);
     });
   }
 
   /** Nobody reads the database any more when it returns. */
   stop(): void {
     this.#isStopped = true;
-    this.#parts.images.stop();
+    this.#deps.images.stop();
   }
 
   async #send(message: Message): Promise<void> {
-    const { transport, logger, feed, failed } = this.#parts;
+    const { transport, logger, feed, failed } = this.#deps;
     const { to } = message;
     try {
       const image = await this.#makeImage(to);
@@ -81,7 +81,7 @@ export class SnapshotDispatch {
 
   /** undefined where the member would not take it, or the copy is the better way. */
   async #makeImage(to: bigint): Promise<Made | undefined> {
-    const { images, cluster, calls, feed } = this.#parts;
+    const { images, cluster, calls, feed } = this.#deps;
     const urls = cluster.member(to)?.peerURLs ?? [];
     const versions = await calls.versions(urls).catch(() => undefined);
     if (this.#isStopped || versions?.imageForm !== images.form) return undefined;
@@ -92,9 +92,9 @@ export class SnapshotDispatch {
   }
 
   async #makeCopy(to: bigint): Promise<Made> {
-    const { snapshots, cluster, feed } = this.#parts;
+    const { snapshots, cluster, feed } = this.#deps;
     // All three are of the moment before the pause.
-    const metadata = this.#parts.metadata();
+    const metadata = this.#deps.metadata();
     const data = encodeLegacyStore(cluster);
     feed.begin(to, metadata);
     return { snapshot: { data, metadata }, database: await snapshots.open(), isImage: false };

@@ -5,7 +5,7 @@ import { clusterId, memberId, type Sha1 } from '../../membership/ids.ts';
 import { encodeMember, type Member } from '../../membership/member.ts';
 
 /** The term of the entries that a cluster begins with: those of later terms are some leader's. */
-export const FOUNDING_TERM = 1;
+export const BOOTSTRAP_TERM = 1;
 
 /** One `name=url,url` group of --initial-cluster. */
 export interface InitialMember {
@@ -37,7 +37,7 @@ export function bootstrap(
   if (self === undefined) throw new Error(`member ${selfName} is not in the initial cluster`);
   const entries = members.map((member, at) => ({
     type: EntryType.EntryConfChange,
-    term: FOUNDING_TERM,
+    term: BOOTSTRAP_TERM,
     index: at + 1,
     data: encodeConfChange({
       id: 0n,
@@ -54,7 +54,7 @@ export function bootstrap(
     members,
     self,
     entries,
-    hardState: { term: FOUNDING_TERM, vote: 0n, commit: entries.length },
+    hardState: { term: BOOTSTRAP_TERM, vote: 0n, commit: entries.length },
   };
 }
 

@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 
-export interface MembershipParts {
+export interface MembershipDeps {
   readonly memberId: bigint;
   readonly cluster: Cluster;
   readonly learnersMax: number;
@@ -31,19 +31,19 @@ const LEAVE_LOOK_MS = 1000;
 const FAREWELL_MS = 1000;
 
 export class Membership {
-  readonly #parts: MembershipParts;
+  readonly #deps: MembershipDeps;
   #confState: ConfState;
   #cancelLeaving: (() => void) | undefined;
   /** Others know that this member was removed. */
   #isRemovalKnown = false;
 
-  constructor(parts: MembershipParts) {
-    this.#parts = parts;
-    this.#confState = parts.initial;
+  constructor(deps: MembershipDeps) {
+    this.#deps = deps;
+    this.#confState = deps.initial;
     // The flags may be older than what the cluster was told since.
-    const self = parts.cluster.member(parts.memberId);
-    if (self !== undefined) parts.transport.updateSelf(self.peerURLs);
-    for (const member of [...parts.contacts, ...parts.cluster.members()]) this.#addPeer(member);
+    const self = deps.cluster.member(deps.memberId);
+    if (self !== undefined) deps.transport.updateSelf(self.peerURLs);
+    for (const member of [...deps.contacts, ...deps.cluster.members()]) this.#addPeer(member);
   }
 
   /** Who votes after the last entry that was applied. */
@@ -58,7 +58,7 @@ export class Membership {
 
   /** The cluster was replaced by its state at a snapshot. */
   restart(confState: ConfState): void {
-    const { cluster, transport, memberId } = this.#parts;
+    const { cluster, transport, memberId } = this.#deps;
     this.#confState = confState;
     const self = cluster.member(memberId);
     if (self !== undefined) transport.updateSelf(self.peerURLs);
@@ -68,7 +68,7 @@ export class Membership {
 
   /** Returns why the change is refused; then it changes nothing, on any member. */
   apply(conf: ConfChange): EtcdError | undefined {
-    const { cluster, learnersMax, applyToRaft } = this.#parts;
+    const { cluster, learnersMax, applyToRaft } = this.#deps;
     const change = changeOf(conf);
     try {
       cluster.checkChange(change, learnersMax);
@@ -95,13 +95,13 @@ export class Membership {
 
   #leaveWhenPossible(): void {
     if (this.#cancelLeaving !== undefined) return;
-    const { clock, logger, leaveMs } = this.#parts;
+    const { clock, logger, leaveMs } = this.#deps;
     logger.warn('this member was removed from the cluster');
     this.#awaitLeaving(clock.monotonicMs() + leaveMs);
   }
 
   #awaitLeaving(untilMs: number): void {
-    const { clock, onRemoved } = this.#parts;
+    const { clock, onRemoved } = this.#deps;
     this.#cancelLeaving = clock.after(LEAVE_LOOK_MS, () => {
       if (this.#isNeeded && clock.monotonicMs() < untilMs) this.#awaitLeaving(untilMs);
       else onRemoved();
@@ -113,12 +113,12 @@ export class Membership {
    * member's vote the other one of two could not be elected any more.
    */
   get #isNeeded(): boolean {
-    const { isLeader, knowsLeader } = this.#parts;
+    const { isLeader, knowsLeader } = this.#deps;
     return isLeader() || !(knowsLeader() || this.#isRemovalKnown);
   }
 
   #carryOut({ kind, member }: MemberChange): void {
-    const { cluster, transport, memberId, clock, logger } = this.#parts;
+    const { cluster, transport, memberId, clock, logger } = this.#deps;
     const id = member.id.toString(16);
     switch (kind) {
       case 'add':
@@ -145,7 +145,7 @@ export class Membership {
   }
 
   #addPeer({ id, peerURLs }: Member): void {
-    const { transport, memberId } = this.#parts;
+    const { transport, memberId } = this.#deps;
     if (id !== memberId) transport.addPeer(id, peerURLs);
   }
 }

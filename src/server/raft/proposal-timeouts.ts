@@ -4,7 +4,7 @@ import type { Cluster } from '../../membership/cluster.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { RaftNode } from './raft-node.ts';
 
-export interface ProposalTimeoutsParts {
+export interface ProposalTimeoutsDeps {
   readonly memberId: bigint;
   readonly electionMs: number;
   readonly cluster: Cluster;
@@ -13,15 +13,15 @@ export interface ProposalTimeoutsParts {
 }
 
 export class ProposalTimeouts {
-  readonly #parts: ProposalTimeoutsParts;
+  readonly #deps: ProposalTimeoutsDeps;
 
-  constructor(parts: ProposalTimeoutsParts) {
-    this.#parts = parts;
+  constructor(deps: ProposalTimeoutsDeps) {
+    this.#deps = deps;
   }
 
   /** For a proposal made at `startMs`, of the monotonic clock. */
   errorFor(startMs: number): EtcdError {
-    const { electionMs, memberId, cluster, node } = this.#parts;
+    const { electionMs, memberId, cluster, node } = this.#deps;
     const { leader, leaderSinceMs } = node;
     // The leader before may have taken the proposal with it.
     if (startMs > leaderSinceMs - 2 * electionMs && startMs < leaderSinceMs) return etcdError('TimeoutDueToLeaderFail');
@@ -35,7 +35,7 @@ export class ProposalTimeouts {
   }
 
   #connectedSince(id: bigint, startMs: number): boolean {
-    const { memberId, transport } = this.#parts;
+    const { memberId, transport } = this.#deps;
     return id === memberId || (transport.activeSince(id) ?? Infinity) <= startMs;
   }
 }

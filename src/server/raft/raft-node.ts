@@ -12,15 +12,15 @@ import type { Raft } from '../../raft/raft.ts';
 import { NONE, type ProposalOutcome, type RaftStatus, type Ready, type SoftState } from '../../raft/types.ts';
 import type { ApplyLoop } from '../state/apply-loop.ts';
 import { Acknowledgements } from './acknowledgements.ts';
-import { CommitPace } from './commit-pace.ts';
+import { CommitCoalescer } from './commit-coalescer.ts';
 import type { DurableLog } from './durable-log.ts';
 import { Outbox } from './outbox.ts';
 import type { Proposals } from './proposals.ts';
-import { ReadRounds } from './read-rounds.ts';
+import { ReadIndexBatcher } from './read-index-batcher.ts';
 import type { RequestIds } from './request-ids.ts';
-import { Succession } from './succession.ts';
+import { FastFailover } from './fast-failover.ts';
 
-export interface RaftNodeParts {
+export interface RaftNodeDeps {
   readonly raft: Raft;
   readonly log: DurableLog;
   readonly clock: Clock;
@@ -59,12 +59,12 @@ const HELD_BYTES_MAX = 64 * 1024 ** 2;
 const PASSING: ReadonlySet<ProposalOutcome> = new Set(['no-leader', 'transferring', 'conf-change-pending']);
 
 export class RaftNode {
-  readonly #parts: RaftNodeParts;
+  readonly #deps: RaftNodeDeps;
   readonly #outbox: Outbox;
   readonly #acknowledgements = new Acknowledgements();
-  readonly #reads: ReadRounds;
-  readonly #succession: Succession;
-  readonly #commitPace: CommitPace;
+  readonly #reads: ReadIndexBatcher;
+  readonly #fastFailover: FastFailover;
+  readonly #commitCoalescer: CommitCoalescer;
   /** Undefined before the start. */
   #partners: RaftNodePartners | undefined;
   #queued: Proposal[] = [];
@@ -85,46 +85,46 @@ export class RaftNode {
   #onSnapshotMarked: (() => void) | undefined;
   #isTakingSnapshot = false;
 
-  constructor(parts: RaftNodeParts) {
-    this.#parts = parts;
+  constructor(deps: RaftNodeDeps) {
+    this.#deps = deps;
     this.#outbox = new Outbox((messages) => this.#send(messages));
-    this.#succession = new Succession({ raft: parts.raft, clock: parts.clock, onChange: () => this.#pump() });
-    this.#commitPace = new CommitPace({ raft: parts.raft, clock: parts.clock, onChange: () => this.#pump() });
-    this.#reads = new ReadRounds({
-      clock: parts.clock,
-      requestIds: parts.requestIds,
-      ask: (context) => void parts.raft.readIndex(context),
+    this.#fastFailover = new FastFailover({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
+    this.#commitCoalescer = new CommitCoalescer({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
+    this.#reads = new ReadIndexBatcher({
+      clock: deps.clock,
+      requestIds: deps.requestIds,
+      ask: (context) => void deps.raft.readIndex(context),
       whenApplied: (index, done) => this.#running().applyLoop.whenApplied(index, done),
-      timeoutMs: parts.readTimeoutMs,
+      timeoutMs: deps.readTimeoutMs,
     });
   }
 
   get term(): number {
-    return this.#parts.raft.term;
+    return this.#deps.raft.term;
   }
 
   /** The last entry that is on disk. */
   get logEnd(): { readonly logTerm: number; readonly lastIndex: number } {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     const { durableIndex: lastIndex } = raft;
     return { logTerm: raft.termAt(lastIndex) ?? 0, lastIndex };
   }
 
   get leader(): bigint {
-    return this.#parts.raft.leader;
+    return this.#deps.raft.leader;
   }
 
   get isLeader(): boolean {
-    return this.#parts.raft.role === 'leader';
+    return this.#deps.raft.role === 'leader';
   }
 
   get isSoleVoter(): boolean {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     return isSoleVoter(raft.configuration, raft.id);
   }
 
   get commitIndex(): number {
-    return this.#parts.raft.committed;
+    return this.#deps.raft.committed;
   }
 
   /** Monotonic time at which the leader that is known, or was known last, came to be known. */
@@ -142,25 +142,25 @@ export class RaftNode {
     return this.#lateHeartbeats;
   }
 
-  /** Rounds of linearizable reads, see ReadRounds. */
+  /** Rounds of linearizable reads, see ReadIndexBatcher. */
   get readTotals(): { readonly slow: number; readonly failed: number } {
     return this.#reads.totals;
   }
 
   /** See Raft.mayFollow(). */
   mayFollow(term: number): boolean {
-    return this.#parts.raft.mayFollow(term);
+    return this.#deps.raft.mayFollow(term);
   }
 
   /** Whether the log has this entry, or has it behind it. */
   holds(index: number, term: number): boolean {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     return index <= raft.committed || raft.termAt(index) === term;
   }
 
   /** The log begins with a snapshot from the leader, and this member does not have its state yet. */
   get awaitsSnapshot(): boolean {
-    return this.#parts.raft.awaitsSnapshot;
+    return this.#deps.raft.awaitsSnapshot;
   }
 
   /** The log is about to begin at another snapshot: what is before that is not in memory, and may not be on the disk. */
@@ -170,20 +170,20 @@ export class RaftNode {
 
   /** The term of an entry that is in memory, or just before. */
   termAt(index: number): number | undefined {
-    return this.#parts.raft.termAt(index);
+    return this.#deps.raft.termAt(index);
   }
 
   get lastIndex(): number {
-    return this.#parts.raft.lastIndex;
+    return this.#deps.raft.lastIndex;
   }
 
   /** The first entry that the log has in memory. */
   get firstIndex(): number {
-    return this.#parts.raft.firstIndex;
+    return this.#deps.raft.firstIndex;
   }
 
   status(): RaftStatus {
-    return this.#parts.raft.status();
+    return this.#deps.raft.status();
   }
 
   /**
@@ -196,7 +196,7 @@ export class RaftNode {
     const marked = new Promise<void>((resolve) => {
       this.#onSnapshotMarked = resolve;
     });
-    this.#parts.raft.step(message);
+    this.#deps.raft.step(message);
     this.#pump();
     // Set to undefined when a Ready came with it.
     if (this.#onSnapshotMarked !== undefined) {
@@ -211,7 +211,7 @@ export class RaftNode {
 
   start(partners: RaftNodePartners): void {
     this.#partners = partners;
-    this.#lastTickMs = this.#parts.clock.monotonicMs();
+    this.#lastTickMs = this.#deps.clock.monotonicMs();
     this.#armTick();
     this.#pump();
   }
@@ -224,25 +224,25 @@ export class RaftNode {
 
   /** Stands for election at once. */
   campaign(): void {
-    this.#parts.raft.campaign();
+    this.#deps.raft.campaign();
     this.#pump();
   }
 
   /** Lets so much of the first election timeout pass at once. */
   skipTicks(count: number): void {
-    for (let i = 0; i < count; i++) this.#parts.raft.tick();
+    for (let i = 0; i < count; i++) this.#deps.raft.tick();
     this.#pump();
   }
 
   transferLeader(target: bigint): void {
-    this.#parts.raft.transferLeader(target);
+    this.#deps.raft.transferLeader(target);
     this.#pump();
   }
 
   /** A message from another member; dropped before the start. Several that come in during one turn of the event loop are answered together. */
   step(message: Message): void {
     if (this.#stopped || this.#partners === undefined) return;
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     if (message.type === MessageType.MsgProp && raft.isTransferring && this.#hasRoomToHold()) this.#hold(message);
     else raft.step(message);
     this.#schedule();
@@ -258,16 +258,16 @@ export class RaftNode {
   }
 
   reportUnreachable(id: bigint): void {
-    this.#parts.raft.reportUnreachable(id);
+    this.#deps.raft.reportUnreachable(id);
   }
 
   /** The process of this member has ended. */
   reportGone(id: bigint): void {
-    if (!this.#stopped) this.#succession.gone(id);
+    if (!this.#stopped) this.#fastFailover.gone(id);
   }
 
   reportSnapshot(id: bigint, ok: boolean): void {
-    this.#parts.raft.reportSnapshot(id, ok);
+    this.#deps.raft.reportSnapshot(id, ok);
     this.#schedule();
   }
 
@@ -288,12 +288,12 @@ export class RaftNode {
   }
 
   applyConfChange(change: ConfChange): ConfState {
-    return this.#parts.raft.applyConfChange(change);
+    return this.#deps.raft.applyConfChange(change);
   }
 
   /** Told by the apply loop: Raft may offer more. */
   applied(index: number): void {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     if (raft.awaitsSnapshot) raft.snapshotInstalled(index);
     else raft.applied(index);
     if (!this.#pumping) this.#schedule();
@@ -304,7 +304,7 @@ export class RaftNode {
    * certain to lead (the only voter). Rejects with Timeout, or with LeaderChanged where a new leader came to be meanwhile.
    */
   linearizable(): Promise<void> | undefined {
-    const index = this.#parts.raft.readIndexNow();
+    const index = this.#deps.raft.readIndexNow();
     if (index !== undefined && this.#running().applyLoop.appliedIndex >= index) return undefined;
     if (this.#stopped) return Promise.reject(etcdError('Stopped'));
     const read = this.#reads.add();
@@ -314,7 +314,7 @@ export class RaftNode {
 
   /** Resolves when a quorum has confirmed the leader since this was called; unlike linearizable(), whatever is to be applied. */
   confirmLeader(): Promise<void> | undefined {
-    if (this.#parts.raft.readIndexNow() !== undefined) return undefined;
+    if (this.#deps.raft.readIndexNow() !== undefined) return undefined;
     if (this.#stopped) return Promise.reject(etcdError('Stopped'));
     const answer = this.#reads.addProbe();
     this.#schedule();
@@ -330,8 +330,8 @@ export class RaftNode {
     this.#stopped = true;
     this.#cancelTick?.();
     this.#reads.stop();
-    this.#succession.stop();
-    this.#commitPace.stop();
+    this.#fastFailover.stop();
+    this.#commitCoalescer.stop();
   }
 
   #running(): RaftNodePartners {
@@ -340,7 +340,7 @@ export class RaftNode {
   }
 
   #armTick(): void {
-    const { clock, raft, proposals, tickMs } = this.#parts;
+    const { clock, raft, proposals, tickMs } = this.#deps;
     this.#cancelTick = clock.after(tickMs, () => {
       if (this.#stopped) return;
       raft.tick();
@@ -358,7 +358,7 @@ export class RaftNode {
   #schedule(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
-    this.#parts.clock.soon(() => {
+    this.#deps.clock.soon(() => {
       this.#scheduled = false;
       this.#pump();
     });
@@ -370,7 +370,7 @@ export class RaftNode {
     this.#pumping = true;
     try {
       this.#proposeQueued();
-      while (this.#parts.raft.hasReady()) this.#process(this.#parts.raft.ready());
+      while (this.#deps.raft.hasReady()) this.#process(this.#deps.raft.ready());
     } finally {
       this.#pumping = false;
     }
@@ -378,7 +378,7 @@ export class RaftNode {
 
   #proposeQueued(): void {
     this.#reads.begin();
-    const { raft, proposals } = this.#parts;
+    const { raft, proposals } = this.#deps;
     if (raft.leader === NONE || raft.isTransferring) return;
     for (const message of this.#held.splice(0)) raft.step(message);
     this.#heldBytes = 0;
@@ -408,12 +408,12 @@ export class RaftNode {
     this.#send(ready.messages);
     this.#write(ready);
     for (const { index, context } of ready.readStates) this.#reads.answered(index, context);
-    if (this.isLeader) this.#commitPace.note(ready.entries.length > 0, ready.committedEntries.length > 0);
+    if (this.isLeader) this.#commitCoalescer.note(ready.entries.length > 0, ready.committedEntries.length > 0);
     if (ready.committedEntries.length > 0) this.#running().applyLoop.push(ready.committedEntries);
   }
 
   #write(ready: Ready): void {
-    const { log, raft } = this.#parts;
+    const { log, raft } = this.#deps;
     const { hardState, entries, mustSync, sequence } = ready;
     const messagesAfterAppend = this.#acknowledgements.worthSending(ready);
     if (ready.snapshot !== undefined) this.#mark(ready.snapshot);
@@ -434,10 +434,10 @@ export class RaftNode {
 
   #wrote(error: Error | undefined): void {
     if (error !== undefined) {
-      this.#parts.onLogError(error);
+      this.#deps.onLogError(error);
       return;
     }
-    const { raft, waitingBytesMax } = this.#parts;
+    const { raft, waitingBytesMax } = this.#deps;
     if (raft.awaitsSnapshot && raft.logBytes > waitingBytesMax) raft.compactLog(raft.compactableIndex);
     this.#pump();
   }
@@ -448,9 +448,9 @@ export class RaftNode {
     const marked = this.#onSnapshotMarked;
     assert(marked !== undefined, 'a snapshot was let through without its database', { index: mark.index });
     this.#onSnapshotMarked = undefined;
-    this.#parts.log.markSnapshot(mark, (error) => {
+    this.#deps.log.markSnapshot(mark, (error) => {
       if (error === undefined) marked();
-      else this.#parts.onLogError(error);
+      else this.#deps.onLogError(error);
     });
   }
 
@@ -464,7 +464,7 @@ export class RaftNode {
 
   #noteSoftState(state: SoftState): void {
     if (state.leader !== NONE && state.leader !== this.#lastLeader) {
-      this.#leaderSinceMs = this.#parts.clock.monotonicMs();
+      this.#leaderSinceMs = this.#deps.clock.monotonicMs();
       this.#leaderChanges++;
       this.#reads.leaderChanged();
     }

@@ -21,7 +21,7 @@ const LARGE_SLICE_MS = 3;
 /** So much of a large write is done between two looks at the clock: some tenths of a millisecond. */
 const LARGE_STEP_UNITS = 128;
 
-export interface ApplyLoopParts {
+export interface ApplyLoopDeps {
   readonly clock: Clock;
   readonly proposals: Proposals;
   /** How large writes are cut, where that is not a matter of time. */
@@ -82,7 +82,7 @@ interface IndexWaiter {
 }
 
 export class ApplyLoop {
-  readonly #parts: ApplyLoopParts;
+  readonly #deps: ApplyLoopDeps;
   /** Undefined before the start. */
   #handler: EntryHandler | undefined;
   readonly #entries = new Queue<Entry>();
@@ -99,8 +99,8 @@ export class ApplyLoop {
   /** When the clock was looked at last. */
   #nowMs = 0;
 
-  constructor(parts: ApplyLoopParts, appliedIndex: number, appliedTerm: number) {
-    this.#parts = parts;
+  constructor(deps: ApplyLoopDeps, appliedIndex: number, appliedTerm: number) {
+    this.#deps = deps;
     this.#appliedIndex = appliedIndex;
     this.#appliedTerm = appliedTerm;
   }
@@ -179,7 +179,7 @@ export class ApplyLoop {
 
   #slice(): void {
     if (this.#isStopped || this.#handler === undefined) return;
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const { isBlocked, onApplied } = this.#handler;
     if (!this.#canGoOn(isBlocked)) return;
     const startMs = clock.monotonicMs();
@@ -201,7 +201,7 @@ export class ApplyLoop {
   }
 
   #scheduleNext(): void {
-    const { clock, slices } = this.#parts;
+    const { clock, slices } = this.#deps;
     const { isBlocked, takeRestMs } = this.#running();
     const restMs = this.#large === undefined ? (takeRestMs?.() ?? 0) : 0;
     const goOn = (): void => {
@@ -225,7 +225,7 @@ export class ApplyLoop {
 
   /** Goes on with a large write for one slice; true when the entry is applied. */
   #sliceLarge({ entry, job, command, id, startMs }: LargeEntry): boolean {
-    const { clock, slices } = this.#parts;
+    const { clock, slices } = this.#deps;
     const endMs = slices === undefined ? this.#nowMs + LARGE_SLICE_MS : -Infinity;
     do {
       if (job.step(slices?.units ?? LARGE_STEP_UNITS)) {
@@ -270,11 +270,11 @@ export class ApplyLoop {
 
   #applyConfChange(entry: Entry): void {
     const { id, error } = this.#running().applyConfChange(entry);
-    this.#parts.proposals.settle(id, undefined, error);
+    this.#deps.proposals.settle(id, undefined, error);
   }
 
   #applyNormal(entry: Entry): void {
-    const { clock, proposals } = this.#parts;
+    const { clock, proposals } = this.#deps;
     const { command, header, id } = proposals.entryOf(entry.data) ?? readEntry(entry.data);
     if (command === undefined) return;
     const startMs = clock.monotonicMs();
@@ -284,16 +284,16 @@ export class ApplyLoop {
   }
 
   #answer(command: Command, id: bigint, startMs: number, { response, error, raisesNoSpace }: ApplyResult): void {
-    const endMs = this.#parts.clock.monotonicMs();
+    const endMs = this.#deps.clock.monotonicMs();
     this.#nowMs = endMs;
     this.#running().applySeconds(command, (endMs - startMs) / 1000, isApplied(error));
     if (raisesNoSpace) this.#settleAfterAlarm(id, response, error);
-    else this.#parts.proposals.settle(id, response, error, endMs);
+    else this.#deps.proposals.settle(id, response, error, endMs);
   }
 
   /** The client learns that the space is used up only when the alarm keeps the next one out. */
   #settleAfterAlarm(id: bigint, response: AnyResponse | undefined, error: EtcdError | undefined): void {
-    const { proposals } = this.#parts;
+    const { proposals } = this.#deps;
     void this.#running()
       .raiseNoSpace()
       .finally(() => proposals.settle(id, response, error));

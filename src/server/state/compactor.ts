@@ -5,7 +5,7 @@ import type { Histogram } from '../../ports/metrics.ts';
 import type { Flusher } from './flusher.ts';
 import type { JobRunner } from '../job-runner.ts';
 
-export interface CompactorParts {
+export interface CompactorDeps {
   readonly jobs: JobRunner;
   readonly logger: Logger;
   /** The work that the newest accepted compaction leaves; undefined when there is none. */
@@ -40,20 +40,20 @@ export interface CompactionMetrics {
 const UNFLUSHED_BYTES_MAX = 1024 * 1024;
 
 export class Compactor {
-  readonly #parts: CompactorParts;
+  readonly #deps: CompactorDeps;
   #waiting: (() => void)[] = [];
   #running = false;
   /** Set while the database is being replaced: called when no compaction is under way. */
   #onSuspended: (() => void) | undefined;
 
-  constructor(parts: CompactorParts) {
-    this.#parts = parts;
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
   }
 
   /** After a compaction was accepted, and at the start, when one may be unfinished. */
   kick(): void {
     if (this.#running || this.#onSuspended !== undefined) return;
-    const job = this.#parts.nextJob();
+    const job = this.#deps.nextJob();
     if (job === undefined) {
       this.#settle();
       return;
@@ -85,8 +85,8 @@ export class Compactor {
   }
 
   async #run(job: Job<unknown>): Promise<void> {
-    const { jobs, logger, monotonicMs, metrics } = this.#parts;
-    const flushed = new FlushedJob(job, this.#parts, () => this.#onSuspended !== undefined);
+    const { jobs, logger, monotonicMs, metrics } = this.#deps;
+    const flushed = new FlushedJob(job, this.#deps, () => this.#onSuspended !== undefined);
     const startMs = monotonicMs();
     try {
       await jobs.run(flushed, () => flushed.mustWait);
@@ -111,7 +111,7 @@ export class Compactor {
     const waiting = this.#waiting;
     if (waiting.length === 0) return;
     this.#waiting = [];
-    this.#parts.flusher.flush(() => {
+    this.#deps.flusher.flush(() => {
       for (const done of waiting) done();
     });
   }
@@ -124,7 +124,7 @@ class FlushedJob implements Job<undefined> {
   #pausedUntilMs = 0;
   #batchLeft: number;
   readonly #job: Job<unknown>;
-  readonly #parts: CompactorParts;
+  readonly #deps: CompactorDeps;
   readonly #isCutShort: () => boolean;
   /** Added since the last flush that this asked for. */
   #addedBytes = 0;
@@ -137,22 +137,22 @@ class FlushedJob implements Job<undefined> {
    */
   #isAlone = true;
 
-  constructor(job: Job<unknown>, parts: CompactorParts, isCutShort: () => boolean) {
+  constructor(job: Job<unknown>, deps: CompactorDeps, isCutShort: () => boolean) {
     this.#job = job;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#isCutShort = isCutShort;
-    this.#batchLeft = parts.pauses?.batchRevisions ?? Infinity;
+    this.#batchLeft = deps.pauses?.batchRevisions ?? Infinity;
   }
 
   /** No step should be made just now. */
   get mustWait(): boolean {
     if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= UNFLUSHED_BYTES_MAX)) return true;
-    return this.#pausedUntilMs > 0 && this.#parts.monotonicMs() < this.#pausedUntilMs;
+    return this.#pausedUntilMs > 0 && this.#deps.monotonicMs() < this.#pausedUntilMs;
   }
 
   step(units: number): boolean {
     if (this.#isCutShort()) return true;
-    const { pendingBytes, monotonicMs, flusher, metrics } = this.#parts;
+    const { pendingBytes, monotonicMs, flusher, metrics } = this.#deps;
     const before = pendingBytes();
     if (before > this.#leftBytes) this.#haveOthersWritten = true;
     const startMs = monotonicMs();
@@ -170,7 +170,7 @@ class FlushedJob implements Job<undefined> {
   }
 
   #count(revisions: number): void {
-    const { pauses, monotonicMs } = this.#parts;
+    const { pauses, monotonicMs } = this.#deps;
     this.#batchLeft -= revisions;
     if (pauses === undefined || this.#batchLeft > 0) return;
     this.#batchLeft = pauses.batchRevisions;
@@ -183,7 +183,7 @@ class FlushedJob implements Job<undefined> {
     this.#isAlone = !this.#haveOthersWritten;
     this.#haveOthersWritten = false;
     this.#isFlushing = true;
-    this.#parts.flusher.flush(() => {
+    this.#deps.flusher.flush(() => {
       this.#isFlushing = false;
     });
   }

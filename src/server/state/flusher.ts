@@ -3,7 +3,7 @@
  * applied index goes into the same commit, so that a restart knows from where to replay the log.
  */
 import { assert } from '../../base/assert.ts';
-import { NoRoomError, type Backend, type Batch } from '../../mvcc/backend.ts';
+import { NoSpaceError, type Backend, type Batch } from '../../mvcc/backend.ts';
 import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Histogram } from '../../ports/metrics.ts';
@@ -26,7 +26,7 @@ export interface FlusherOptions {
   readonly pendingBytesMax: number;
 }
 
-export interface FlusherParts {
+export interface FlusherDeps {
   readonly backend: Backend;
   readonly buffer: WriteBuffer;
   readonly clock: Clock;
@@ -45,7 +45,7 @@ export interface FlusherParts {
    * The disk did not take a commit, whatever it said before. It is tried again until it does, which `undefined` tells; until then this
    * is called once a minute, with how long it has lasted: 0 the first time.
    */
-  readonly onNoRoom?: ((error: Error | undefined, lastedMs: number) => void) | undefined;
+  readonly onNoSpace?: ((error: Error | undefined, lastedMs: number) => void) | undefined;
 }
 
 /** What a commit under way brings to disk. */
@@ -65,7 +65,7 @@ export interface CommitMetrics {
 
 export class Flusher {
   readonly #options: FlusherOptions;
-  readonly #parts: FlusherParts;
+  readonly #deps: FlusherDeps;
   readonly #waiting: (() => void)[] = [];
   #flushing = false;
   /** The database file is being rewritten or replaced: commits wait until that is over. */
@@ -91,19 +91,19 @@ export class Flusher {
   #isLast = false;
   #cancelTimer: (() => void) | undefined;
 
-  constructor(options: FlusherOptions, parts: FlusherParts) {
+  constructor(options: FlusherOptions, deps: FlusherDeps) {
     this.#options = options;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Whether applying has to pause until a flush has made room; onFlushed tells when it may go on. */
   get isFull(): boolean {
-    return this.#parts.buffer.bytes >= this.#options.pendingBytesMax;
+    return this.#deps.buffer.bytes >= this.#options.pendingBytesMax;
   }
 
   /** After something was applied. */
   noteApplied(): void {
-    if (this.#parts.buffer.bytes >= this.#options.flushBytes) this.#start();
+    if (this.#deps.buffer.bytes >= this.#options.flushBytes) this.#start();
     else this.#arm();
   }
 
@@ -162,7 +162,7 @@ export class Flusher {
   }
 
   #observe(seconds: number): void {
-    const { metrics } = this.#parts;
+    const { metrics } = this.#deps;
     metrics.backendCommitDuration.observe(seconds);
     metrics.backendCommitWriteDuration.observe(seconds);
     metrics.backendCommitRebalanceDuration.observe(0);
@@ -173,18 +173,18 @@ export class Flusher {
   #mustWaitForHolder(): boolean {
     if (!this.#held) return false;
     if (this.#isLast) return true;
-    const isCrowded = this.#parts.buffer.bytes >= this.#options.pendingBytesMax * HELD_SHARE;
+    const isCrowded = this.#deps.buffer.bytes >= this.#options.pendingBytesMax * HELD_SHARE;
     if (!this.#isLetGo && isCrowded) this.#isLetGo = this.#letGo?.() === true;
     return !this.#isLetGo;
   }
 
   /** Whether a commit may be tried now. */
   #mayTry(): boolean {
-    if (this.#parts.hasRoom?.() !== false) {
+    if (this.#deps.hasRoom?.() !== false) {
       this.#shortMs = undefined;
       return true;
     }
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     this.#shortMs ??= nowMs;
     if (nowMs - this.#shortMs < TRY_ANYWAY_MS) return false;
     this.#shortMs = nowMs;
@@ -193,7 +193,7 @@ export class Flusher {
 
   /** What waits for a flush goes on waiting. */
   #waitForRoom(): void {
-    this.#cancelTimer ??= this.#parts.clock.after(ROOM_LOOK_MS, () => {
+    this.#cancelTimer ??= this.#deps.clock.after(ROOM_LOOK_MS, () => {
       this.#cancelTimer = undefined;
       this.#start();
     });
@@ -201,7 +201,7 @@ export class Flusher {
 
   #arm(): void {
     if (this.#cancelTimer !== undefined || this.#flushing || this.#isOver || this.#mustWaitForHolder()) return;
-    this.#cancelTimer = this.#parts.clock.after(this.#options.intervalMs, () => {
+    this.#cancelTimer = this.#deps.clock.after(this.#options.intervalMs, () => {
       this.#cancelTimer = undefined;
       this.#start();
     });
@@ -220,9 +220,9 @@ export class Flusher {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.#again = false;
-    const { appliedIndex } = this.#parts.stamp();
+    const { appliedIndex } = this.#deps.stamp();
     const waiting = this.#waiting.splice(0);
-    const batch = this.#parts.buffer.beginFlush(() => waiting.length > 0 || this.#isAwaited());
+    const batch = this.#deps.buffer.beginFlush(() => waiting.length > 0 || this.#isAwaited());
     if (batch === undefined) {
       for (const done of waiting) done();
       return;
@@ -233,17 +233,17 @@ export class Flusher {
 
   /** Whether somebody wants the commit under way to end. */
   #isAwaited(): boolean {
-    const { buffer } = this.#parts;
+    const { buffer } = this.#deps;
     return this.#waiting.length > 0 || this.#holders.length > 0 || buffer.bytes >= this.#options.flushBytes;
   }
 
   #commit(flush: Flush): void {
-    const { clock, backend, onError, onNoRoom, progress } = this.#parts;
+    const { clock, backend, onError, onNoSpace, progress } = this.#deps;
     const startMs = clock.monotonicMs();
     progress?.begin();
     backend.commit(flush.batch, (error) => {
       progress?.end();
-      if (error instanceof NoRoomError) {
+      if (error instanceof NoSpaceError) {
         this.#tryAgain(flush, error);
       } else if (error !== undefined) {
         this.#flushing = false;
@@ -251,7 +251,7 @@ export class Flusher {
         onError(error);
       } else {
         this.#observe((clock.monotonicMs() - startMs) / 1000);
-        if (this.#refused !== undefined) onNoRoom?.(undefined, clock.monotonicMs() - this.#refusedMs);
+        if (this.#refused !== undefined) onNoSpace?.(undefined, clock.monotonicMs() - this.#refusedMs);
         this.#refused = undefined;
         this.#flushing = false;
         this.#ended(flush);
@@ -260,13 +260,13 @@ export class Flusher {
   }
 
   #ended({ appliedIndex, waiting }: Flush): void {
-    this.#parts.buffer.endFlush();
-    this.#parts.onFlushed(appliedIndex);
+    this.#deps.buffer.endFlush();
+    this.#deps.onFlushed(appliedIndex);
     for (const done of waiting) done();
     // Whoever was told of the end may have begun the next commit, or hold it back.
     this.#beginHold();
     if (this.#again) this.#start();
-    else if (this.#parts.buffer.bytes > 0) this.#arm();
+    else if (this.#deps.buffer.bytes > 0) this.#arm();
   }
 
   #tryAgain(flush: Flush, error: Error): void {
@@ -280,7 +280,7 @@ export class Flusher {
   }
 
   #commitLater(flush: Flush): void {
-    this.#cancelTimer = this.#parts.clock.after(ROOM_LOOK_MS, () => {
+    this.#cancelTimer = this.#deps.clock.after(ROOM_LOOK_MS, () => {
       this.#cancelTimer = undefined;
       if (this.#mayTry()) this.#commit(flush);
       else this.#commitLater(flush);
@@ -288,11 +288,11 @@ export class Flusher {
   }
 
   #tellOfRefusal(error: Error): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (this.#refused === undefined) this.#refusedMs = nowMs;
     else if (nowMs - this.#toldMs < REMIND_MS) return;
     this.#toldMs = nowMs;
-    this.#parts.onNoRoom?.(error, nowMs - this.#refusedMs);
+    this.#deps.onNoSpace?.(error, nowMs - this.#refusedMs);
   }
 
   #giveUp(refused?: Flush): void {

@@ -1,12 +1,12 @@
 /** Who reads the database off this thread: long ranges, and all of it. */
-import type { HandedRange } from '../../mvcc/handed-range.ts';
+import type { RangeTask } from '../../mvcc/range-task.ts';
 import type { HashKv } from '../../mvcc/hash-kv.ts';
 import type { PackedLayer } from '../../mvcc/packed-layer.ts';
 import type { ChunkCut } from '../../mvcc/range-chunk.ts';
 import type { EncodedHistory, HistoryQuery } from '../../watch/encoded-history.ts';
-import type { DistantRead } from '../api/large-reads.ts';
+import type { WorkerRead } from '../api/large-reads.ts';
 
-export interface DistantAnswer {
+export interface WorkerResponse {
   /** Field `kvs` of a RangeResponse, in pieces end to end. */
   readonly pieces: readonly Uint8Array[];
   readonly count: number;
@@ -15,13 +15,13 @@ export interface DistantAnswer {
   readonly cut: ChunkCut | undefined;
 }
 
-/** What takes all of the database; its answer has the type of the same name in TaskAnswers. */
-export type DistantTask =
+/** What takes all of the database; its answer has the type of the same name in TaskResults. */
+export type WorkerTask =
   | { readonly kind: 'hashKv'; readonly revision: number; readonly currentRev: number; readonly compactRev: number }
   /** Writes etcd's database file, with these rows in bucket `meta`; answers with its size. */
   | { readonly kind: 'snapshot'; readonly path: string; readonly meta: ReadonlyMap<string, Uint8Array> };
 
-export interface TaskAnswers {
+export interface TaskResults {
   readonly hashKv: HashKv;
   readonly snapshot: number;
 }
@@ -32,16 +32,16 @@ export interface SnapshotOrder {
   readonly pieceBytes: number;
 }
 
-export interface SnapshotPortion {
+export interface SnapshotChunk {
   readonly pieces: readonly Uint8Array[];
   /** The size of the whole file. */
   readonly sizeBytes: number;
 }
 
 /** A snapshot as a thread hands it over. The thread goes on only as fast as portions are taken. */
-export interface SnapshotPortions {
+export interface SnapshotChunks {
   /** undefined after the last one, and after close(). One call at a time. Rejects where the thread fails. */
-  next(): Promise<SnapshotPortion | undefined>;
+  next(): Promise<SnapshotChunk | undefined>;
   /** May be called again. */
   close(): void;
 }
@@ -57,11 +57,11 @@ export interface SnapshotStream {
 }
 
 /** The backend as it was when it was held. It serves one call of run() or snapshot(). */
-export interface HeldBackend {
+export interface PinnedBackend {
   /** `layers`: what the backend lacked then, newest first. */
-  run<T extends DistantTask>(layers: readonly PackedLayer[], task: T): Promise<TaskAnswers[T['kind']]>;
+  run<T extends WorkerTask>(layers: readonly PackedLayer[], task: T): Promise<TaskResults[T['kind']]>;
   /** `layers` as for run(). It is released when the portions end or are closed. undefined: nobody can just now. */
-  snapshot(layers: readonly PackedLayer[], order: SnapshotOrder): SnapshotPortions | undefined;
+  snapshot(layers: readonly PackedLayer[], order: SnapshotOrder): SnapshotChunks | undefined;
   /** May be called again. */
   release(): void;
 }
@@ -76,13 +76,13 @@ export interface Readers {
    * Reads `range` from the backend as it is now. undefined: nobody can just now. A read that rejects says nothing of the range: it is to be
    * read here.
    */
-  begin(range: HandedRange): DistantRead<DistantAnswer> | undefined;
+  begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined;
   /** There is something to read: what takes a while to begin may begin now. May be called again. */
   prepare(): void;
   /** Of revisions that the backend has whole. undefined: nobody can just now. Rejects as begin's reads do. */
   readHistory(query: HistoryQuery): Promise<EncodedHistory> | undefined;
   /** For a task. undefined: nobody can just now. */
-  hold(): HeldBackend | undefined;
+  hold(): PinnedBackend | undefined;
   /** Resolves when nobody reads the backend any more. */
   stop(): Promise<void>;
 }

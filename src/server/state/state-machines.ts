@@ -26,10 +26,7 @@ export interface StateMachineOptions {
 }
 
 /** Throws where a row cannot be what it should be. */
-export function readStateMachines(
-  buffer: WriteBuffer,
-  config: StateMachineOptions,
-): StateMachines {
+export function readStateMachines(buffer: WriteBuffer, config: StateMachineOptions): StateMachines {
   const store = new MvccStore(buffer);
   const cluster = new Cluster({
     put: (table, key, value) => buffer.put(table, key, value),

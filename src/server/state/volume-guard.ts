@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
-import type { LookAtVolume } from '../../ports/volume.ts';
+import type { StatVolume } from '../../ports/volume.ts';
 
 /** A twentieth of the volume, no more than this; and what a deletion of all keys takes. */
 const RESERVE_BYTES_MAX = 128 * 1024 ** 2;
@@ -21,11 +21,11 @@ const COMMIT_FACTOR = 2;
 const DELETION_BYTES = 59;
 const DELETION_ROWS = 3;
 
-export interface VolumeGuardParts {
+export interface VolumeGuardDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /** One for each volume, by the directory that lies there. The first is that of the database. */
-  readonly volumes: ReadonlyMap<string, LookAtVolume>;
+  readonly volumes: ReadonlyMap<string, StatVolume>;
   /** Accepted, and not in the database yet. */
   readonly pendingBytes: () => number;
   /** How many keys are live, and about how many bytes they have together, without their values. */
@@ -35,7 +35,7 @@ export interface VolumeGuardParts {
 }
 
 export class VolumeGuard {
-  readonly #parts: VolumeGuardParts;
+  readonly #deps: VolumeGuardDeps;
   #lookedMs = -Infinity;
   /** Room above the reserve on the fullest volume, at the last look; and bare. */
   #roomBytes = Infinity;
@@ -46,8 +46,8 @@ export class VolumeGuard {
   #isShort = false;
   #isRefused = false;
 
-  constructor(parts: VolumeGuardParts) {
-    this.#parts = parts;
+  constructor(deps: VolumeGuardDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -62,7 +62,7 @@ export class VolumeGuard {
   hasRoom(costBytes: number): boolean {
     this.#look();
     const cost = costBytes * WRITE_FACTOR;
-    const roomBytes = this.#roomBytes - this.#parts.pendingBytes() * WRITE_FACTOR;
+    const roomBytes = this.#roomBytes - this.#deps.pendingBytes() * WRITE_FACTOR;
     const isShort = this.#isRefused || this.#grantedBytes + cost > roomBytes;
     if (!isShort) this.#grantedBytes += cost;
     if (isShort !== this.#isShort) this.#tell(isShort);
@@ -70,9 +70,9 @@ export class VolumeGuard {
   }
 
   /** Whether what waits probably fits into the database. A commit that does not takes the last room from the log for a moment. */
-  hasRoomToCommit(): boolean {
+  hasSpaceToCommit(): boolean {
     this.#look();
-    const { pendingBytes, reusableBytes } = this.#parts;
+    const { pendingBytes, reusableBytes } = this.#deps;
     return this.#commitBytes + reusableBytes() >= COMMIT_BYTES_MIN + COMMIT_FACTOR * pendingBytes();
   }
 
@@ -82,16 +82,16 @@ export class VolumeGuard {
   }
 
   #look(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs - this.#lookedMs < LOOK_MS) return;
     this.#lookedMs = nowMs;
     this.#grantedBytes = 0;
     this.#roomBytes = Infinity;
     this.#freeBytes = Infinity;
     this.#commitBytes = Infinity;
-    const { count, bytes } = this.#parts.liveKeys();
+    const { count, bytes } = this.#deps.liveKeys();
     const deletionBytes = COMMIT_FACTOR * (count * DELETION_BYTES + bytes * DELETION_ROWS);
-    for (const [at, look] of [...this.#parts.volumes.values()].entries()) {
+    for (const [at, look] of [...this.#deps.volumes.values()].entries()) {
       const space = look();
       if (space === undefined) continue;
       if (at === 0) this.#commitBytes = space.freeBytes;
@@ -104,7 +104,7 @@ export class VolumeGuard {
 
   #tell(isShort: boolean): void {
     this.#isShort = isShort;
-    const { logger, volumes } = this.#parts;
+    const { logger, volumes } = this.#deps;
     const fields = { 'free-bytes': this.#freeBytes, directories: [...volumes.keys()].join() };
     if (isShort) logger.warn('the volume of the data is nearly full', fields);
     else logger.info('the volume of the data has room again', fields);

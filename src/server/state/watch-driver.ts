@@ -28,7 +28,7 @@ export class WatchDriver {
   readonly #progressMs: number;
   #hub: WatchHub | undefined;
   #cancelProgress: (() => void) | undefined;
-  #catchingUp = false;
+  #unsynced = false;
   /** Whether something was written while way was given last. Then the next write is likely to come before a slice would be over. */
   #wasWayUsed = false;
   #stopped = false;
@@ -50,8 +50,8 @@ export class WatchDriver {
 
   /** The hub has watchers that are behind. */
   wake(): void {
-    if (this.#catchingUp || this.#stopped) return;
-    this.#catchingUp = true;
+    if (this.#unsynced || this.#stopped) return;
+    this.#unsynced = true;
     // Watchers that wait for one large revision have missed nothing, and a compaction may wait for them: they do not rest.
     const mayRest = this.#hub?.owesHistory !== true;
     if (mayRest && this.#wasWayUsed) return this.#giveWay();
@@ -77,7 +77,7 @@ export class WatchDriver {
   }
 
   #slice(units: number): void {
-    this.#catchingUp = false;
+    this.#unsynced = false;
     const hub = this.#hub;
     if (hub === undefined || this.#stopped) return;
     if (hub.behind && hub.catchUp(units)) this.wake();

@@ -3,16 +3,16 @@ import type { MvccEvent } from '../../mvcc/event.ts';
 import type { RevisionPart } from '../../mvcc/history.ts';
 import type { MvccStore } from '../../mvcc/store.ts';
 import type { HistoryChunk, WatchHistory } from '../../watch/ports.ts';
-import type { DistantHistory } from './distant-history.ts';
+import type { WorkerHistory } from './worker-history.ts';
 
 /** What others read takes this thread less time, and handing it over costs the same for few as for many. */
-const DISTANT_ROWS = 512;
+const WORKER_ROWS = 512;
 
 export class WatchSource implements WatchHistory {
   readonly #store: MvccStore;
-  readonly #distant: DistantHistory | undefined;
+  readonly #distant: WorkerHistory | undefined;
 
-  constructor(store: MvccStore, distant: DistantHistory | undefined) {
+  constructor(store: MvccStore, distant: WorkerHistory | undefined) {
     this.#store = store;
     this.#distant = distant;
   }
@@ -32,7 +32,7 @@ export class WatchSource implements WatchHistory {
     revisionRowsMax: number,
     withPrev: boolean,
   ): HistoryChunk | undefined {
-    const limits = { rowsMax: DISTANT_ROWS, bytesMax, revisionRowsMax, withPrev };
+    const limits = { rowsMax: WORKER_ROWS, bytesMax, revisionRowsMax, withPrev };
     const distant = this.#distant?.take(fromRev, limits);
     if (distant !== undefined) return distant === 'reading' ? undefined : distant;
     const { revisions, nextRevision } = this.#store.history(fromRev, rowsMax, bytesMax, revisionRowsMax);

@@ -10,8 +10,8 @@ import type { File } from '../../ports/file-system.ts';
 import type { Histogram } from '../../ports/metrics.ts';
 import type { SnapshotOrder, SnapshotStream } from '../../server/state/readers.ts';
 import type { DatabaseSnapshot, SnapshotSource } from '../../server/state/snapshot-source.ts';
-import { filePieces } from '../file-pieces.ts';
-import { type FileJob, SnapshotCopy, type SnapshotCopyParts } from './snapshot-copy.ts';
+import { fileChunks } from '../file-chunks.ts';
+import { type FileJob, SnapshotCopy, type SnapshotCopyDeps } from './snapshot-copy.ts';
 import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
@@ -29,7 +29,7 @@ const HELD_MS_MAX = 5 * 60_000;
 /** Most snapshots are over before the first look. */
 const LOOK_MS = 5000;
 
-export interface DatabaseSnapshotsParts extends SnapshotCopyParts {
+export interface DatabaseSnapshotsDeps extends SnapshotCopyDeps {
   /** Where the temporary file goes: on the volume of the database. */
   readonly dir: string;
   readonly buffer: WriteBuffer;
@@ -54,23 +54,23 @@ export interface SnapshotThreads {
 }
 
 export class DatabaseSnapshots implements SnapshotSource {
-  readonly #parts: DatabaseSnapshotsParts;
+  readonly #deps: DatabaseSnapshotsDeps;
   #next = 1;
 
   /** Removes what a killed process left behind. */
-  constructor(parts: DatabaseSnapshotsParts) {
-    this.#parts = parts;
-    for (const name of parts.files.list(parts.dir)) {
-      if (name.endsWith(SUFFIX)) parts.files.remove(`${parts.dir}/${name}`);
+  constructor(deps: DatabaseSnapshotsDeps) {
+    this.#deps = deps;
+    for (const name of deps.files.list(deps.dir)) {
+      if (name.endsWith(SUFFIX)) deps.files.remove(`${deps.dir}/${name}`);
     }
   }
 
   async open(pieceBytes = PIECE_BYTES): Promise<DatabaseSnapshot> {
-    const { dir, clock, threads, seconds } = this.#parts;
+    const { dir, clock, threads, seconds } = this.#deps;
     const startMs = clock.monotonicMs();
     const path = `${dir}/${this.#next++}${SUFFIX}`;
-    const [meta, version] = [this.#parts.meta(), this.#parts.version()];
-    const copy = new SnapshotCopy(this.#parts, path, this.#fileJob(path, meta));
+    const [meta, version] = [this.#deps.meta(), this.#deps.version()];
+    const copy = new SnapshotCopy(this.#deps, path, this.#fileJob(path, meta));
     const stream = threads?.stream({ meta, pieceBytes });
     const stopLooking = threads && stream && limitHolding(clock, threads, stream, copy);
     const letGo = (): void => {
@@ -101,7 +101,7 @@ export class DatabaseSnapshots implements SnapshotSource {
 
   /** Makes one where it is to stay, with its hash behind it: without a second copy for the time of the first. Durable when it resolves. */
   async save(path: string): Promise<void> {
-    const { files, jobs, clock, meta } = this.#parts;
+    const { files, jobs, clock, meta } = this.#deps;
     const job = this.#fileJob(path, meta());
     const sizeBytes = await jobs.run(job, () => job.isBlocked === true);
     const file = files.open(path, 'write');
@@ -117,7 +117,7 @@ export class DatabaseSnapshots implements SnapshotSource {
 
   /** It writes the state of the moment in which this is called. */
   #fileJob(path: string, meta: MetaRows): FileJob {
-    const { files, buffer, threads } = this.#parts;
+    const { files, buffer, threads } = this.#deps;
     const job = new SnapshotFileJob(files, path, buffer.pin(), meta);
     return threads?.write(job, path, meta) ?? job;
   }
@@ -168,5 +168,5 @@ function piecesOf(file: File, from: number, { sizeBytes, pieceBytes, clock }: Pa
     const count = file.read(into, from + at);
     assert(count === into.length, 'snapshot file shorter than written', { at: from + at, count });
   };
-  return filePieces(read, sizeBytes - from, pieceBytes, clock, Math.ceil(TURN_BYTES / pieceBytes));
+  return fileChunks(read, sizeBytes - from, pieceBytes, clock, Math.ceil(TURN_BYTES / pieceBytes));
 }

@@ -10,7 +10,7 @@ export interface FileJob extends Job<number> {
   readonly isBlocked?: boolean;
 }
 
-export interface SnapshotCopyParts {
+export interface SnapshotCopyDeps {
   readonly files: FileSystem;
   readonly jobs: JobRunner;
 }
@@ -21,7 +21,7 @@ export interface WrittenCopy {
 }
 
 export class SnapshotCopy {
-  readonly #parts: SnapshotCopyParts;
+  readonly #deps: SnapshotCopyDeps;
   readonly #path: string;
   /** The size of the file; undefined where it was closed before anybody asked for it. */
   readonly #ended: Promise<number | undefined>;
@@ -30,8 +30,8 @@ export class SnapshotCopy {
   #isClosed = false;
 
   /** `job` writes to `path`. It waits among the running jobs, so that it lets go of its state when the member stops. */
-  constructor(parts: SnapshotCopyParts, path: string, job: FileJob) {
-    this.#parts = parts;
+  constructor(deps: SnapshotCopyDeps, path: string, job: FileJob) {
+    this.#deps = deps;
     this.#path = path;
     const isWanted = (): boolean => this.#written !== undefined;
     const waiting: Job<number | undefined> = {
@@ -39,7 +39,7 @@ export class SnapshotCopy {
       result: () => (isWanted() ? job.result() : undefined),
       close: () => job.close(),
     };
-    this.#ended = parts.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : !this.#isClosed));
+    this.#ended = deps.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : !this.#isClosed));
     // An error matters only if the file is asked for, and then written() passes it on.
     this.#ended.catch(() => {});
   }
@@ -57,7 +57,7 @@ export class SnapshotCopy {
     const remove = (): void => {
       this.#file?.close();
       // Where it fails, the next start removes it.
-      this.#parts.files.removeAsync(this.#path, () => {});
+      this.#deps.files.removeAsync(this.#path, () => {});
     };
     if (this.#file === undefined) this.#written?.then(remove, remove);
     else remove();
@@ -65,7 +65,7 @@ export class SnapshotCopy {
 
   async #write(): Promise<WrittenCopy> {
     const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
-    this.#file = this.#parts.files.open(this.#path, 'read');
+    this.#file = this.#deps.files.open(this.#path, 'read');
     return { file: this.#file, sizeBytes };
   }
 }

@@ -2,7 +2,7 @@
 import { must } from '../../base/assert.ts';
 import { EMPTY, compareBytes } from '../../base/bytes.ts';
 import { utf8Encode } from '../../base/utf8.ts';
-import type { Borrower, Cursor, Table } from '../../mvcc/backend.ts';
+import type { ValueVisitor, Cursor, Table } from '../../mvcc/backend.ts';
 import type { Snapshot } from '../../mvcc/snapshot.ts';
 import type { Job } from '../../ports/job.ts';
 import type { DatabaseWriter } from './database-writer.ts';
@@ -28,7 +28,7 @@ export type MetaRows = ReadonlyMap<string, Uint8Array>;
 const META_KEPT = ['finishedCompactRev', 'scheduledCompactRev'];
 
 /** The key of the row that is being copied. Most keys have the length of the one before, whose memory then serves again. */
-class KeyCopy implements Borrower {
+class KeyCopy implements ValueVisitor {
   bytes: Uint8Array = EMPTY;
 
   take(bytes: Uint8Array, start: number, end: number): void {
@@ -40,7 +40,7 @@ class KeyCopy implements Borrower {
 }
 
 /** Takes the value that belongs to the key. */
-class RowAdder implements Borrower {
+class RowAdder implements ValueVisitor {
   readonly #writer: DatabaseWriter;
   readonly #key: KeyCopy;
 
@@ -106,8 +106,8 @@ export class SnapshotJob implements Job<number> {
     } else if (!this.#cursor.next()) {
       return this.#end();
     }
-    this.#cursor.lendKey(this.#key);
-    this.#cursor.lendValue(this.#row);
+    this.#cursor.visitKey(this.#key);
+    this.#cursor.visitValue(this.#row);
     return true;
   }
 

@@ -1,7 +1,7 @@
 /** The Backend port on LMDB: one data file, one named database per table. */
 import { assert, must } from '../../base/assert.ts';
 import {
-  NoRoomError,
+  NoSpaceError,
   type BackendImage,
   type BackendView,
   type Batch,
@@ -105,7 +105,7 @@ export class LmdbBackend implements StoredBackend {
       };
       if (failure === undefined) {
         goOn();
-      } else if (failure instanceof NoRoomError) {
+      } else if (failure instanceof NoSpaceError) {
         hearWriteErrors(this.#options.path, () => this.#giveBack(goOn));
       } else {
         this.#state = 'failed';
@@ -264,6 +264,6 @@ const NO_ROOM: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EIO']);
 
 function commitFailure(path: string, error: Error): Error {
   const message = `commit to ${path} failed: ${error.message}`;
-  const isNoRoom = 'code' in error && NO_ROOM.has(error.code);
-  return isNoRoom ? new NoRoomError(message, { cause: error }) : new Error(message, { cause: error });
+  const isNoSpace = 'code' in error && NO_ROOM.has(error.code);
+  return isNoSpace ? new NoSpaceError(message, { cause: error }) : new Error(message, { cause: error });
 }

@@ -1,7 +1,7 @@
 /** The Cursor of the Backend port over stored rows, with long keys put together again; see long-keys.ts. */
 import { assert } from '../../base/assert.ts';
 import { EMPTY, compareBytes, concatBytes, equalBytes } from '../../base/bytes.ts';
-import type { Borrower, Cursor, Table } from '../../mvcc/backend.ts';
+import type { ValueVisitor, Cursor, Table } from '../../mvcc/backend.ts';
 import { LONG_KEYS } from './environment.ts';
 import { CHUNK_BYTES, isLongKey, nodeOf } from './long-keys.ts';
 import type { StoredCursor, StoredRows } from './stored-rows.ts';
@@ -51,15 +51,15 @@ export class LmdbCursor implements Cursor {
     return (this.#value ??= this.#current().cursor.takeValue());
   }
 
-  lendValue(borrower: Borrower): void {
+  visitValue(visitor: ValueVisitor): void {
     assert(this.#onRow, 'cursor is on no row');
-    this.#current().cursor.lendValue(borrower);
+    this.#current().cursor.visitValue(visitor);
   }
 
-  lendKey(borrower: Borrower): void {
+  visitKey(visitor: ValueVisitor): void {
     assert(this.#onRow, 'cursor is on no row');
-    if (this.#depth === 0) this.#top.lendKey(borrower);
-    else borrower.take(this.key, 0, this.key.length);
+    if (this.#depth === 0) this.#top.visitKey(visitor);
+    else visitor.take(this.key, 0, this.key.length);
   }
 
   compareKey(key: Uint8Array): number {

@@ -1,5 +1,5 @@
 /** What the rows of a data file are read through: LMDB itself, or the pages of its file. Keys are no longer than LMDB allows. */
-import type { Borrower } from '../../mvcc/backend.ts';
+import type { ValueVisitor } from '../../mvcc/backend.ts';
 import type { StoredTable } from './environment.ts';
 
 /** Moves over the rows of one stored table. Not used once what it came from is closed. */
@@ -15,10 +15,10 @@ export interface StoredCursor {
   startsWith(prefix: Uint8Array): boolean;
   isOn(key: Uint8Array): boolean;
   compareKey(key: Uint8Array): number;
-  lendKey(borrower: Borrower): void;
+  visitKey(visitor: ValueVisitor): void;
   takeKey(): Uint8Array;
   takeValue(): Uint8Array;
-  lendValue(borrower: Borrower): void;
+  visitValue(visitor: ValueVisitor): void;
 }
 
 export interface StoredRows {

@@ -1,11 +1,11 @@
 /** A read transaction of a data file as a BackendView. */
 import { assert } from '../../base/assert.ts';
-import type { BackendView, Borrower, Cursor, Table } from '../../mvcc/backend.ts';
+import type { BackendView, ValueVisitor, Cursor, Table } from '../../mvcc/backend.ts';
 import { LmdbCursor } from './cursor.ts';
 import type { Environment } from './environment.ts';
 import { lastRow } from './last-row.ts';
 import { getLong, isLongKey } from './long-keys.ts';
-import { lendValue, nativeGet, takeValue } from './native/native.ts';
+import { visitValue, nativeGet, takeValue } from './native/native.ts';
 import type { NativeTxn } from './native/native.ts';
 import { NextRows } from './next-rows.ts';
 import { RawCursors } from './native/raw-cursor.ts';
@@ -35,20 +35,20 @@ export class LmdbView implements BackendView {
     return size === undefined ? undefined : takeValue(size);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
     assert(this.#cursors.open, 'view used after close');
     if (isLongKey(key) || key.length === 0) {
       const value = this.get(table, key);
-      if (value !== undefined) borrower.take(value, 0, value.length);
+      if (value !== undefined) visitor.take(value, 0, value.length);
       return value !== undefined;
     }
     const next = table === 'rev' ? this.#nextRows.find(key) : undefined;
     if (next !== undefined) {
-      next.lendValue(borrower);
+      next.visitValue(visitor);
       return true;
     }
     const size = nativeGet(this.environment.table(table).address, this.#txn.address, key);
-    if (size !== undefined) lendValue(size, borrower);
+    if (size !== undefined) visitValue(size, visitor);
     return size !== undefined;
   }
 

@@ -1,6 +1,6 @@
 import { EntryType, type Entry, type HardState } from '../../gen/raftpb.ts';
 import type { Snapshot as SnapshotMark } from '../../gen/walpb.ts';
-import { FOUNDING_TERM } from '../../server/raft/bootstrap.ts';
+import { BOOTSTRAP_TERM } from '../../server/raft/bootstrap.ts';
 
 /** Where the kept entries begin. */
 export interface LogStart {
@@ -162,7 +162,7 @@ export class LogAssembler {
    */
   #isRestored({ index }: SnapshotMark): boolean {
     const { term, vote, commit } = this.hardState;
-    return term === FOUNDING_TERM && vote !== 0n && index > 0 && index === commit && index === this.#last;
+    return term === BOOTSTRAP_TERM && vote !== 0n && index > 0 && index === commit && index === this.#last;
   }
 
   #replaceBy(mark: SnapshotMark): void {

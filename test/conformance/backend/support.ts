@@ -61,7 +61,7 @@ export function scan(view: BackendView, table: Table, from: Uint8Array = new Uin
 /** What is lent and compared without a copy is the key of the row. */
 function checkLentKey(cursor: Cursor, other: Uint8Array): void {
   let key: Uint8Array = other;
-  cursor.lendKey({ take: (from, start, end) => (key = from.slice(start, end)) });
+  cursor.visitKey({ take: (from, start, end) => (key = from.slice(start, end)) });
   const probes = [other, key, successor(key), key.subarray(0, -1)];
   const isOrdered = probes.every(
     (probe) => Math.sign(cursor.compareKey(probe)) === Math.sign(compareBytes(key, probe)),
@@ -73,7 +73,7 @@ function checkLentKey(cursor: Cursor, other: Uint8Array): void {
 /** A copy of the current row's value, as it is lent. */
 export function lent(cursor: Cursor): Uint8Array {
   let value: Uint8Array | undefined;
-  cursor.lendValue({ take: (from, start, end) => (value = from.slice(start, end)) });
+  cursor.visitValue({ take: (from, start, end) => (value = from.slice(start, end)) });
   return must(value, 'value lent');
 }
 

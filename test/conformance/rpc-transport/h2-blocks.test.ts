@@ -11,8 +11,8 @@ import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { FrameWriter } from '../../../src/rpc/h2/frame-writer.ts';
 import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
-import { PiecedMessage, type TransportCall } from '../../../src/rpc/transport.ts';
-import { HeldBytes } from '../../../src/server/callers/held-bytes.ts';
+import { BufferList, type TransportCall } from '../../../src/rpc/transport.ts';
+import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { POOL, piecesOf } from '../../support/blocks.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { answerOf, grpcFrame, openCall } from './raw-http2.ts';
@@ -27,7 +27,7 @@ async function startRig(isTls: boolean) {
   const receiver = { heldBytes: 0, message() {}, halfClosed() {}, reset() {}, drained() {} };
   const opener = { maxReceiveBytes: 1 << 20, open: (_: string, call: TransportCall) => (calls.push(call), receiver) };
   const clock = new NodeClock();
-  const held = new HeldBytes(clock);
+  const held = new MemoryBudget(clock);
   const transport = new H2Transport({ opener, clock, held, logger: silentLogger });
   const accept = (socket: Socket): void => transport.accept(socket);
   const authority = await certificates.authority('blocks');
@@ -69,7 +69,7 @@ function answerAll(calls: readonly TransportCall[], bytes: number) {
       answer.blocksOut--;
     });
   }
-  for (const call of calls) call.sendUnary(new PiecedMessage(pieces, true));
+  for (const call of calls) call.sendUnary(new BufferList(pieces, true));
   return answer;
 }
 

@@ -3,7 +3,7 @@
 import type { ClientHttp2Session, OutgoingHttpHeaders } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
-import { HeldBytes } from '../../../src/server/callers/held-bytes.ts';
+import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { startEchoServer } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions, MakeTransport } from './echo-server.ts';
 import { answerOf, connect, grpcFrame, post, type RawAnswer } from './raw-http2.ts';
@@ -127,7 +127,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
     });
 
     it('counts what waits for its client, and ends it when all hold too much', async () => {
-      const held = new HeldBytes(new NodeClock(), 8_000_000);
+      const held = new MemoryBudget(new NodeClock(), 8_000_000);
       const { session } = await start({ held });
       const streams = Array.from({ length: 10 }, () => session.request({ ':path': '/bytes?count=2000000' }));
       const over = streams.map(

@@ -3,7 +3,7 @@ import type { Random } from '../../../src/base/random.ts';
 import { CLEAR, type LinkCondition } from './network.ts';
 
 /** More than this is not held for a reader that is slow or cut off: then the sender has to wait, as TCP makes it. */
-const HELD_BYTES_MAX = 1024 * 1024;
+const MEMORY_BUDGET_BYTES_MAX = 1024 * 1024;
 /** As long as TCP takes to send a lost piece again. */
 const RETRANSMIT_MS = 200;
 const RETRANSMIT_JITTER_MS = 400;
@@ -99,7 +99,7 @@ class Pipe {
     this.#lastDueMs = dueMs;
     this.#pieces.push({ dueMs, content });
     this.#heldBytes += bytes;
-    if (this.#heldBytes > HELD_BYTES_MAX) this.#source.pause();
+    if (this.#heldBytes > MEMORY_BUDGET_BYTES_MAX) this.#source.pause();
     this.#pump();
   }
 
@@ -132,7 +132,7 @@ class Pipe {
       return;
     }
     this.#heldBytes -= content.length;
-    if (this.#source.isPaused() && this.#heldBytes <= HELD_BYTES_MAX) this.#source.resume();
+    if (this.#source.isPaused() && this.#heldBytes <= MEMORY_BUDGET_BYTES_MAX) this.#source.resume();
     if (!this.#sink.destroyed) this.#draining = !this.#sink.write(content);
   }
 

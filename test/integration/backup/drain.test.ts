@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test, vi } from 'vitest';
-import { lastMoment } from '../../../src/backup/catalog.ts';
+import { lastRestorePoint } from '../../../src/backup/catalog.ts';
 import { objectText } from '../../../src/backup/names.ts';
 import { openObjectStore } from '../../../src/backup/open-store.ts';
 import { listBackup } from '../../../src/backup/read-chain.ts';
@@ -86,7 +86,7 @@ test('a folder that hangs when all is in the backup is not waited for', async ()
   ends.push(() => server.stop());
   expect(await drain(server)).toMatchObject({ code: 0 });
   const [found] = await listBackup({ store: await openObjectStore(place.url), signal: new AbortController().signal });
-  const last = found && lastMoment(found);
+  const last = found && lastRestorePoint(found);
   if (found === undefined || last === undefined) throw new Error('nothing was written');
   // The disk needs the entries that the planted objects name: a member refuses a backup that is ahead of it.
   await server.restart(['--backup-to=']);

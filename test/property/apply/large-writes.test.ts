@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Applier, type ApplyResult } from '../../../src/apply/applier.ts';
 import type { Command } from '../../../src/apply/command.ts';
-import { answerBytes } from '../../../src/apply/pieced-answer.ts';
+import { responseBytes } from '../../../src/apply/segmented-response.ts';
 import { SimpleTokens } from '../../../src/auth/simple-tokens.ts';
 import { EMPTY, fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
@@ -98,7 +98,7 @@ function bytesOf(command: Command, { response, error }: ApplyResult): string {
     deleteRange: encodeDeleteRangeResponse,
     txn: encodeTxnResponse,
   };
-  return Buffer.from(answerBytes(response, encode[command.kind] ?? encodeLeaseRevokeResponse)).toString('hex');
+  return Buffer.from(responseBytes(response, encode[command.kind] ?? encodeLeaseRevokeResponse)).toString('hex');
 }
 
 function key(random: SeededRandom): Uint8Array {

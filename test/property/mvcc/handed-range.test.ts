@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { EtcdError } from '../../../src/base/etcd-error.ts';
 import { must } from '../../../src/base/assert.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { handedRangeJob } from '../../../src/mvcc/handed-range.ts';
+import { rangeTaskJob } from '../../../src/mvcc/range-task.ts';
 import type { RangeQuery, RangeResult } from '../../../src/mvcc/range.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { KEYS, LEASES, StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
@@ -67,14 +67,14 @@ test.each([1, 2, 3, 4])('a range that is handed over gives the same, seed %i', (
     const query = randomQuery(random, rig.store.currentRev);
     const wanted = shownOrCode(() => rig.store.range(query));
     const found = shownOrCode(() => {
-      const range = must(rig.store.handRange(query), 'a small range handed over');
+      const range = must(rig.store.offloadRange(query), 'a small range handed over');
       const view = rig.backend.view();
       if (range.changes.length > 0) seen.changes++;
       const between = (): void => {
         if (random.below(3) === 0) write(rig, random);
       };
       try {
-        return runJob(handedRangeJob(range, view, undefined), random, between, pick(random, [1, 3, 1000]));
+        return runJob(rangeTaskJob(range, view, undefined), random, between, pick(random, [1, 3, 1000]));
       } finally {
         view.close();
       }

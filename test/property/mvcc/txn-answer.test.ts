@@ -4,7 +4,7 @@ import { readOnlyTxn } from '../../../src/apply/kv.ts';
 import { fromBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { encodeTxnResponse, type Compare, type RequestOp, type TxnRequest } from '../../../src/gen/rpc.ts';
-import { TxnAnswerJob, encodeTxnAnswer } from '../../../src/server/api/txn-answer-job.ts';
+import { TxnResponseJob, encodeTxnResult } from '../../../src/server/api/txn-response-job.ts';
 import { bothOrError } from '../../model/mvcc-model.ts';
 import { KEYS, LEASES, StoreRig, pick, randomQuery, randomRangeEnd, randomTxn, runJob } from '../../model/mvcc-rig.ts';
 
@@ -93,7 +93,7 @@ describe('a read-only txn in slices', () => {
         );
         const own = { ranges: totals.ranges - before.ranges, txns: totals.txns - before.txns };
         let slices = 1;
-        const job = new TxnAnswerJob(rig.store, request);
+        const job = new TxnResponseJob(rig.store, request);
         // The other operations count, too.
         let counted = { ranges: 0, txns: 0 };
         const actual = bothOrError(
@@ -120,7 +120,7 @@ describe('a read-only txn in slices', () => {
           continue;
         }
         const header = { ...HEADER, revision: actual.a.revision };
-        const bytes = Buffer.concat(encodeTxnAnswer(actual.a, header));
+        const bytes = Buffer.concat(encodeTxnResult(actual.a, header));
         expect(expected.a.header?.revision, note).toBe(actual.a.revision);
         expect(bytes.equals(encodeTxnResponse({ ...expected.a, header })), note).toBe(true);
         expect(counted, note).toEqual(own);

@@ -13,7 +13,7 @@ import {
   type Message,
 } from '../../../src/gen/raftpb.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
-import { FOUNDING_TERM } from '../../../src/server/raft/bootstrap.ts';
+import { BOOTSTRAP_TERM } from '../../../src/server/raft/bootstrap.ts';
 import type { ReferenceCluster } from '../model/reference-cluster.ts';
 import type { SimNode, SimProcess } from '../world/sim-node.ts';
 import { require } from '../world/violation.ts';
@@ -154,7 +154,7 @@ export class RaftLogs {
     const others = this.#cluster.votersAt(Infinity).filter((id) => id !== lost);
     return others.every((id) => {
       const disk = this.#diskOfMember.get(id);
-      return disk !== undefined && (disk.termAt(disk.durableIndex) ?? 0) > FOUNDING_TERM;
+      return disk !== undefined && (disk.termAt(disk.durableIndex) ?? 0) > BOOTSTRAP_TERM;
     });
   }
 

@@ -10,7 +10,7 @@ import type {
 } from '../../../src/gen/rpc.ts';
 import { encodedText, versionText, type Version } from './versions.ts';
 
-export interface RangeAnswer {
+export interface RangeResult {
   readonly kvs: readonly string[];
   readonly count: number;
   readonly more: boolean;
@@ -24,7 +24,7 @@ export function deleteText(revision: number, deleted: number, prev: readonly str
   return `deleted ${deleted} at ${revision}${prev.length === 0 ? '' : `, were ${prev.join(' ')}`}`;
 }
 
-export function rangeText(revision: number, { kvs, count, more }: RangeAnswer): string {
+export function rangeText(revision: number, { kvs, count, more }: RangeResult): string {
   return `range at ${revision}: ${kvs.join(' ')} (${kvs.length} of ${count}${more ? ', more' : ''})`;
 }
 
@@ -71,7 +71,7 @@ export interface RangeShape {
 }
 
 /** The answer to a range that found `all`. */
-export function answerRange(all: readonly Version[], { limit, keysOnly, countOnly }: RangeShape): RangeAnswer {
+export function answerRange(all: readonly Version[], { limit, keysOnly, countOnly }: RangeShape): RangeResult {
   if (countOnly) return { kvs: [], count: all.length, more: false };
   const more = limit > 0 && all.length > limit;
   const shown = more ? all.slice(0, limit) : all;

@@ -3,7 +3,7 @@ import type { Random } from '../../../src/base/random.ts';
 import type { BackendImage, BackendView, Batch, StoredBackend } from '../../../src/mvcc/backend.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { isImage } from '../../support/memory-image.ts';
-import { readWhole } from '../../../src/storage/atomic-files.ts';
+import { readFileBytes } from '../../../src/storage/atomic-files.ts';
 import type { FileSystem } from '../../../src/ports/file-system.ts';
 import type { Machine } from './machine.ts';
 import type { Marks } from './marks.ts';
@@ -142,7 +142,7 @@ export class SimDatabase {
   /** The database whose file that is; a new one if there is no file, or the power went before anything was in it. */
   #at(files: FileSystem, path: string): Stored {
     const isThere = files.exists(path);
-    const bytes = isThere ? readWhole(files, path) : new Uint8Array(0);
+    const bytes = isThere ? readFileBytes(files, path) : new Uint8Array(0);
     const known = this.#stored.get(bytes[0] ?? 0);
     if (known !== undefined) return known;
     // No file holds 0: that is what one reads as that is empty.

@@ -1,7 +1,7 @@
 /** A machine, and the member that runs on it: the real one, over a simulated disk, database and clock. */
 import type { ServerConfig } from '../../../src/config/server-config.ts';
 import { LocalMember } from '../../../src/member/local-member.ts';
-import type { MemberParts } from '../../../src/member/member-deps.ts';
+import type { MemberDeps } from '../../../src/member/member-deps.ts';
 import type { Platform } from '../../../src/bootstrap/member-state.ts';
 import type { Member } from '../../../src/membership/member.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
@@ -13,7 +13,7 @@ import { registerKv } from '../../../src/rpc/services/kv-service.ts';
 import { registerLease } from '../../../src/rpc/services/lease-service.ts';
 import { registerMaintenance } from '../../../src/rpc/services/maintenance-service.ts';
 import { registerWatch } from '../../../src/rpc/services/watch-service.ts';
-import { HeldBytes } from '../../../src/server/callers/held-bytes.ts';
+import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { KvApi } from '../../../src/server/api/kv-api.ts';
 import { MaintenanceApi } from '../../../src/server/api/maintenance-api.ts';
 import { AssertionError } from '../../../src/base/assert.ts';
@@ -516,7 +516,7 @@ export class SimProcess {
     if (!roster.isRemoved(this.node.name)) this.fail(new Violation('left', `${this.name} left, and was not removed`));
   }
 
-  #memberParts(config: ServerConfig, platform: Platform): MemberParts {
+  #memberParts(config: ServerConfig, platform: Platform): MemberDeps {
     const { mutation } = this.#host;
     return {
       config,
@@ -533,7 +533,7 @@ export class SimProcess {
       onEntry: (entry) => {
         if (this.alive) this.#host.entry(this, entry);
       },
-      onTakenOver: (index) => {
+      onSnapshotInstalled: (index) => {
         if (this.alive) this.#host.takenOver(this, index);
       },
     };
@@ -541,7 +541,7 @@ export class SimProcess {
 
   #register(member: LocalMember): void {
     const { server, core, hub, flusher, compactor } = member;
-    registerKv(this.services, server, new KvApi(server, compactor, new HeldBytes(server.clock)));
+    registerKv(this.services, server, new KvApi(server, compactor, new MemoryBudget(server.clock)));
     registerWatch(this.services, server, hub);
     registerLease(this.services, core, member.leaseApi);
     registerCluster(this.services, member.clusterApi);

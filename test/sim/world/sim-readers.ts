@@ -1,17 +1,17 @@
 /** Reads ranges as other threads do: some time after they were asked for, from the backend as it was, while all else goes on. */
-import { handedAnswerJob, type RangeAnswerJob } from '../../../src/apply/range-answer-job.ts';
+import { rangeTaskResponseJob, type RangeResponseJob } from '../../../src/apply/range-response-job.ts';
 import type { RangeBlocksBuilder } from '../../../src/apply/range-response-builder.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import type { SeededRandom } from '../../../src/base/random.ts';
 import type { Backend, BackendView } from '../../../src/mvcc/backend.ts';
-import type { HandedRange } from '../../../src/mvcc/handed-range.ts';
+import type { RangeTask } from '../../../src/mvcc/range-task.ts';
 import { taskJob } from '../../../src/workers/reader-tasks.ts';
-import { PORTION_BYTES } from '../../../src/workers/reader-messages.ts';
+import { CHUNK_BYTES } from '../../../src/workers/reader-messages.ts';
 import { packedState } from '../../../src/mvcc/packed-layer.ts';
 import type { FileSystem } from '../../../src/ports/file-system.ts';
-import type { DistantRead } from '../../../src/server/api/large-reads.ts';
-import type { DistantAnswer, HeldBackend, Readers, SnapshotPortion } from '../../../src/server/state/readers.ts';
-import { SnapshotPiecesJob } from '../../../src/storage/bbolt/snapshot-pieces-job.ts';
+import type { WorkerRead } from '../../../src/server/api/large-reads.ts';
+import type { WorkerResponse, PinnedBackend, Readers, SnapshotChunk } from '../../../src/server/state/readers.ts';
+import { SnapshotStreamJob } from '../../../src/storage/bbolt/snapshot-stream-job.ts';
 import { encodeHistory, type EncodedHistory, type HistoryQuery } from '../../../src/watch/encoded-history.ts';
 import { POOL, piecesOf } from '../../support/blocks.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -45,7 +45,7 @@ export class SimReaders implements Readers {
     this.#isAlive = isAlive;
   }
 
-  begin(range: HandedRange): DistantRead<DistantAnswer> | undefined {
+  begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined {
     // Now and then nobody can.
     if (this.#isStopped || this.#random.below(8) === 0) return undefined;
     const read = new SimRead(
@@ -75,7 +75,7 @@ export class SimReaders implements Readers {
     });
   }
 
-  hold(): HeldBackend | undefined {
+  hold(): PinnedBackend | undefined {
     if (this.#isStopped || this.#random.below(8) === 0) return undefined;
     const view = this.#backend.view();
     const pause = (): Promise<void> => this.#pause();
@@ -102,8 +102,8 @@ export class SimReaders implements Readers {
       snapshot: (layers, { meta, pieceBytes }) => {
         // Small pieces, and a thread that may end after any of them, so that the rest often comes from the file.
         const order = { meta, pieceBytes: Math.min(pieceBytes, 4096) };
-        const job = new SnapshotPiecesJob(packedState(view, layers), order, PORTION_BYTES);
-        const next = async (): Promise<SnapshotPortion | undefined> => {
+        const job = new SnapshotStreamJob(packedState(view, layers), order, CHUNK_BYTES);
+        const next = async (): Promise<SnapshotChunk | undefined> => {
           for (;;) {
             await pause();
             if (!isOpen) return undefined;
@@ -136,22 +136,22 @@ export class SimReaders implements Readers {
   }
 }
 
-interface Held extends HeldBackend {
+interface Held extends PinnedBackend {
   giveUp(): void;
 }
 
-class SimRead implements DistantRead<DistantAnswer> {
-  readonly #job: RangeAnswerJob<RangeBlocksBuilder>;
+class SimRead implements WorkerRead<WorkerResponse> {
+  readonly #job: RangeResponseJob<RangeBlocksBuilder>;
   readonly #view: BackendView;
   readonly #pause: () => Promise<void>;
   readonly #onClose: () => void;
   #isOpen = true;
 
-  constructor(range: HandedRange, view: BackendView, pause: () => Promise<void>, onClose: () => void) {
+  constructor(range: RangeTask, view: BackendView, pause: () => Promise<void>, onClose: () => void) {
     this.#view = view;
     this.#pause = pause;
     this.#onClose = onClose;
-    this.#job = handedAnswerJob(range, view, POOL);
+    this.#job = rangeTaskResponseJob(range, view, POOL);
   }
 
   get heldBytes(): number {
@@ -164,7 +164,7 @@ class SimRead implements DistantRead<DistantAnswer> {
     return this.#job.step(3);
   }
 
-  result(): DistantAnswer {
+  result(): WorkerResponse {
     const { builder, count, more, cut } = this.#job.result();
     return { pieces: piecesOf(builder.finish()), count, more, cut };
   }

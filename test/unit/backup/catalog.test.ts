@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import {
   coveredLogs,
   expired,
-  lastMoment,
+  lastRestorePoint,
   mergeable,
   newestChain,
   readCatalog,
@@ -44,7 +44,7 @@ const short = (objects: readonly { readonly name: string }[]): string[] =>
 /** For a writer that has run with a steady clock since its last object. */
 function expiredWhileRunning(generations: readonly Generation[], own: GenerationName, rules: RetentionRules): string[] {
   const written = generations.find(({ name }) => name.number === own.number);
-  const end = written && lastMoment(written);
+  const end = written && lastRestorePoint(written);
   const observed = end && { index: end.index, agoMs: rules.nowMs - end.timeMs };
   return short(expired(generations, own, { ...rules, observed }));
 }
@@ -54,7 +54,7 @@ describe('what can be restored', () => {
     const chain = newestChain(one('s10', 'l1-10', 'l11-12', 'l13-20', 'l22-30'));
     expect(short(chain?.logs ?? [])).toEqual(['l11-12', 'l13-20']);
     expect(chain?.end.index).toBe(20);
-    expect(lastMoment(one('s10', 'l22-30'))?.index).toBe(30);
+    expect(lastRestorePoint(one('s10', 'l22-30'))?.index).toBe(30);
   });
 
   test('of entries that two have written, those of whom it was earlier', () => {

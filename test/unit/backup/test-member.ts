@@ -1,7 +1,7 @@
 /** A member as its backup sees it, without the rest of a server. */
 import { StoreArchive } from '../../../src/backup/archive.ts';
 import { newestChain } from '../../../src/backup/catalog.ts';
-import type { AppliedMoment, BackedUpMember } from '../../../src/backup/member-log.ts';
+import type { AppliedPoint, BackedUpMember } from '../../../src/backup/member-log.ts';
 import { listBackup } from '../../../src/backup/read-chain.ts';
 import type { ObjectCodec } from '../../../src/backup/sealed.ts';
 import { BackupWriter, type BackupSettings } from '../../../src/backup/writer.ts';
@@ -109,7 +109,7 @@ export class TestMember implements BackedUpMember {
     while (this.#applied < this.#history.last) this.writer.applied(this.#history.entries[this.#applied++] as Entry);
   }
 
-  applied(): AppliedMoment {
+  applied(): AppliedPoint {
     const term = this.#history.entries[this.#applied - 1]?.term ?? 0;
     return { index: this.#applied, term, revision: this.#applied + 1 };
   }

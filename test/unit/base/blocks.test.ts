@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { BlockPool } from '../../../src/base/block-pool.ts';
 import { BlockWriter } from '../../../src/base/block-writer.ts';
 import { BLOCK_BYTES, FramedBlock, PAYLOAD_BYTES } from '../../../src/base/framed-block.ts';
-import { PieceWriter } from '../../../src/base/piece-writer.ts';
+import { SegmentWriter } from '../../../src/base/segment-writer.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { letGo, reuseAfterwards, shareAmong } from '../../../src/base/shared-memory.ts';
 import { piecesOf } from '../../support/blocks.ts';
@@ -18,7 +18,7 @@ function usedPool(): BlockPool {
 }
 
 function expectSameMessage(lengths: readonly number[]): void {
-  const [writer, expected] = [new BlockWriter(usedPool()), new PieceWriter()];
+  const [writer, expected] = [new BlockWriter(usedPool()), new SegmentWriter()];
   const blocks: Uint8Array[] = [];
   for (const [i, length] of lengths.entries()) {
     writer.field(TAG, BYTES, i, i + length);

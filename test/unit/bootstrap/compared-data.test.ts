@@ -2,14 +2,14 @@
 import { expect, test } from 'vitest';
 import { joinedByLog } from '../../../src/bootstrap/compared-data.ts';
 import { encodeConfChange, EntryType } from '../../../src/gen/raftpb.ts';
-import { FOUNDING_TERM } from '../../../src/server/raft/bootstrap.ts';
+import { BOOTSTRAP_TERM } from '../../../src/server/raft/bootstrap.ts';
 import { DATA_DIR, DataDirectory, WAL_DIR } from './data-directory.ts';
 
 async function founded(founder: bigint): Promise<DataDirectory> {
   const directory = new DataDirectory();
   const data = encodeConfChange({ nodeId: founder });
-  const entry = { type: EntryType.EntryConfChange, term: FOUNDING_TERM, index: 1, data };
-  await directory.writeLog({ term: FOUNDING_TERM, vote: 0n, commit: 1 }, [], [entry]);
+  const entry = { type: EntryType.EntryConfChange, term: BOOTSTRAP_TERM, index: 1, data };
+  await directory.writeLog({ term: BOOTSTRAP_TERM, vote: 0n, commit: 1 }, [], [entry]);
   return directory;
 }
 

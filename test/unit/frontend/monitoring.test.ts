@@ -9,7 +9,7 @@ import type { RootLogger } from '../../../src/observability/logger.ts';
 import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
-import { HeldBytes } from '../../../src/server/callers/held-bytes.ts';
+import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { http } from '../../support/http.ts';
 
 const quiet = { debug() {}, info() {}, warn() {}, error() {}, fatal() {}, child: () => quiet } as unknown as RootLogger;
@@ -29,7 +29,7 @@ beforeEach(async () => {
   const config = { electionMs: 1000 } as ServerConfig;
   const metrics = createEtcdMetrics(registry);
   const clock = new NodeClock();
-  const held = new HeldBytes(clock);
+  const held = new MemoryBudget(clock);
   monitoring = new Monitoring({ config, clock, logger: quiet, registry, metrics, transport: H2Transport, held });
   listener = createServer((socket) => monitoring.sinks.http1.accept(socket)).listen(0, '127.0.0.1');
   await once(listener, 'listening');

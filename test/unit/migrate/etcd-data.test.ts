@@ -16,7 +16,15 @@ import { PAGE_BYTES } from '../../../src/storage/bbolt/format.ts';
 import { isGuard } from '../../../src/storage/bbolt/guard.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
-import { DATABASE_DIR, DATA_DIR, DataDirectory, WAL_DIR, closeState, confStateOf, uint64 } from '../bootstrap/data-directory.ts';
+import {
+  DATABASE_DIR,
+  DATA_DIR,
+  DataDirectory,
+  WAL_DIR,
+  closeState,
+  confStateOf,
+  uint64,
+} from '../bootstrap/data-directory.ts';
 
 const DATABASE = `${DATABASE_DIR}/db`;
 const SNAP = `${DATABASE_DIR}/0000000000000001-0000000000000003.snap`;

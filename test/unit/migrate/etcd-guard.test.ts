@@ -4,7 +4,14 @@ import { utf8Encode } from '../../../src/base/utf8.ts';
 import { DatabaseWriter } from '../../../src/storage/bbolt/database-writer.ts';
 import { guardBytes, isGuard } from '../../../src/storage/bbolt/guard.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
-import { DATABASE_DIR, DATA_DIR, DataDirectory, WAL_DIR, closeState, confStateOf } from '../bootstrap/data-directory.ts';
+import {
+  DATABASE_DIR,
+  DATA_DIR,
+  DataDirectory,
+  WAL_DIR,
+  closeState,
+  confStateOf,
+} from '../bootstrap/data-directory.ts';
 
 const GUARD = `${DATABASE_DIR}/db`;
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { fromBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { Borrower, Table } from '../../../src/mvcc/backend.ts';
+import type { ValueVisitor, Table } from '../../../src/mvcc/backend.ts';
 import { CountIndex } from '../../../src/mvcc/count-index.ts';
 import type { ScanCursor, ScanReader } from '../../../src/mvcc/overlay.ts';
 import { StoreRig, toQuery } from '../../model/mvcc-rig.ts';
@@ -30,8 +30,8 @@ class CountingReader implements ScanReader {
     return this.#inner.get(table, key);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
-    return this.#inner.lend(table, key, borrower);
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
+    return this.#inner.lend(table, key, visitor);
   }
 
   last(table: Table, before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
@@ -48,8 +48,8 @@ class CountingReader implements ScanReader {
       seek: (key) => visit(inner.seek(key)),
       next: () => visit(inner.next()),
       close: () => inner.close(),
-      lendValue: (borrower) => inner.lendValue(borrower),
-      lendKey: (borrower) => inner.lendKey(borrower),
+      visitValue: (visitor) => inner.visitValue(visitor),
+      visitKey: (visitor) => inner.visitKey(visitor),
       compareKey: (key) => inner.compareKey(key),
       get key() {
         return inner.key;

@@ -55,7 +55,7 @@ class Answering extends RecordingHandler {
 }
 
 describe('calls', () => {
-  const calls = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, dialMs: 300, answerMs: 300 });
+  const calls = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, dialMs: 300, responseMs: 300 });
   const cleanups: (() => void)[] = [];
 
   afterEach(async () => {

@@ -199,7 +199,7 @@ describe('a commit index that is held back (holdsCommits)', () => {
   test('goes by itself when it is told to', () => {
     const { one } = leaderThatHolds();
     commit(one, 2);
-    one.raft.tellCommit();
+    one.raft.sendCommit();
     one.takeReadys();
     expect(sent(one, MsgApp).map(({ to, commit: told, entries }) => [to, told, entries.length])).toEqual([
       [2n, 2, 0],
@@ -226,7 +226,7 @@ describe('a commit index that is held back (holdsCommits)', () => {
     commit(one, 2);
     one.raft.step(message(MsgHeartbeat, { from: 2n, term: 2 }));
     expect(one.raft.commitHeld).toBe(0);
-    one.raft.tellCommit();
+    one.raft.sendCommit();
     one.takeReadys();
     expect(sent(one, MsgApp)).toEqual([]);
   });

@@ -141,11 +141,11 @@ describe('ReadOnly', () => {
     const second = reads.context(false);
     reads.answer(2n, second);
     reads.answer(2n, first);
-    expect(reads.answeredRound(2n)).toBe(2);
+    expect(reads.acknowledgedRound(2n)).toBe(2);
     const future = second.slice();
     future[7] = 9;
     reads.answer(2n, future);
-    expect(reads.answeredRound(2n)).toBe(2);
+    expect(reads.acknowledgedRound(2n)).toBe(2);
     expect(reads.take(1)).toHaveLength(1);
     expect(reads.take(2)).toHaveLength(1);
     expect(reads.context(false)).toHaveLength(0);

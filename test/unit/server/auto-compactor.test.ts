@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Command } from '../../../src/apply/command.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { AutoCompactor, type AutoCompactorParts } from '../../../src/server/background/auto-compactor.ts';
+import { AutoCompactor, type AutoCompactorDeps } from '../../../src/server/background/auto-compactor.ts';
 import type { AutoCompaction } from '../../../src/server/background/compaction-schedule.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -50,7 +50,7 @@ function world(wanted: AutoCompaction) {
       return state.answer === undefined ? Promise.resolve(undefined) : Promise.reject(state.answer);
     },
   };
-  const compactor = new AutoCompactor({ ...parts, core } as unknown as AutoCompactorParts, wanted);
+  const compactor = new AutoCompactor({ ...parts, core } as unknown as AutoCompactorDeps, wanted);
   compactor.start();
   return { state, compactor };
 }

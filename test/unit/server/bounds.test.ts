@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import type { LogFields } from '../../../src/ports/logger.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { KeyQueue, type KeyQueueParts, type WaitingCaller } from '../../../src/server/api/key-queue.ts';
+import { KeyQueue, type KeyQueueDeps, type WaitingCaller } from '../../../src/server/api/key-queue.ts';
 import type { KvApi } from '../../../src/server/api/kv-api.ts';
 import { LockApi } from '../../../src/server/api/lock-api.ts';
 import type { ServerCore } from '../../../src/server/core.ts';
 import { LimitedLogger } from '../../../src/server/limited-logger.ts';
-import { RequestTurns } from '../../../src/server/callers/request-turns.ts';
+import { RequestQueue } from '../../../src/server/callers/request-queue.ts';
 
 describe('LimitedLogger', () => {
   it('writes so many lines, counts the others, and says how many there were', () => {
@@ -34,7 +34,7 @@ describe('LockApi', () => {
       grants.push(granted);
       return granted.promise;
     };
-    const queue = new KeyQueue({ leases: { grant } } as unknown as KeyQueueParts);
+    const queue = new KeyQueue({ leases: { grant } } as unknown as KeyQueueDeps);
     const locks = new LockApi({} as ServerCore, {} as KvApi, queue);
     const lock = (): Promise<unknown> => locks.lock({} as WaitingCaller, { name: new Uint8Array(1), lease: 0n });
     const [first] = Array.from({ length: 1024 }, lock);
@@ -46,9 +46,9 @@ describe('LockApi', () => {
   });
 });
 
-describe('RequestTurns', () => {
+describe('RequestQueue', () => {
   it('has requests of one connection wait for those before them, and others not', async () => {
-    const turns = new RequestTurns();
+    const turns = new RequestQueue();
     const [a, b] = [{}, {}];
     const first = Promise.withResolvers<void>();
     const log: string[] = [];
@@ -65,7 +65,7 @@ describe('RequestTurns', () => {
   });
 
   it('takes no more than so many, and as many again once they are over', async () => {
-    const turns = new RequestTurns();
+    const turns = new RequestQueue();
     const connection = {};
     const first = Promise.withResolvers<void>();
     const entered = Array.from({ length: 100 }, () => turns.enter(connection, first.promise));

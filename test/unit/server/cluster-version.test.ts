@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Command } from '../../../src/apply/command.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { ClusterVersionKeeper, type ClusterVersionKeeperParts } from '../../../src/server/background/cluster-version.ts';
+import {
+  ClusterVersionMonitor,
+  type ClusterVersionMonitorDeps,
+} from '../../../src/server/background/cluster-version.ts';
 import { NO_DOWNGRADE } from '../../../src/membership/versions.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -57,8 +60,8 @@ function world(own: string, others: (string | undefined)[], newest?: string) {
       return Promise.resolve(undefined);
     },
   };
-  const server = { ...parts, core } as unknown as ClusterVersionKeeperParts;
-  return { state, keeper: new ClusterVersionKeeper(server, 5000) };
+  const server = { ...parts, core } as unknown as ClusterVersionMonitorDeps;
+  return { state, keeper: new ClusterVersionMonitor(server, 5000) };
 }
 
 test('the lowest minor version of all members', async () => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import type { Caller } from '../../../src/server/callers/caller.ts';
 import type { Flusher } from '../../../src/server/state/flusher.ts';
-import { MaintenanceApi, type MaintenanceApiParts } from '../../../src/server/api/maintenance-api.ts';
+import { MaintenanceApi, type MaintenanceApiDeps } from '../../../src/server/api/maintenance-api.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 test.each([undefined, new Error('no space left')])(
@@ -24,7 +24,7 @@ test.each([undefined, new Error('no space left')])(
       clock: new ManualClock(),
     };
     const api = new MaintenanceApi(
-      parts as unknown as MaintenanceApiParts,
+      parts as unknown as MaintenanceApiDeps,
       flusher as unknown as Flusher,
       undefined,
       (isUnderWay) => seen.push(isUnderWay),

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { DowngradeAction } from '../../../src/gen/rpc.ts';
 import type { Downgrade, MemberVersion } from '../../../src/membership/versions.ts';
-import { downgrade, type DowngradeParts } from '../../../src/server/api/downgrade.ts';
+import { downgrade, type DowngradeDeps } from '../../../src/server/api/downgrade.ts';
 
 /** A member of 3.7 in a cluster with another one. */
-function server(version: string, wanted: Downgrade, other: MemberVersion): DowngradeParts {
+function server(version: string, wanted: Downgrade, other: MemberVersion): DowngradeDeps {
   return {
     serverVersion: '3.7.4',
     memberId: 1n,
@@ -19,10 +19,10 @@ function server(version: string, wanted: Downgrade, other: MemberVersion): Downg
     calls: { versions: () => Promise.resolve(other) },
     store: { currentRev: 1 },
     core: { linearizable: () => undefined, header: () => undefined },
-  } as unknown as DowngradeParts;
+  } as unknown as DowngradeDeps;
 }
 
-const validate = (asked: DowngradeParts, version: string) =>
+const validate = (asked: DowngradeDeps, version: string) =>
   downgrade(asked, { action: DowngradeAction.VALIDATE, version }).then(
     (answer) => answer.version,
     (error: Error) => error.message,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { NoRoomError } from '../../../src/mvcc/backend.ts';
+import { NoSpaceError } from '../../../src/mvcc/backend.ts';
 import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
 import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
@@ -32,7 +32,7 @@ function setUp() {
       onError: (error) => errors.push(error),
       metrics: createEtcdMetrics(new MetricRegistry()).disk,
       hasRoom: () => disk.hasRoom,
-      onNoRoom: (error) => room.push(error?.message),
+      onNoSpace: (error) => room.push(error?.message),
     },
   );
   const apply = (bytes = 10): void => {
@@ -76,7 +76,7 @@ describe('Flusher', () => {
       const refusals = { left: 0 };
       const commit = made.backend.commit.bind(made.backend);
       made.backend.commit = (batch, done) => {
-        if (refusals.left-- > 0) made.clock.after(5, () => done(new NoRoomError('no blocks')));
+        if (refusals.left-- > 0) made.clock.after(5, () => done(new NoSpaceError('no blocks')));
         else commit(batch, done);
       };
       return { ...made, refusals };

@@ -1,13 +1,13 @@
-import type { AnswerJob } from '../../../src/apply/range-answer-job.ts';
+import type { ResponseJob } from '../../../src/apply/range-response-job.ts';
 import { describe, expect, it } from 'vitest';
 import type { Caller } from '../../../src/server/callers/caller.ts';
-import { HeldBytes } from '../../../src/server/callers/held-bytes.ts';
+import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { JobRunner } from '../../../src/server/job-runner.ts';
 import { LargeReads } from '../../../src/server/api/large-reads.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 /** Needs so many units of work, and holds a byte for each that is done. */
-class Reading implements AnswerJob<string> {
+class Reading implements ResponseJob<string> {
   heldBytes = 0;
   isClosed = false;
   readonly #name: string;
@@ -50,7 +50,7 @@ function rig(bytesMax = 1e12) {
   const clock = new ManualClock();
   // Every look at the clock takes as long as a slice may.
   clock.costMs = 1;
-  const held = new HeldBytes(clock, bytesMax);
+  const held = new MemoryBudget(clock, bytesMax);
   const jobs = new JobRunner(clock, () => false);
   const reads = new LargeReads(jobs, held);
   const done: string[] = [];
@@ -78,13 +78,13 @@ describe('LargeReads', () => {
     const isOver = (): Promise<boolean> => new Promise((resolve) => ends.push(() => resolve(true)));
     const distant = () => ({ heldBytes: 0, next: isOver, result: () => 'read', close: () => {} });
     const client = new Client('a');
-    const running = Array.from({ length: RUNNING_MAX }, () => reads.runDistant(client, distant));
+    const running = Array.from({ length: RUNNING_MAX }, () => reads.runInWorker(client, distant));
     const outcomes: string[] = [];
     const refuse = (): never => {
       throw new Error('compacted');
     };
-    for (let i = 0; i < 3; i++) void reads.runDistant(client, refuse).catch(() => outcomes.push('refused'));
-    void reads.runDistant(client, () => undefined).then(() => outcomes.push('not begun'));
+    for (let i = 0; i < 3; i++) void reads.runInWorker(client, refuse).catch(() => outcomes.push('refused'));
+    void reads.runInWorker(client, () => undefined).then(() => outcomes.push('not begun'));
     await settle();
     expect(outcomes).toEqual([]);
     // One place is enough for all that wait.

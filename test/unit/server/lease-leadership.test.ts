@@ -1,7 +1,7 @@
 /** A lease never ends before its time, whoever leads: what a leader that was replaced without knowing it must not do. */
 import { describe, expect, test } from 'vitest';
 import { SELF } from '../../../src/server/callers/caller.ts';
-import { LeaseKeeper } from '../../../src/server/background/lease-keeper.ts';
+import { LeaseExpirer } from '../../../src/server/background/lease-expirer.ts';
 import { ClusterRig, ELECTION_MS } from './support/node-rig.ts';
 
 const LEASE = 77n;
@@ -30,7 +30,7 @@ describe('a leader that stood still while another took over', () => {
   test('lets its revokes be forwarded to nobody', async () => {
     const cluster = await withLease();
     const old = cluster.member(1);
-    const keeper = new LeaseKeeper(old.server);
+    const keeper = new LeaseExpirer(old.server);
     keeper.start();
     let stoodMs = await replaceLeader(cluster);
     for (; stoodMs < 2 * TTL_SECONDS * 1000; stoodMs += 1000) {
@@ -129,7 +129,7 @@ test('alone, a renewal is answered at once', async () => {
 
 test('a lease that nobody renews ends, once, by the leader of now', async () => {
   const cluster = await withLease();
-  const keepers = cluster.members.map(({ server }) => new LeaseKeeper(server));
+  const keepers = cluster.members.map(({ server }) => new LeaseExpirer(server));
   for (const keeper of keepers) keeper.start();
   await cluster.advance((TTL_SECONDS + 2) * 1000);
   for (const keeper of keepers) keeper.stop();

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import { MeasuredReads, type ReadKind } from '../../../src/server/api/measured-reads.ts';
 import { Proposals } from '../../../src/server/raft/proposals.ts';
-import { ReadRounds } from '../../../src/server/raft/read-rounds.ts';
+import { ReadIndexBatcher } from '../../../src/server/raft/read-index-batcher.ts';
 import { RequestIds } from '../../../src/server/raft/request-ids.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { ClusterRig, ELECTION_MS } from './support/node-rig.ts';
@@ -39,7 +39,7 @@ describe('rounds of reads', () => {
   it('count those that were too slow, and those whose leader was lost', async () => {
     const clock = new ManualClock();
     const asked: Uint8Array[] = [];
-    const rounds = new ReadRounds({
+    const rounds = new ReadIndexBatcher({
       clock,
       requestIds: new RequestIds(1n, 0),
       ask: (context) => asked.push(context),

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { MessageType, type ConfState, type Message, type SnapshotMetadata } from '../../../src/gen/raftpb.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { newMessage } from '../../../src/raft/messages.ts';
-import { PeerService, type PeerServiceParts } from '../../../src/server/peers/peer-service.ts';
+import { PeerService, type PeerServiceDeps } from '../../../src/server/peers/peer-service.ts';
 
 function world() {
   const state = {
@@ -47,7 +47,7 @@ function world() {
     historyGuard: { admits: () => true },
     onMessage: () => {},
   };
-  return { state, service: new PeerService(parts as unknown as PeerServiceParts) };
+  return { state, service: new PeerService(parts as unknown as PeerServiceDeps) };
 }
 
 function confState(more: Partial<ConfState> = {}): ConfState {

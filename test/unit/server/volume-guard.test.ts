@@ -82,17 +82,17 @@ test('it is said once when space runs out, and once when there is room again', (
 
 test('the reserve is there for commits', () => {
   const { state, guard } = setUp({ freeBytes: 3 * MIB, totalBytes: 100 * MIB });
-  expect([guard.hasRoom(1), guard.hasRoomToCommit()]).toEqual([false, true]);
+  expect([guard.hasRoom(1), guard.hasSpaceToCommit()]).toEqual([false, true]);
   state.pendingBytes = 2 * MIB;
-  expect(guard.hasRoomToCommit()).toBe(false);
+  expect(guard.hasSpaceToCommit()).toBe(false);
 });
 
 test('free pages of the database are room for commits', () => {
   const { state, guard } = setUp({ freeBytes: MIB, totalBytes: 100 * MIB });
   state.pendingBytes = 2 * MIB;
-  expect(guard.hasRoomToCommit()).toBe(false);
+  expect(guard.hasSpaceToCommit()).toBe(false);
   state.reusableBytes = 4 * MIB;
-  expect(guard.hasRoomToCommit()).toBe(true);
+  expect(guard.hasSpaceToCommit()).toBe(true);
 });
 
 test('what a deletion takes in the database need not be free on the volume of the log', () => {
@@ -101,7 +101,7 @@ test('what a deletion takes in the database need not be free on the volume of th
   state.keys = { count: 1_000_000, bytes: 40_000_000 };
   expect(guard.hasRoom(MIB)).toBe(true);
   state.pendingBytes = 100 * MIB;
-  expect(guard.hasRoomToCommit()).toBe(true);
+  expect(guard.hasSpaceToCommit()).toBe(true);
 });
 
 test('where writes are refused, there is room for a deletion of all keys', () => {
@@ -113,5 +113,5 @@ test('where writes are refused, there is room for a deletion of all keys', () =>
   state.clock.advance(100);
   expect(guard.hasRoom(1)).toBe(false);
   state.pendingBytes = deletionBytes;
-  expect(guard.hasRoomToCommit()).toBe(true);
+  expect(guard.hasSpaceToCommit()).toBe(true);
 });

@@ -5,7 +5,14 @@ import { commitIncoming, incomingMetadata, storeIncoming } from '../../../src/sn
 import type { MemberState } from '../../../src/bootstrap/member-state.ts';
 import type { HardState } from '../../../src/gen/raftpb.ts';
 import { Raft } from '../../../src/raft/raft.ts';
-import { DataDirectory, DATABASE_DIR, closeState, confStateOf, inPieces, leaderSnapshot } from '../bootstrap/data-directory.ts';
+import {
+  DataDirectory,
+  DATABASE_DIR,
+  closeState,
+  confStateOf,
+  inPieces,
+  leaderSnapshot,
+} from '../bootstrap/data-directory.ts';
 
 const OLD = confStateOf(1n, 2n);
 const NEW = confStateOf(1n, 2n, 3n);

@@ -14,7 +14,14 @@ import { NO_PEERS } from '../../../src/server/peers/no-peers.ts';
 import type { PeerHandler, PeerNetwork } from '../../../src/server/peers/peer-transport.ts';
 import { ProcessFiles } from '../../sim/world/process-files.ts';
 import { config } from '../config/run.ts';
-import { DATA_DIR, DATABASE_DIR, DataDirectory, confStateOf, inPieces, leaderSnapshot } from '../bootstrap/data-directory.ts';
+import {
+  DATA_DIR,
+  DATABASE_DIR,
+  DataDirectory,
+  confStateOf,
+  inPieces,
+  leaderSnapshot,
+} from '../bootstrap/data-directory.ts';
 
 const OLD = confStateOf(1n, 2n);
 const NEW = confStateOf(1n, 2n, 3n);

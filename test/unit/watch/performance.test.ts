@@ -19,7 +19,7 @@ const countingSink = (): CountingSink => ({
   send() {
     this.sent++;
   },
-  sendPieces() {
+  sendSegments() {
     this.sent++;
   },
 });

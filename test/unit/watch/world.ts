@@ -142,7 +142,7 @@ export class RecordingSink implements WatchSink {
     this.responses.push(decoded);
   }
 
-  sendPieces(pieces: readonly Uint8Array[]): void {
+  sendSegments(pieces: readonly Uint8Array[]): void {
     this.send(concatBytes(...pieces));
   }
 

@@ -12,7 +12,7 @@
 import { messageOf } from '../../../base/thrown.ts';
 import { compareBytesAt } from '../../../base/bytes.ts';
 import { Slab } from '../../../base/slab.ts';
-import type { Borrower } from '../../../mvcc/backend.ts';
+import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import { getSystemErrorName } from 'node:util';
 import { loadAddon } from './addon.ts';
 
@@ -190,13 +190,13 @@ export function takeValue(length: number): Uint8Array {
 }
 
 /** Lends the value that was just read, in place of takeValue. */
-export function lendValue(length: number, borrower: Borrower): void {
-  borrower.take(valueBuffer, 0, length);
+export function visitValue(length: number, visitor: ValueVisitor): void {
+  visitor.take(valueBuffer, 0, length);
 }
 
 /** Lends the key that a cursor was just moved to. */
-export function lendKey(length: number, borrower: Borrower): void {
-  borrower.take(keyBuffer, KEY_AT, KEY_AT + length);
+export function visitKey(length: number, visitor: ValueVisitor): void {
+  visitor.take(keyBuffer, KEY_AT, KEY_AT + length);
 }
 
 /** As compareBytes(that key, key). */

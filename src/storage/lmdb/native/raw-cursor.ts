@@ -1,6 +1,6 @@
 /** A cursor over a stored table as LMDB sees it: keys no longer than LMDB allows. */
 import { assert } from '../../../base/assert.ts';
-import type { Borrower } from '../../../mvcc/backend.ts';
+import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import type { Environment, StoredTable } from '../environment.ts';
 import {
   BACKWARD,
@@ -8,8 +8,8 @@ import {
   compareKey,
   currentRead,
   keyByte,
-  lendKey,
-  lendValue,
+  visitKey,
+  visitValue,
   native,
   nativeGet,
   nativeIterate,
@@ -119,9 +119,9 @@ export class RawCursor implements StoredCursor {
     return compareKey(this.keyBytes, key);
   }
 
-  lendKey(borrower: Borrower): void {
+  visitKey(visitor: ValueVisitor): void {
     this.#reread();
-    lendKey(this.keyBytes, borrower);
+    visitKey(this.keyBytes, visitor);
   }
 
   takeKey(): Uint8Array {
@@ -134,9 +134,9 @@ export class RawCursor implements StoredCursor {
     return takeValue(this.#valueBytes);
   }
 
-  lendValue(borrower: Borrower): void {
+  visitValue(visitor: ValueVisitor): void {
     this.#reread();
-    lendValue(this.#valueBytes, borrower);
+    visitValue(this.#valueBytes, visitor);
   }
 
   #arrive(keyBytes: number): boolean {

@@ -1,6 +1,6 @@
 /** Reads values that have pages of their own. They all go into one buffer, because new memory for each costs more than reading it. */
 import { EMPTY } from '../../../base/bytes.ts';
-import type { Borrower } from '../../../mvcc/backend.ts';
+import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import type { PageFile } from './page-file.ts';
 import { LARGE_VALUE_START } from '../tree-pages.ts';
 
@@ -18,7 +18,7 @@ export class LargeValues {
     this.#file = file;
   }
 
-  lend(page: number, valueBytes: number, borrower: Borrower): void {
+  lend(page: number, valueBytes: number, visitor: ValueVisitor): void {
     const { pageBytes } = this.#file;
     const needed = LARGE_VALUE_START + valueBytes;
     let at = (page - this.#page) * pageBytes;
@@ -29,7 +29,7 @@ export class LargeValues {
       if (this.#length < needed) throw new Error(`page ${page} is cut short`);
       at = 0;
     }
-    borrower.take(this.#bytes, at + LARGE_VALUE_START, at + needed);
+    visitor.take(this.#bytes, at + LARGE_VALUE_START, at + needed);
   }
 
   #read(page: number, length: number): void {

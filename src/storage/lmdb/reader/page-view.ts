@@ -4,7 +4,7 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { getUint64LE } from '../../../base/bytes.ts';
-import type { BackendView, Borrower, Cursor, Table } from '../../../mvcc/backend.ts';
+import type { BackendView, ValueVisitor, Cursor, Table } from '../../../mvcc/backend.ts';
 import { LmdbCursor } from '../cursor.ts';
 import type { StoredTable } from '../environment.ts';
 import { lastRow } from '../last-row.ts';
@@ -77,14 +77,14 @@ export class PageView implements BackendView {
     return getLong(this.#rows, table, key);
   }
 
-  lend(table: Table, key: Uint8Array, borrower: Borrower): boolean {
+  lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
     if (!isLongKey(key)) {
       const cursor = this.#rows.find(table, key);
-      cursor?.lendValue(borrower);
+      cursor?.visitValue(visitor);
       return cursor !== undefined;
     }
     const value = this.get(table, key);
-    if (value !== undefined) borrower.take(value, 0, value.length);
+    if (value !== undefined) visitor.take(value, 0, value.length);
     return value !== undefined;
   }
 

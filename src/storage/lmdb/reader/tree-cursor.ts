@@ -1,7 +1,7 @@
 /** A cursor over one tree of an LMDB data file, read from its pages. */
 import { assert } from '../../../base/assert.ts';
 import { Slab } from '../../../base/slab.ts';
-import type { Borrower } from '../../../mvcc/backend.ts';
+import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import { Branch } from './branch.ts';
 import { LargeValues } from './large-values.ts';
 import { type PageFile, PageWindow } from './page-file.ts';
@@ -105,9 +105,9 @@ export class TreeCursor implements StoredCursor {
     return compareNode(this.#window.bytes, this.#node, key);
   }
 
-  lendKey(borrower: Borrower): void {
+  visitKey(visitor: ValueVisitor): void {
     const at = keyStart(this.#node);
-    borrower.take(this.#window.bytes, at, at + this.keyBytes);
+    visitor.take(this.#window.bytes, at, at + this.keyBytes);
   }
 
   /** Goes to the row with this very key, and returns whether there is one. If not, it may be on any row or on none. */
@@ -131,7 +131,7 @@ export class TreeCursor implements StoredCursor {
 
   takeValue(): Uint8Array {
     let value: Uint8Array | undefined;
-    this.lendValue({
+    this.visitValue({
       take: (bytes, start, end) => {
         value = bytes.slice(start, end);
       },
@@ -139,15 +139,15 @@ export class TreeCursor implements StoredCursor {
     return value as Uint8Array;
   }
 
-  lendValue(borrower: Borrower): void {
+  visitValue(visitor: ValueVisitor): void {
     assert(this.keyBytes > 0, 'cursor is on no row');
     const { bytes } = this.#window;
     const length = valueLength(bytes, this.#node);
     if (isLargeValue(bytes, this.#node)) {
-      this.#largeValues.lend(valuePage(bytes, this.#node), length, borrower);
+      this.#largeValues.lend(valuePage(bytes, this.#node), length, visitor);
     } else {
       const at = keyStart(this.#node) + this.keyBytes;
-      borrower.take(bytes, at, at + length);
+      visitor.take(bytes, at, at + length);
     }
   }
 

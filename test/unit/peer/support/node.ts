@@ -27,9 +27,9 @@ export const FAST: PeerTiming = {
   heartbeatMs: 50,
   redialMs: 10,
   probeMs: 50,
-  answerMs: 500,
+  responseMs: 500,
   snapshotStallMs: 300,
-  snapshotAnswerMs: 1000,
+  snapshotResponseMs: 1000,
   lingerMs: 100,
 };
 
@@ -39,7 +39,7 @@ export const PATIENT: PeerTiming = {
   readMs: 10_000,
   writeMs: 10_000,
   snapshotStallMs: 10_000,
-  answerMs: 10_000,
+  responseMs: 10_000,
 };
 
 /** Keeps what it is told. */

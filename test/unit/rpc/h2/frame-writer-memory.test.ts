@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { shareAmong } from '../../../../src/base/shared-memory.ts';
 import { FrameWriter } from '../../../../src/rpc/h2/frame-writer.ts';
 import { Outbound } from '../../../../src/rpc/h2/outbound.ts';
-import { PiecedMessage } from '../../../../src/rpc/transport.ts';
+import { BufferList } from '../../../../src/rpc/transport.ts';
 
 /** Has taken what it was given when the loop comes round again. */
 class LateSocket {
@@ -81,7 +81,7 @@ test('a shared answer is whole for clients at any pace, and is freed when the la
     const expected = Buffer.concat(pieces);
     const clients = [true, true, false].map((borrows) => {
       const outbound = new Outbound();
-      outbound.pushPieces(new PiecedMessage(pieces, true));
+      outbound.pushSegments(new BufferList(pieces, true));
       return { borrows, outbound, writer: new FrameWriter({ borrows }), socket: new SlowSocket() };
     });
     for (const piece of pieces) shareAmong(piece, clients.length);
@@ -111,7 +111,7 @@ test.each([true, false])('a block is lent to one socket at a time (sockets that 
   shareAmong(pieces[0]!, 3);
   const send = (streamId: number) => {
     const [outbound, writer, socket] = [new Outbound(), new FrameWriter({ borrows }), new SlowSocket()];
-    outbound.pushPieces(new PiecedMessage(pieces, true));
+    outbound.pushSegments(new BufferList(pieces, true));
     let lentBytes = 0;
     while (outbound.bytes > 0) {
       writer.prepareFor(BLOCK_BYTES);

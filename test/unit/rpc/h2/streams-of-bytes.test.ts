@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { OneKeyAnswer } from '../../../../src/apply/one-key-answer.ts';
+import { SingleKeyResponse } from '../../../../src/apply/single-key-response.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { FrameParser } from '../../../../src/rpc/h2/frame-parser.ts';
 import { FloodGuard, TokenBucket } from '../../../../src/rpc/h2/flood-guard.ts';
@@ -139,7 +139,7 @@ describe('Outbound', () => {
 
   it('does not keep the memory that a short answer was cut from', () => {
     const outbound = new Outbound();
-    const answers = new OneKeyAnswer();
+    const answers = new SingleKeyResponse();
     answers.begin({ revision: 7 });
     const answer = answers.finish({ kvs: [Buffer.alloc(4000, 'a')], count: 1, more: false, revision: 7 });
     const expected = Buffer.from(answer);

@@ -11,7 +11,7 @@ import { Raft } from '../../../../src/raft/raft.ts';
 import { AuthStore } from '../../../../src/auth/auth-store.ts';
 import { Authenticator } from '../../../../src/server/callers/authenticator.ts';
 import { ApplyLoop } from '../../../../src/server/state/apply-loop.ts';
-import { ServerCore, type CoreParts, type Server } from '../../../../src/server/core.ts';
+import { ServerCore, type CoreDeps, type Server } from '../../../../src/server/core.ts';
 import type { DurableLog, LogDone } from '../../../../src/server/raft/durable-log.ts';
 import { LeaseApi } from '../../../../src/server/api/lease-api.ts';
 import { Proposals } from '../../../../src/server/raft/proposals.ts';
@@ -181,8 +181,8 @@ export class NodeRig {
       pendingBytes: () => 0,
       disk: { isStalled: false },
     };
-    this.core = new ServerCore(parts as unknown as CoreParts);
-    this.server = { ...(parts as unknown as CoreParts), core: this.core };
+    this.core = new ServerCore(parts as unknown as CoreDeps);
+    this.server = { ...(parts as unknown as CoreDeps), core: this.core };
     this.leases = new LeaseApi(this.server);
     this.node.start({
       applyLoop: this.applyLoop,

@@ -4,7 +4,7 @@
  * many rows are there.
  */
 import { writeSync } from 'node:fs';
-import { NoRoomError, WriteBatch } from '../../../../src/mvcc/backend.ts';
+import { NoSpaceError, WriteBatch } from '../../../../src/mvcc/backend.ts';
 import type { Backend } from '../../../../src/mvcc/backend.ts';
 import { openLmdbBackend } from '../../../../src/storage/lmdb/backend.ts';
 
@@ -33,7 +33,7 @@ function step(n: number): void {
 }
 
 function reportFailure(error: Error): void {
-  writeSync(1, `${error instanceof NoRoomError ? 'no room' : 'failed'}: ${error.message}\n`);
+  writeSync(1, `${error instanceof NoSpaceError ? 'no room' : 'failed'}: ${error.message}\n`);
   writeSync(1, `longer by ${backend.sizeBytes() - sizeBytes}\n`);
   const commit = (rows: number, then: () => void): void => {
     const batch = new WriteBatch();

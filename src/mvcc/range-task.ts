@@ -1,0 +1,128 @@
+/**
+ * A range that somebody else reads, who sees the backend but neither the write buffer nor the counts: what of those it needs goes along,
+ * in a form that can be sent to another thread.
+ */
+import { compareBytes, copyBytes } from '../base/bytes.ts';
+import { WorkJob } from '../ports/work.ts';
+import type { Reader } from './backend.ts';
+import { histLowerBound, histMain, histSub, pointerRevisionKey } from './key-index.ts';
+import { Layer } from './layer.ts';
+import { packLayer, type PackedLayer, packedState } from './packed-layer.ts';
+import { countParts, type Part } from './parts.ts';
+import { RangeJob, readRevision, type RangeOptions, type RangeQuery, type RangeSource } from './range.ts';
+import { encodeRevision } from './revision.ts';
+import { DELETED } from './row-bytes.ts';
+
+/** More rows, or bytes, that the backend lacks take too long to hand over: about two milliseconds. */
+const CHANGES_MAX = 2000;
+const CHANGED_BYTES_MAX = 2 * 1024 ** 2;
+
+export interface RangeTask {
+  readonly query: RangeQuery;
+  /** In the place of the query's interval. At least one. */
+  readonly parts: readonly Part[];
+  readonly currentRev: number;
+  readonly compactRev: number;
+  /** Of the whole range; undefined where the reader has to count. */
+  readonly count: number | undefined;
+  /** Set where it is read chunk by chunk: see ChunkTaker. */
+  readonly chunkBytes: number | undefined;
+  /** Rows of the range that the backend may not have yet. */
+  readonly changes: PackedLayer;
+}
+
+/** What hands a range over: the store. */
+export interface OffloadingStore extends Pick<RangeSource, 'currentRev' | 'compactRev' | 'countLive'> {
+  /** Over the backend, newest first. */
+  readonly layers: readonly Layer[];
+}
+
+/** undefined: too much of it is in memory only. Throws Compacted or FutureRev. */
+export function offloadRange(
+  store: OffloadingStore,
+  query: RangeQuery,
+  parts: readonly Part[],
+  chunkBytes?: number,
+): RangeTask | undefined {
+  const revision = readRevision(store, query.revision);
+  const changes = new Changes(store.layers);
+  for (const { begin, end } of parts) {
+    const isTaken =
+      revision === store.currentRev
+        ? changes.add('cur', begin, end)
+        : changes.add('hist', histLowerBound(begin), end && histLowerBound(end));
+    if (!isTaken) return undefined;
+  }
+  const { currentRev, compactRev } = store;
+  const isWhole = query.limit <= 0 && chunkBytes === undefined;
+  return {
+    // What they are cut from is not to be sent with them.
+    query: { ...query, key: copyBytes(query.key), rangeEnd: copyBytes(query.rangeEnd), revision },
+    parts: parts.map(({ begin, end }) => ({ begin: copyBytes(begin), end: end && copyBytes(end) })),
+    currentRev,
+    compactRev,
+    // A reader that passes every key counts them by itself.
+    count: isWhole ? undefined : countParts(store, parts, revision),
+    chunkBytes,
+    changes: changes.pack(),
+  };
+}
+
+/** Reads a range that was handed over, from the state that the backend had then or any later one that `changes` leads to. */
+export function rangeTaskJob(range: RangeTask, base: Reader, visitor: RangeOptions['visitor']): RangeJob {
+  const { currentRev, compactRev, parts, count } = range;
+  const reader = packedState(base, [range.changes]);
+  const source: RangeSource = {
+    reader,
+    currentRev,
+    compactRev,
+    pin: () => reader.share(),
+    countLive: () => undefined,
+    tailLive: () => undefined,
+  };
+  return new RangeJob(source, range.query, { visitor, parts, count });
+}
+
+/** The newest state of rows in layers. */
+class Changes {
+  readonly #layers: readonly Layer[];
+  readonly #found = new Layer();
+  #passed = 0;
+
+  constructor(layers: readonly Layer[]) {
+    this.#layers = layers;
+  }
+
+  /** The rows from `start` up to `end`, and those of `rev` that they point to. False: they are too many. */
+  add(table: 'cur' | 'hist', start: Uint8Array, end: Uint8Array | undefined): boolean {
+    for (const layer of this.#layers.toReversed()) {
+      const cursor = layer.tables.get(table)?.cursor();
+      let isRow = cursor?.seek(start);
+      for (; cursor !== undefined && isRow; isRow = cursor.next()) {
+        const { key, value } = cursor;
+        if (end !== undefined && compareBytes(key, end) >= 0) break;
+        if (++this.#passed > CHANGES_MAX) return false;
+        this.#found.set(table, key, value);
+        if (value !== DELETED && !this.#addVersion(table, key, value)) return false;
+      }
+    }
+    return true;
+  }
+
+  #addVersion(table: 'cur' | 'hist', key: Uint8Array, value: Uint8Array): boolean {
+    const row = table === 'cur' ? pointerRevisionKey(value, 0) : encodeRevision(histMain(key), histSub(key));
+    for (const { tables } of this.#layers) {
+      const kv = tables.get('rev')?.get(row);
+      if (kv === undefined) continue;
+      this.#found.set('rev', row, kv);
+      return this.#found.bytes <= CHANGED_BYTES_MAX;
+    }
+    return true;
+  }
+
+  pack(): PackedLayer {
+    const job = new WorkJob(packLayer(this.#found));
+    job.step(Infinity);
+    return job.result();
+  }
+}

@@ -1,0 +1,41 @@
+/** Ranges that are read off this thread. */
+import { EtcdError, etcdError } from '../../base/etcd-error.ts';
+import { messageOf } from '../../base/thrown.ts';
+import type { RangeRequest } from '../../gen/rpc.ts';
+import type { RangeTask } from '../../mvcc/range-task.ts';
+import { scanEnd } from '../../mvcc/live-scan.ts';
+import type { Caller } from '../callers/caller.ts';
+import type { Server } from '../core.ts';
+import { LONG_RANGE_KEYS, type WorkerResponse } from '../state/readers.ts';
+import type { LargeReads } from './large-reads.ts';
+
+export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'store'>;
+
+/** Whether it takes long to read. What is only counted, and filtered or sorted, takes as long as the rest. */
+export function isLong({ store, readers }: Pick<Server, 'readers' | 'store'>, request: RangeRequest): boolean {
+  const { key, rangeEnd, limit, countOnly, revision } = request;
+  const keysMin = readers?.keysMin ?? LONG_RANGE_KEYS;
+  if (limit > 0 && limit < keysMin) return false;
+  if (countOnly && (revision <= 0 || revision === store.currentRev)) return false;
+  return store.isAbove(key, scanEnd(key, rangeEnd), keysMin);
+}
+
+/** `hand` is called when its turn has come. undefined: the range is to be read here. */
+export async function readInWorker(
+  { jobs, logger, readers }: WorkerRangeDeps,
+  large: LargeReads,
+  caller: Caller,
+  hand: () => RangeTask | undefined,
+): Promise<WorkerResponse | undefined> {
+  try {
+    return await large.runInWorker(caller, () => {
+      const range = hand();
+      return range && readers?.begin(range);
+    });
+  } catch (error) {
+    if (error instanceof EtcdError) throw error;
+    if (jobs.isStopped) throw etcdError('Stopped');
+    logger.error('a thread did not read a range to its end; it is read again', { error: messageOf(error) });
+    return undefined;
+  }
+}

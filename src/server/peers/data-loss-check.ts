@@ -1,0 +1,139 @@
+/**
+ * Decides whether a member that starts without data has run before. Such a member has forgotten its vote and the entries it
+ * acknowledged. If it voted again, a candidate without a committed entry could win.
+ *
+ * Peers know a member's client URLs once it has served. A lagging peer may not, so the member counts as new only when every
+ * possible quorum contains a peer that has never seen it serve. An initial member also counts as new while no member has served
+ * and no log has an entry of a leader: a new cluster must not wait for initial members that are still to be started.
+ *
+ * The member may have acknowledged entries before it first served. So the same number of peers must hold the longest log
+ * that any of them had when enough first responded. After that, no candidate without those entries can win.
+ */
+import type { Member } from '../../membership/member.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
+import { type KnownMembers, newest, votersAmong } from './known-members.ts';
+import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
+
+/** A set: it is not clear yet, and these may be listened to. They hold what this member may have acknowledged. */
+export type Finding = 'none' | 'known' | ReadonlySet<bigint>;
+
+const NOBODY: ReadonlySet<bigint> = new Set();
+
+export interface DataLossCheckDeps {
+  readonly memberId: bigint;
+  readonly calls: PeerCalls;
+  readonly clock: Clock;
+  /** Set for a member that joins a running cluster: the response in which it found itself. */
+  readonly joined?: PeerMembers | undefined;
+}
+
+/** A peer that is down must not delay the check. The timeout doubles each time it expires, so that slow peers are heard too. */
+const TIMEOUT_MS_MIN = 500;
+const TIMEOUT_MS_MAX = 8000;
+
+export class DataLossCheck {
+  readonly #deps: DataLossCheckDeps;
+  /** The furthest log when enough of them answered first. */
+  #furthest: MemberProgress | undefined;
+  #timeoutMs = TIMEOUT_MS_MIN;
+  /** What the peers responded in the last look(). */
+  responses: readonly KnownMembers[] = [];
+  /** The voters that did not respond in the last look(), or were behind. */
+  awaited: readonly Member[] = [];
+
+  constructor(deps: DataLossCheckDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether a member that has applied so much holds all that this one may have acknowledged. */
+  isMadeUpFor(appliedIndex: number): boolean {
+    return this.#furthest?.lastIndex !== undefined && appliedIndex >= this.#furthest.lastIndex;
+  }
+
+  /** `others`: where they are, by id, as far as this member knows. */
+  async look(others: ReadonlyMap<bigint, readonly string[]>): Promise<Finding> {
+    const answers = new Map<bigint, KnownMembers>();
+    const isComplete = await inTime(this.#askAll(others, answers), this.#timeoutMs, this.#deps.clock);
+    if (!isComplete) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS_MAX);
+    return this.#conclusion(answers);
+  }
+
+  async #askAll(others: ReadonlyMap<bigint, readonly string[]>, answers: Map<bigint, KnownMembers>): Promise<void> {
+    const { memberId, calls, joined } = this.#deps;
+    const ask = async (id: bigint, urls: readonly string[]): Promise<void> => {
+      const answer = await calls.members(urls).catch(() => undefined);
+      const isOtherCluster = joined !== undefined && answer?.clusterId !== joined.clusterId;
+      if (answer !== undefined && !isOtherCluster) answers.set(id, answer);
+    };
+    await Promise.all([...others].map(([id, urls]) => ask(id, urls)));
+    // InitialCluster may have been replaced since.
+    const known = [...answers.values()].flatMap(({ members }) => members);
+    const newer = new Map(known.map(({ id, peerURLs }) => [id, peerURLs]));
+    for (const id of [memberId, ...others.keys()]) newer.delete(id);
+    await Promise.all([...newer].map(([id, urls]) => ask(id, urls)));
+  }
+
+  #conclusion(answers: ReadonlyMap<bigint, KnownMembers>): Finding {
+    const { memberId, joined } = this.#deps;
+    const all = [...answers.values()];
+    this.responses = all;
+    if (all.length === 0 && joined === undefined) return NOBODY;
+    const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
+    if (served.some(({ id }) => id === memberId)) return 'known';
+    const hasBeenLed = all.some(({ progress }) => (progress?.logTerm ?? 0) > BOOTSTRAP_TERM);
+    if (!hasBeenLed && served.length === 0 && joined === undefined) return 'none';
+    const lists = this.#voterLists(all);
+    const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
+    others.delete(memberId);
+    this.awaited = [...others.values()].filter(({ id }) => !answers.has(id));
+    if (!lists.every((voters) => areEnough(voters, ({ id }) => answers.has(id)))) return NOBODY;
+    this.#furthest ??= furthestOf(all);
+    const whole = new Set([...answers].filter(([, answer]) => isAsFar(answer, this.#furthest)).map(([id]) => id));
+    this.awaited = [...others.values()].filter(({ id }) => !whole.has(id));
+    return lists.every((voters) => isEven(voters) || areEnough(voters, ({ id }) => whole.has(id))) ? 'none' : whole;
+  }
+
+  /** Only the newest lists count: a voter that was removed would be waited for in vain. */
+  #voterLists(answers: readonly KnownMembers[]): readonly (readonly Member[])[] {
+    const { memberId, joined } = this.#deps;
+    if (joined === undefined) return newest(answers).map(({ members }) => votersAmong(members));
+    const current = newest(answers.filter(({ members }) => members.some(({ id }) => id === memberId)));
+    const lists = current.length > 0 ? current.map(({ members }) => members) : [joined.members];
+    // A learner counts as a voter: the peers that respond may have missed its promotion.
+    return lists.map((members) => members.filter(({ id, isLearner }) => !isLearner || id === memberId));
+  }
+}
+
+async function inTime(work: Promise<void>, timeoutMs: number, clock: Clock): Promise<boolean> {
+  let cancel = (): void => {};
+  const late = new Promise<boolean>((resolve) => {
+    cancel = clock.after(timeoutMs, () => resolve(false));
+  });
+  const isComplete = await Promise.race([work.then(() => true), late]);
+  cancel();
+  return isComplete;
+}
+
+/** Whether there is no quorum without any of these. */
+function areEnough(voters: readonly Member[], are: (voter: Member) => boolean): boolean {
+  const quorum = Math.floor(voters.length / 2) + 1;
+  return voters.filter(are).length > voters.length - quorum;
+}
+
+/** Where one of an even number forgets what it acknowledged, those that lack it are no quorum yet. */
+function isEven(voters: readonly Member[]): boolean {
+  return voters.length % 2 === 0;
+}
+
+/** Of two logs the one with the later end has all that is committed, if the other one has it. */
+function furthestOf(answers: readonly KnownMembers[]): MemberProgress | undefined {
+  const told = answers.map(({ progress }) => progress).filter((progress) => progress?.lastIndex !== undefined);
+  return told.find((progress) => told.every((other) => isAsFar({ progress }, other)));
+}
+
+/** An etcd does not tell, and is believed to. */
+function isAsFar({ progress }: Pick<KnownMembers, 'progress'>, end: MemberProgress | undefined): boolean {
+  if (progress?.lastIndex === undefined || end?.lastIndex === undefined) return true;
+  return progress.logTerm > end.logTerm || (progress.logTerm === end.logTerm && progress.lastIndex >= end.lastIndex);
+}

@@ -1,0 +1,54 @@
+/** Whether a member that joins has run before. */
+import { expect, test } from 'vitest';
+import { DataLossCheck } from '../../../src/server/peers/data-loss-check.ts';
+import { NO_PEERS } from '../../../src/server/peers/no-peers.ts';
+import type { PeerMembers } from '../../../src/server/peers/peer-transport.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const SELF = 9n;
+
+function listOf(others: readonly bigint[], isLearner = false): PeerMembers {
+  const member = (id: bigint) => ({ id, name: '', peerURLs: [`${id}`], clientURLs: id === SELF ? [] : ['c'] });
+  const members = [...others.map((id) => ({ ...member(id), isLearner: false })), { ...member(SELF), isLearner }];
+  return { clusterId: 7n, members };
+}
+
+function joining(joined: PeerMembers, respond: (id: bigint) => Promise<PeerMembers>, clock = new ManualClock()) {
+  const calls = { ...NO_PEERS.calls(undefined), members: ([url]: readonly string[]) => respond(BigInt(url ?? 0)) };
+  const check = new DataLossCheck({ memberId: SELF, calls, clock, joined });
+  const others = new Map(joined.members.filter(({ id }) => id !== SELF).map(({ id, peerURLs }) => [id, peerURLs]));
+  return () => check.look(others);
+}
+
+test.each([
+  [1, 1],
+  [2, 2],
+  [3, 2],
+  [4, 3],
+])('beside %i voters, %i must respond, for a voter and for a learner', async (voters, needed) => {
+  for (const isLearner of [false, true]) {
+    const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
+    const withUp = (up: number) =>
+      joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
+    expect(await withUp(needed - 1)()).toEqual(new Set());
+    expect(await withUp(needed)()).toBe('none');
+  }
+});
+
+test('a member of another cluster at the same URL confirms nothing', async () => {
+  const list = listOf([1n]);
+  expect(await joining(list, () => Promise.resolve({ ...list, clusterId: 8n }))()).toEqual(new Set());
+});
+
+test('a peer that always takes 1.5 s is heard in the end', async () => {
+  const clock = new ManualClock();
+  const list = listOf([1n]);
+  const look = joining(list, () => new Promise((resolve) => void clock.after(1500, () => resolve(list))), clock);
+  const findings = [];
+  for (const waitMs of [500, 1000, 1500]) {
+    const finding = look();
+    clock.advance(waitMs);
+    findings.push(await finding);
+  }
+  expect(findings).toEqual([new Set(), new Set(), 'none']);
+});

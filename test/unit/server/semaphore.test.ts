@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest';
+import { Semaphore } from '../../../src/server/semaphore.ts';
+
+test('so many run at a time, in order, and one that fails hands on its turn', async () => {
+  const turns = new Semaphore(2);
+  const begun: number[] = [];
+  const ends: (() => void)[] = [];
+  const all = [0, 1, 2, 3, 4].map((n) =>
+    turns.run(async () => {
+      begun.push(n);
+      await new Promise<void>((resolve) => ends.push(resolve));
+      if (n === 1) throw new Error('failed');
+      return n;
+    }),
+  );
+  const results = Promise.allSettled(all);
+  const counts: number[] = [];
+  for (let n = 0; n < 5; n++) {
+    await new Promise((resolve) => setImmediate(resolve));
+    counts.push(begun.length);
+    ends[n]?.();
+  }
+  expect(counts).toEqual([2, 3, 4, 5, 5]);
+  expect(begun).toEqual([0, 1, 2, 3, 4]);
+  expect((await results).map(({ status }) => status === 'fulfilled')).toEqual([true, false, true, true, true]);
+  expect(await turns.run(() => Promise.resolve('again'))).toBe('again');
+});
