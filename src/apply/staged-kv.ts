@@ -20,7 +20,7 @@ import { BYTES_PER_UNIT } from '../mvcc/visitors.ts';
 import { RangeJob } from '../mvcc/range.ts';
 import type { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
-import { type Work, workOf } from '../ports/work.ts';
+import { type Work, workOf } from '../ports/job.ts';
 import { holds, RangeComparison } from './compare.ts';
 import {
   applyRange,

@@ -7,7 +7,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { atOnce, type Steps } from '../base/steps.ts';
+import { runToEnd, type Work } from '../ports/job.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { FileSystem } from '../ports/file-system.ts';
@@ -43,12 +43,12 @@ export function keepEtcdOut(deps: AsideDeps): void {
       path,
     },
   );
-  atOnce(copyAside(deps));
+  runToEnd(copyAside(deps));
   finishAside(deps);
 }
 
 /** Copies the log and links the rest. Throws what the file system throws, and leaves nothing then. */
-export function* copyAside(deps: AsideDeps): Steps<void> {
+export function* copyAside(deps: AsideDeps): Work<void> {
   const { config, files, dir } = deps;
   try {
     if (!files.exists(join(dir, MARKER))) writeFileAtomic(files, join(dir, MARKER), utf8Encode(freeName(deps)));
@@ -95,7 +95,7 @@ export async function removeOriginal(dataDir: string, name: string = ASIDE): Pro
 /** After an interruption between the two: etcd's database is still in its place, and the log as it was. */
 export function resumeAside(deps: AsideDeps): void {
   const path = join(deps.dir, ETCDS);
-  if (deps.files.exists(path) && !isGuard(deps.files, path)) atOnce(copyAside(deps));
+  if (deps.files.exists(path) && !isGuard(deps.files, path)) runToEnd(copyAside(deps));
   finishAside(deps);
 }
 

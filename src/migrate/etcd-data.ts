@@ -6,7 +6,7 @@
  * is left to do.
  */
 import { join } from 'node:path';
-import type { Steps } from '../base/steps.ts';
+import type { Work } from '../ports/job.ts';
 import { WireError } from '../base/wire.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
@@ -109,7 +109,7 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   }
 }
 
-async function inTurns<T>({ pause }: EtcdDataDeps, steps: Steps<T>): Promise<T> {
+async function inTurns<T>({ pause }: EtcdDataDeps, steps: Work<T>): Promise<T> {
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;
@@ -118,7 +118,7 @@ async function inTurns<T>({ pause }: EtcdDataDeps, steps: Steps<T>): Promise<T> 
 }
 
 /** All that count, the newest last. Checks every record of the log on the way. */
-function* readMarks(files: FileSystem, walDir: string): Steps<readonly SnapshotMark[]> {
+function* readMarks(files: FileSystem, walDir: string): Work<readonly SnapshotMark[]> {
   const oldest = listSegments(files, walDir)[0]?.index ?? 0;
   const window = { through: Infinity, bytesMax: KEPT_BYTES_MAX };
   return (yield* readWalInSteps(files, walDir, Math.max(oldest - 1, 0), window)).marks;
@@ -148,7 +148,7 @@ function databasePath({ files, dir }: EtcdDataDeps, markIndex: number): string {
 }
 
 /** The entries that etcd has not applied yet. Throws where the log does not go on from the database. */
-function* readTail(files: FileSystem, walDir: string, index: number): Steps<readonly Entry[]> {
+function* readTail(files: FileSystem, walDir: string, index: number): Work<readonly Entry[]> {
   const window = { through: index, bytesMax: KEPT_BYTES_MAX };
   const { start, lastIndex, entries } = yield* readWalInSteps(files, walDir, index, window);
   if (start.index <= index && lastIndex >= index) return entries.filter((entry) => entry.index > index);

@@ -1,7 +1,7 @@
 /** Table `leaseKeys`: which keys are attached to which lease. Rows are 8-byte lease id + key, without a value. */
 import { must } from '../base/assert.ts';
 import { EMPTY, prefixEnd, startsWithBytes, successor } from '../base/bytes.ts';
-import type { Work } from '../ports/work.ts';
+import type { Work } from '../ports/job.ts';
 import { putLeaseId } from './key-index.ts';
 import type { ScanReader } from './overlay.ts';
 import { ROWS } from './row-bytes.ts';

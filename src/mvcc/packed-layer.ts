@@ -1,6 +1,6 @@
 /** The rows of a layer as bytes that can be sent to another thread. */
 import { getUint32LE, putUint32LE } from '../base/bytes.ts';
-import type { Work } from '../ports/work.ts';
+import type { Work } from '../ports/job.ts';
 import { type Reader, TABLES, type Table } from './backend.ts';
 import { Layer } from './layer.ts';
 import { CursorPool, LayeredReader } from './overlay.ts';

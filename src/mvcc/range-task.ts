@@ -3,7 +3,7 @@
  * in a form that can be sent to another thread.
  */
 import { compareBytes, copyBytes } from '../base/bytes.ts';
-import { WorkJob } from '../ports/work.ts';
+import { WorkJob } from '../ports/job.ts';
 import type { Reader } from './backend.ts';
 import { histLowerBound, histMain, histSub, pointerRevisionKey } from './key-index.ts';
 import { Layer } from './layer.ts';

@@ -14,7 +14,7 @@ import { visitKeyValue, RangeJob, type RangeQuery, type RangeResult } from './ra
 import type { Stage } from './stage.ts';
 import type { Snapshot } from './snapshot.ts';
 import { type TxnHost, WriteTxn } from './write-txn.ts';
-import { type Work, workOf } from '../ports/work.ts';
+import { type Work, workOf } from '../ports/job.ts';
 
 /** Keys between two looks whether the slice is over. */
 const KEYS_PER_STEP = 64;

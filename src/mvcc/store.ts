@@ -4,8 +4,7 @@
  */
 import { assert, unreachable } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
-import type { Job } from '../ports/job.ts';
-import { WorkJob } from '../ports/work.ts';
+import { type Job, WorkJob } from '../ports/job.ts';
 import { CompactionJob } from './compaction.ts';
 import { CountIndex, type Tail } from './count-index.ts';
 import type { MvccEvent } from './event.ts';

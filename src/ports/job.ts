@@ -1,4 +1,10 @@
 /**
+ * Resumable work. A runner sees every long task as a Job, and gives it time slices between other events.
+ * Most tasks are simpler to write as a generator (Work), which WorkJob turns into a Job.
+ */
+import { assert } from '../base/assert.ts';
+
+/**
  * A long piece of pure work cut into steps, so that whoever runs it can let others go in between. The runner measures time;
  * the job measures its own work.
  */
@@ -9,4 +15,54 @@ export interface Job<T> {
   result(): T;
   /** Frees what the job holds; called exactly once, finished or not. */
   close(): void;
+}
+
+/** A job written as a generator. Each `yield` is a point at which it may pause, and reports the units done since the last one. */
+export type Work<T> = Generator<number, T, undefined>;
+
+/** Runs the work without pausing. */
+export function runToEnd<T>(work: Work<T>): T {
+  for (;;) {
+    const { done, value } = work.next();
+    if (done === true) return value;
+  }
+}
+
+/** Does the work as a job. */
+export class WorkJob<T> implements Job<T> {
+  readonly #work: Work<T>;
+  #end: { readonly value: T } | undefined;
+
+  constructor(work: Work<T>) {
+    this.#work = work;
+  }
+
+  step(units: number): boolean {
+    for (let left = units; left > 0 && this.#end === undefined;) {
+      const next = this.#work.next();
+      if (next.done === true) this.#end = { value: next.value };
+      else left -= next.value;
+    }
+    return this.#end !== undefined;
+  }
+
+  result(): T {
+    assert(this.#end !== undefined, 'result of unfinished work');
+    return this.#end.value;
+  }
+
+  /** Runs what the work has in `finally`, where it is not finished. */
+  close(): void {
+    this.#work.return(undefined as never);
+  }
+}
+
+/** Does a job as a part of such work. */
+export function* workOf<T>(job: Job<T>, unitsPerStep = 64): Work<T> {
+  try {
+    while (!job.step(unitsPerStep)) yield unitsPerStep;
+    return job.result();
+  } finally {
+    job.close();
+  }
 }

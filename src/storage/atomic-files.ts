@@ -1,5 +1,5 @@
 /** Small things to do with whole files. */
-import { atOnce, type Steps } from '../base/steps.ts';
+import { runToEnd, type Work } from '../ports/job.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 
 const CHUNK_BYTES = 256 * 1024;
@@ -32,11 +32,11 @@ export function writeFileAtomic(files: FileSystem, path: string, bytes: Uint8Arr
 
 /** The bytes are on disk when it returns, the name is when its directory is synced. Zeros take no room. */
 export function copySparse(files: FileSystem, from: string, to: string): void {
-  atOnce(copySparseInSteps(files, from, to));
+  runToEnd(copySparseInSteps(files, from, to));
 }
 
 /** The same in steps that a disk does in a moment. */
-export function* copySparseInSteps(files: FileSystem, from: string, to: string): Steps<void> {
+export function* copySparseInSteps(files: FileSystem, from: string, to: string): Work<void> {
   removeIfThere(files, to);
   const source = files.open(from, 'read');
   try {
@@ -50,7 +50,7 @@ export function* copySparseInSteps(files: FileSystem, from: string, to: string):
         if (!ZEROS.subarray(0, chunk.length).equals(chunk)) target.write(chunk, at);
         if ((at + CHUNK_BYTES) % STEP_BYTES !== 0) continue;
         target.sync();
-        yield;
+        yield 1;
       }
       target.sync();
     } finally {

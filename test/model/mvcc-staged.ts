@@ -5,7 +5,7 @@ import { rangeOf } from '../../src/apply/range-of.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
 import type { MvccEvent } from '../../src/mvcc/event.ts';
 import type { StagedTxn } from '../../src/mvcc/staged-txn.ts';
-import { type Work, WorkJob } from '../../src/ports/work.ts';
+import { type Work, WorkJob } from '../../src/ports/job.ts';
 import { bothOrError, modelQuery } from './mvcc-model.ts';
 import {
   KEYS,

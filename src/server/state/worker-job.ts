@@ -4,8 +4,7 @@ import { messageOf } from '../../base/thrown.ts';
 import type { HashKv } from '../../mvcc/hash-kv.ts';
 import type { Layer } from '../../mvcc/layer.ts';
 import { type PackedLayer, packLayer } from '../../mvcc/packed-layer.ts';
-import type { Job } from '../../ports/job.ts';
-import { type Work, WorkJob } from '../../ports/work.ts';
+import { type Job, type Work, WorkJob } from '../../ports/job.ts';
 import type { Server } from '../core.ts';
 import type { WorkerTask, PinnedBackend, TaskResults } from './readers.ts';
 

@@ -1,6 +1,6 @@
 /** A snapshot that another thread makes piece by piece, of the state of the moment in which it is asked for. */
 import { messageOf } from '../../base/thrown.ts';
-import { WorkJob } from '../../ports/work.ts';
+import { WorkJob } from '../../ports/job.ts';
 import { type WorkerJobDeps, holdIfLarge, packLayers } from './worker-job.ts';
 import type { PinnedBackend, SnapshotOrder, SnapshotChunk, SnapshotChunks, SnapshotStream } from './readers.ts';
 

@@ -1,6 +1,6 @@
 /** The conf changes in a log, without keeping the rest of it in memory. */
 import { EntryType, decodeEntry, type Entry } from '../../gen/raftpb.ts';
-import type { Steps } from '../../base/steps.ts';
+import type { Work } from '../../ports/job.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import { WalError } from './errors.ts';
 import { RecordType } from './format.ts';
@@ -8,7 +8,7 @@ import { listSegments, segmentOf, STEP_BYTES } from './recovery.ts';
 import { SegmentReader } from './segment-reader.ts';
 
 /** Those with an index above `after` up to `through`, which must be committed; the log must be one that readWal accepts. */
-export function* readConfChanges(fs: FileSystem, dir: string, after: number, through: number): Steps<Entry[]> {
+export function* readConfChanges(fs: FileSystem, dir: string, after: number, through: number): Work<Entry[]> {
   const segments = listSegments(fs, dir);
   const first = segmentOf(segments, after + 1);
   if (first === -1)
@@ -25,7 +25,7 @@ export function* readConfChanges(fs: FileSystem, dir: string, after: number, thr
         if (reader.type === RecordType.entry) take(decodeEntry(reader.data), found);
         if (reader.end < pauseAt) continue;
         pauseAt = reader.end + STEP_BYTES;
-        yield;
+        yield 1;
       }
       crc = reader.crc;
     } finally {

@@ -1,6 +1,6 @@
 import { must } from '../../base/assert.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { atOnce, type Steps } from '../../base/steps.ts';
+import { runToEnd, type Work } from '../../ports/job.ts';
 import { WireError } from '../../base/wire.ts';
 import { decodeMetadata, type Metadata } from '../../gen/etcdserver.ts';
 import { decodeEntry, decodeHardState } from '../../gen/raftpb.ts';
@@ -55,7 +55,7 @@ export function listSegments(fs: FileSystem, dir: string): SegmentName[] {
  * Memory: the entries that are returned, and a window of the file; with `from` undefined, the entries between two marks.
  */
 export function readWal(fs: FileSystem, dir: string, from: number | undefined, window?: KeptWindow): WalContents {
-  return atOnce(readWalInSteps(fs, dir, from, window));
+  return runToEnd(readWalInSteps(fs, dir, from, window));
 }
 
 /** The same in steps of STEP_BYTES: reading hundreds of megabytes takes seconds. */
@@ -64,7 +64,7 @@ export function* readWalInSteps(
   dir: string,
   from: number | undefined,
   window?: KeptWindow,
-): Steps<WalContents> {
+): Work<WalContents> {
   const segments = listSegments(fs, dir);
   if (segments.length === 0) throw new WalError(`no WAL files in ${dir}`);
   const first = from === undefined ? 0 : segmentOf(segments, from);
@@ -95,7 +95,7 @@ class Reading {
     this.#log = new LogAssembler(from, firstIndex, window);
   }
 
-  *readSegment(fs: FileSystem, path: string, isLast: boolean): Steps<void> {
+  *readSegment(fs: FileSystem, path: string, isLast: boolean): Work<void> {
     const file = fs.open(path, 'read');
     try {
       const reader = new SegmentReader(file, path, isLast, this.#crc);
@@ -109,7 +109,7 @@ class Reading {
         this.#take(reader);
         if (reader.end < pauseAt) continue;
         pauseAt = reader.end + STEP_BYTES;
-        yield;
+        yield 1;
       }
       if (!described) throw reader.corrupt('the file has no metadata record');
       this.#torn = read === 'torn';
