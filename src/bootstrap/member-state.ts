@@ -74,7 +74,7 @@ export interface Platform {
   /** About how much of the log is kept in memory. Default: 16 MiB. */
   readonly logMemoryBytes?: number | undefined;
   /** Settings of the log that no flag sets; tests use them. */
-  readonly wal?: (Pick<WalOptions, 'segmentBytes' | 'fillAhead'> & { readonly inlineSync?: boolean }) | undefined;
+  readonly wal?: Pick<WalOptions, 'segmentBytes' | 'fillAhead'> | undefined;
 }
 
 export interface StateDeps {

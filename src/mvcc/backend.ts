@@ -165,8 +165,6 @@ export interface Backend {
    * `done`; it fails with the same error when the first does.
    */
   commit(batch: Batch, done: (error: Error | undefined) => void, onTaken?: () => void): void;
-  /** Whether a commit or a defragmentation is under way. */
-  readonly isWriting: boolean;
   /** Bytes allocated on disk. */
   sizeBytes(): number;
   /** Bytes allocated less those free for reuse. */

@@ -12,10 +12,10 @@ export interface FileSystem {
   makeDir(path: string, mode: number): void;
   open(path: string, how: OpenMode): File;
   /** Off the caller's thread: creates a sparse file of that length, in place of any file of that name, and opens it as `create` does. */
-  createAsync?(path: string, lengthBytes: number, done: FileCreated): void;
+  createAsync(path: string, lengthBytes: number, done: FileCreated): void;
   rename(from: string, to: string): void;
   /** As `rename`, off the caller's thread. */
-  renameAsync?(from: string, to: string, done: IoDone): void;
+  renameAsync(from: string, to: string, done: IoDone): void;
   /** Gives the file a second name, which must be free. Both are the same file from then on. */
   link(from: string, to: string): void;
   remove(path: string): void;

@@ -1,5 +1,4 @@
 import type { FileSystem } from '../ports/file-system.ts';
-import { createAsync } from './async-files.ts';
 
 const BLOCK = new Uint8Array(4096);
 
@@ -8,7 +7,7 @@ const BLOCK = new Uint8Array(4096);
  * response: the caller only asks whether the disk hangs.
  */
 export function probeDisk(fs: FileSystem, path: string, done: () => void): void {
-  createAsync(fs, path, 0, (_error, file) => {
+  fs.createAsync(path, 0, (_error, file) => {
     if (file === undefined) return done();
     file.writeDurableAsync(BLOCK, 0, () => {
       file.close();

@@ -84,7 +84,7 @@ class Generator {
       catchupEntries: this.#pick([1, 5, 100]),
       segmentBytes: this.#pick([1024, 8192, 65_536]),
       walFilesMax: this.#pick([0, 1, 2, 5]),
-      inlineSync: this.#chance(0.7),
+      ...this.#skipDraw(),
       fillAhead: this.#chance(0.5),
       syncMs: this.#pick([0.1, 0.1, 2, 15]),
       commitMs: this.#pick([0.5, 5, 60]),
@@ -336,6 +336,12 @@ class Generator {
   #anyKey(): string {
     const which = this.#below(10);
     return this.#pick(which < 5 ? KEYS : which < 8 ? REGISTERS : LEASED);
+  }
+
+  /** In the place of a setting that was removed, so that every seed keeps its plan. */
+  #skipDraw(): object {
+    this.#random.fraction();
+    return {};
   }
 
   #below(bound: number): number {

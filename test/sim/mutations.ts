@@ -348,9 +348,6 @@ function backendMethods(backend: Backend): Backend {
     view: () => backend.view(),
     commit: (batch, done) => backend.commit(batch, done),
     defragment: (done) => backend.defragment(done),
-    get isWriting() {
-      return backend.isWriting;
-    },
     sizeBytes: () => backend.sizeBytes(),
     sizeInUseBytes: () => backend.sizeInUseBytes(),
     close: () => backend.close(),
@@ -373,7 +370,10 @@ function mapFiles(files: FileSystem, map: (file: File) => File): FileSystem {
     exists: (path) => files.exists(path),
     makeDir: (path, mode) => files.makeDir(path, mode),
     open: (path, how) => map(files.open(path, how)),
+    createAsync: (path, lengthBytes, done) =>
+      files.createAsync(path, lengthBytes, (error, file) => done(error, file && map(file))),
     rename: (from, to) => files.rename(from, to),
+    renameAsync: (from, to, done) => files.renameAsync(from, to, done),
     link: (from, to) => files.link(from, to),
     remove: (path) => files.remove(path),
     removeDir: (path) => files.removeDir(path),

@@ -23,7 +23,6 @@ export interface Knobs {
   readonly catchupEntries: number;
   readonly segmentBytes: number;
   readonly walFilesMax: number;
-  readonly inlineSync: boolean;
   readonly fillAhead: boolean;
   /** How long a sync and a commit of the database usually take. */
   readonly syncMs: number;

@@ -10,7 +10,6 @@ const CALM: Partial<Knobs> = {
   snapshotCount: 10_000,
   segmentBytes: 65_536,
   walFilesMax: 0,
-  inlineSync: false,
   fillAhead: false,
   syncMs: 0.1,
   commitMs: 0.5,

@@ -53,8 +53,6 @@ export class LmdbBackend implements StoredBackend {
   /** How many files came before that of #environment. */
   #file = 0;
   #committer: Committer;
-  /** Former files that are being truncated. */
-  #retiring = 0;
   #state: State = 'ready';
   #failure: Error | undefined;
   /** Those under way. */
@@ -180,10 +178,6 @@ export class LmdbBackend implements StoredBackend {
     return sharePages(this.#options.path, this.#file, () => this.view());
   }
 
-  get isWriting(): boolean {
-    return this.#commits > 0 || this.#rewriting !== undefined || this.#retiring > 0;
-  }
-
   /** A commit only extends the file to its last page, so the common case needs no stat, which blocks on a hung network volume. */
   sizeBytes(): number {
     this.#fileBytes ??= fileBytes(this.#options.path);
@@ -231,7 +225,7 @@ export class LmdbBackend implements StoredBackend {
     this.#warmUp?.stop();
     // What is cached of the former file goes when that is freed; beyond half of what there is, others would have to make room.
     this.#warmUp = new WarmUp(this.#options.path, process.availableMemory() / 2);
-    if (former.activeTxns === 0) this.#retire(rewritten, former);
+    if (former.activeTxns === 0) rewritten.retire(former);
     else this.#formers.set(former, rewritten);
   }
 
@@ -239,13 +233,8 @@ export class LmdbBackend implements StoredBackend {
     this.#views.delete(view);
     const former = view.environment;
     if (former === this.#environment || former.activeTxns > 0) return;
-    this.#retire(must(this.#formers.get(former), 'environment of a closed view'), former);
+    must(this.#formers.get(former), 'environment of a closed view').retire(former);
     this.#formers.delete(former);
-  }
-
-  #retire(rewritten: RewrittenFile, former: Environment): void {
-    this.#retiring++;
-    rewritten.retire(former, () => this.#retiring--);
   }
 
   #forgetSizes(hasOnlyGrown = false): void {

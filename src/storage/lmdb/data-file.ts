@@ -146,7 +146,7 @@ export function adoptDataFile(
 export interface RewrittenFile {
   readonly environment: Environment;
   /** Ends the former environment and frees its file; when nobody reads it any more. */
-  retire(former: Environment, done: () => void): void;
+  retire(former: Environment): void;
 }
 
 /** Unsynced: the file is synced as a whole afterwards, off this thread. */
@@ -172,18 +172,17 @@ function installCopy(options: DataFileOptions): RewrittenFile {
     closeSync(formerFd);
     throw error;
   }
-  return { environment, retire: (former, done) => freeFile(formerFd, former, done) };
+  return { environment, retire: (former) => freeFile(formerFd, former) };
 }
 
 /**
  * Closing the last descriptor of a deleted file, and unmapping it, take 20 ms per 100 MB. Truncating it does that work
  * first, on a thread of libuv's pool.
  */
-function freeFile(fd: number, environment: Environment, done: () => void): void {
+function freeFile(fd: number, environment: Environment): void {
   ftruncate(fd, 0, () => {
     environment.close();
     closeSync(fd);
-    done();
   });
 }
 

@@ -1,6 +1,5 @@
 import { asError } from '../../base/thrown.ts';
 import type { IoDone } from '../../ports/file-system.ts';
-import { createAsync, renameAsync } from '../async-files.ts';
 import { TEMP_SUFFIX, type SegmentName } from './format.ts';
 import { SegmentFile } from './segment-file.ts';
 import type { WalOptions } from './wal-options.ts';
@@ -66,7 +65,7 @@ export class SegmentMaker {
     };
     file.write(head, (writeError) => {
       if (writeError !== undefined) return ended(writeError);
-      renameAsync(fs, path, `${dir}/${segment.name}`, (renameError) => {
+      fs.renameAsync(path, `${dir}/${segment.name}`, (renameError) => {
         if (renameError !== undefined) return ended(renameError);
         progress?.step();
         lock?.advance();
@@ -88,7 +87,7 @@ export class SegmentMaker {
       waiting?.();
     };
     this.#isCreating = true;
-    createAsync(fs, path, this.#segmentBytes, (createError, created) => {
+    fs.createAsync(path, this.#segmentBytes, (createError, created) => {
       if (created === undefined) return ended(createError);
       try {
         lock?.prepare(path);

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { File, FileSystem, IoDone } from '../../../src/ports/file-system.ts';
-import { createAsync, renameAsync } from '../../../src/storage/async-files.ts';
 
 export interface FileSystemSubject {
   readonly fs: FileSystem;
@@ -37,9 +36,9 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       old.write(bytes(1, 2, 3), 0);
       old.close();
       const create = (at: string): Promise<File | Error | undefined> =>
-        new Promise((resolve) => createAsync(fs, at, 5, (error, made) => resolve(error ?? made)));
+        new Promise((resolve) => fs.createAsync(at, 5, (error, made) => resolve(error ?? made)));
       const rename = (): Promise<Error | undefined> =>
-        new Promise((resolve) => renameAsync(fs, path, `${path}2`, resolve));
+        new Promise((resolve) => fs.renameAsync(path, `${path}2`, resolve));
       const file = (await create(path)) as File;
       expect(await rename()).toBeUndefined();
       file.writeDurable(bytes(9), 1);

@@ -1,5 +1,4 @@
 import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '../../../src/ports/file-system.ts';
-import { createAsync, renameAsync } from '../../../src/storage/async-files.ts';
 
 /** A machine's files as one process sees them: not at all any more once it is dead, whatever it still tries. */
 export class ProcessFiles implements FileSystem {
@@ -28,11 +27,11 @@ export class ProcessFiles implements FileSystem {
   }
 
   createAsync(path: string, lengthBytes: number, done: FileCreated): void {
-    createAsync(this.#alive, path, lengthBytes, done);
+    this.#alive.createAsync(path, lengthBytes, done);
   }
 
   renameAsync(from: string, to: string, done: IoDone): void {
-    renameAsync(this.#alive, from, to, done);
+    this.#alive.renameAsync(from, to, done);
   }
 
   rename(from: string, to: string): void {

@@ -224,10 +224,6 @@ class ProcessBackend implements StoredBackend {
     });
   }
 
-  get isWriting(): boolean {
-    return this.#content.isWriting;
-  }
-
   sizeBytes(): number {
     return this.#content.sizeBytes();
   }

@@ -161,7 +161,7 @@ export class SimNode {
 
   /** What the process finds below it. */
   #platform(process: SimProcess): Platform {
-    const { segmentBytes, inlineSync, fillAhead, logBytes } = this.#knobs;
+    const { segmentBytes, fillAhead, logBytes } = this.#knobs;
     const { mutation } = this.#host;
     const files = new ProcessFiles(this.disk.files, () => process.alive);
     return {
@@ -183,7 +183,7 @@ export class SimNode {
             isAlive: () => process.alive,
           }),
       }),
-      wal: { segmentBytes, inlineSync, fillAhead },
+      wal: { segmentBytes, fillAhead },
       logMemoryBytes: logBytes,
     };
   }

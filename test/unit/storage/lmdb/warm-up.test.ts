@@ -66,17 +66,3 @@ test('a defragmented file comes into memory by itself', async (context) => {
   await vi.waitFor(() => expect(cachedBytes()).toBeGreaterThan(wanted), { timeout: 20_000 });
   backend.close();
 });
-
-test('the disk counts as busy until the former file is freed, and a moment longer', async () => {
-  const backend = openLmdbBackend({ path: join(dir, 'data.mdb') });
-  await commit(backend, (batch) => batch.put('rev', Buffer.from('key'), new Uint8Array(10)));
-  await vi.waitFor(() => expect(backend.isWriting).toBe(false), { timeout: 10_000 });
-  const view = backend.view();
-  await defragment(backend);
-  await vi.waitFor(() => expect(backend.isWriting).toBe(false), { timeout: 10_000 });
-  // Its last reader goes, and with it the file.
-  view.close();
-  expect(backend.isWriting).toBe(true);
-  await vi.waitFor(() => expect(backend.isWriting).toBe(false), { timeout: 10_000 });
-  backend.close();
-});
