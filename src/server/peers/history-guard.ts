@@ -37,7 +37,10 @@ export interface HistoryGuardDeps {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly cluster: Pick<Cluster, 'isRemoved' | 'member' | 'members'>;
-  readonly node: Pick<RaftNode, 'commitIndex' | 'isSoleVoter' | 'lastIndex' | 'linearizable' | 'term' | 'termAt'>;
+  readonly node: Pick<
+    RaftNode,
+    'commitIndex' | 'isLeader' | 'isSoleVoter' | 'lastIndex' | 'linearizable' | 'term' | 'termAt'
+  >;
   readonly transport: Pick<PeerTransport, 'peers' | 'remoteUrls'>;
   readonly calls: Pick<PeerCalls, 'knowsMember' | 'members'>;
   /** True while committed entries of the last run are not applied, so the member list may lack entries that the log has. */
@@ -123,8 +126,10 @@ export class HistoryGuard {
   /** Proof 3. A leader holds every entry that is committed in its own or an earlier term (leader completeness). */
   #conflictingIndex({ type, term, reject, index, logTerm, entries }: Message): number | undefined {
     const { node } = this.#deps;
-    if (type === MessageType.MsgAppResp)
-      return !reject && term === node.term && index > node.lastIndex ? index : undefined;
+    if (type === MessageType.MsgAppResp) {
+      // A leader that restarted is a follower of its old term, and may have lost entries that it had sent.
+      return node.isLeader && term === node.term && !reject && index > node.lastIndex ? index : undefined;
+    }
     const { commitIndex } = node;
     if (type !== MessageType.MsgApp || index > commitIndex) return undefined;
     const differs = (at: number, leaderTerm: number): boolean => (node.termAt(at) ?? leaderTerm) !== leaderTerm;
