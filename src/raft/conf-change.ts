@@ -21,14 +21,14 @@ export class ConfChangeError extends Error {
 
 export type AnyConfChange = ConfChange | ConfChangeV2;
 
-/** Leaves a joint configuration. Encodes to nothing. */
+/** The empty change, which leaves a joint configuration. It encodes to zero bytes. */
 export const LEAVE_JOINT: ConfChangeV2 = {
   transition: ConfChangeTransition.ConfChangeTransitionAuto,
   changes: [],
   context: EMPTY,
 };
 
-/** The entry that carries `change`. V1 stays V1: older members know nothing else. */
+/** Encodes `change` as an entry's type and data. A V1 change stays V1, because older members cannot read V2. */
 export function encodeAnyConfChange(change: AnyConfChange): { type: number; data: Uint8Array } {
   return 'changes' in change
     ? { type: EntryType.EntryConfChangeV2, data: encodeConfChangeV2(change) }
@@ -46,7 +46,7 @@ export function isConfChangeEntry(entry: { type: number }): boolean {
   return entry.type === EntryType.EntryConfChange || entry.type === EntryType.EntryConfChangeV2;
 }
 
-/** Whether a member that is new, or was a learner, may vote after this entry. */
+/** Whether this entry adds a voter or promotes a learner. */
 export function addsVoter(entry: { type: number; data: Uint8Array }): boolean {
   const change = decodeAnyConfChange(entry);
   return change !== undefined && asV2(change).changes.some(({ type }) => type === ConfChangeType.ConfChangeAddNode);
@@ -98,7 +98,7 @@ function leaveJoint(from: Configuration): Configuration {
   };
 }
 
-/** Without a joint step the majorities before and after must overlap, so only one voter may differ (§4.1). */
+/** Without joint consensus the old and new quorums must overlap, so at most one voter may change (§4.1). */
 function changeOne(from: Configuration, changes: readonly ConfChangeSingle[]): Configuration {
   if (isJoint(from)) throw new ConfChangeError('the joint configuration has to be left first');
   const draft = new Draft(from);
@@ -128,7 +128,7 @@ class Draft {
     this.learnersNext = new Set(from.learnersNext);
   }
 
-  /** Id 0 stands for a change that was refused while being applied: it changes nothing. */
+  /** Node ID 0 marks a change that was rejected at apply time. It has no effect. */
   apply(changes: readonly ConfChangeSingle[]): void {
     for (const { type, nodeId } of changes) {
       if (nodeId === 0n) continue;
@@ -150,7 +150,7 @@ class Draft {
     this.voters.add(id);
   }
 
-  /** A voter of the outgoing half goes on voting there, so it becomes a learner only on leaving. */
+  /** An outgoing voter keeps voting, so it becomes a learner only when the joint configuration is left. */
   #addLearner(id: bigint): void {
     this.#remove(id);
     if (this.votersOutgoing.has(id)) this.learnersNext.add(id);

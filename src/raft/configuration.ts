@@ -4,8 +4,8 @@ import type { ConfState } from '../gen/raftpb.ts';
 type Ids = ReadonlySet<bigint>;
 
 /**
- * Who votes and who listens. Joint when votersOutgoing is not empty: decisions then need a majority of voters and one of
- * votersOutgoing (dissertation §4.3).
+ * The voters and learners. The configuration is joint if `votersOutgoing` is not empty: a decision then needs a
+ * majority of `voters` and a majority of `votersOutgoing` (dissertation §4.3).
  */
 export interface Configuration {
   /** The configuration, or, while joint, the one being entered. */
@@ -16,7 +16,7 @@ export interface Configuration {
   readonly learners: Ids;
   /** Voters of votersOutgoing that turn into learners when the joint configuration is left. */
   readonly learnersNext: Ids;
-  /** While joint: the leader leaves it by itself as soon as entering it is applied. */
+  /** While joint: the leader proposes leaving the joint configuration as soon as it has applied it. */
   readonly autoLeave: boolean;
 }
 
@@ -28,12 +28,12 @@ export function isVoter(configuration: Configuration, id: bigint): boolean {
   return configuration.voters.has(id) || configuration.votersOutgoing.has(id);
 }
 
-/** Everyone who takes part, each once. */
+/** All voters, incoming and outgoing, and all learners. */
 export function members(configuration: Configuration): Set<bigint> {
   return new Set([...configuration.voters, ...configuration.votersOutgoing, ...configuration.learners]);
 }
 
-/** The only voter is `id`: it decides alone. */
+/** Whether `id` is the only voter, and therefore a quorum by itself. */
 export function isSoleVoter(configuration: Configuration, id: bigint): boolean {
   return configuration.voters.size === 1 && configuration.voters.has(id) && !isJoint(configuration);
 }
@@ -61,7 +61,10 @@ export function confStateOf(configuration: Configuration): ConfState {
   };
 }
 
-/** A learner is no voter; learnersNext are leaving voters; a configuration that is not joint has none of the joint parts. */
+/**
+ * Asserts the invariants: no learner is a voter, `learnersNext` holds only departing voters, and only a joint
+ * configuration sets `learnersNext` or `autoLeave`.
+ */
 export function checkConfiguration(configuration: Configuration): void {
   const { voters, votersOutgoing, learners, learnersNext } = configuration;
   for (const id of learners) assert(!isVoter(configuration, id), 'a learner is also a voter', { id });

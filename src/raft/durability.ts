@@ -4,23 +4,24 @@ import type { RaftLog } from './raft-log.ts';
 
 interface Write {
   readonly sequence: number;
-  /** The first index it writes, and with it replaces all that was behind; 0 for a hard state alone. */
+  /** The first index written. The write replaces the log from there on. 0 if it holds only a hard state. */
   readonly firstIndex: number;
-  /** Term and commit index in the hard state once it is done. */
+  /** The term and commit index in the hard state after this write. */
   readonly term: number;
   readonly commit: number;
 }
 
 /**
- * What of the log, of the term and of the commit index is on stable storage, given that writes are done in order and acknowledged late.
+ * Tracks which entries, term and commit index are on stable storage. Writes complete in order and are acknowledged
+ * asynchronously.
  *
- * An entry is durable when its write was acknowledged and no write still under way replaces it. Going by acknowledged
- * (index, term) would not do: an entry can be written, be overwritten by another leader's, and be written again.
+ * An entry is durable once its write is acknowledged and no write in flight replaces it. Tracking the acknowledged
+ * (index, term) is not enough: an entry can be written, overwritten by another leader's entry, and written again.
  */
 export class Durability {
   readonly #log: RaftLog;
-  /** In the order of their sequence. The caller bounds how many there are. */
-  #underWay: Write[] = [];
+  /** Writes in flight, ordered by sequence. The caller bounds their number. */
+  #inFlight: Write[] = [];
   #term: number;
   #commitStarted: number;
 
@@ -35,26 +36,26 @@ export class Durability {
     return this.#term;
   }
 
-  /** A commit index that will survive a crash once all writes under way are done. */
+  /** The commit index that will be durable once all writes in flight have completed. */
   get commitStarted(): number {
     return this.#commitStarted;
   }
 
   started(sequence: number, firstIndex: number, { term, commit }: Pick<HardState, 'term' | 'commit'>): void {
-    this.#underWay.push({ sequence, firstIndex, term, commit });
+    this.#inFlight.push({ sequence, firstIndex, term, commit });
     this.#commitStarted = commit;
   }
 
   /** Every write up to `sequence` is done. */
   acknowledged(sequence: number): void {
-    for (const { term, commit } of this.#underWay.filter((write) => write.sequence <= sequence)) {
+    for (const { term, commit } of this.#inFlight.filter((write) => write.sequence <= sequence)) {
       assert(term >= this.#term, 'terms written out of order', { term, durable: this.#term });
       this.#term = term;
       this.#log.setDurableCommit(commit);
     }
-    this.#underWay = this.#underWay.filter((write) => write.sequence > sequence);
+    this.#inFlight = this.#inFlight.filter((write) => write.sequence > sequence);
     let durable = this.#log.offeredToPersist;
-    for (const { firstIndex } of this.#underWay) {
+    for (const { firstIndex } of this.#inFlight) {
       if (firstIndex > 0) durable = Math.min(durable, firstIndex - 1);
     }
     this.#log.setDurable(durable);

@@ -7,19 +7,22 @@ import { newMessage } from './messages.ts';
 import type { RaftState } from './raft-state.ts';
 import { NONE } from './types.ts';
 
-/** Marks a vote request that the leader itself asked for, which leader stickiness must let through. */
+/** Marks a vote request that results from a leadership transfer. It bypasses leader stickiness. */
 const CAMPAIGN_TRANSFER = utf8Encode('CampaignTransfer');
 
-/** A suspicion that the leader is gone may be wrong, so it always begins with a pre-vote, which disturbs nobody. */
+/** `suspicion`: the leader seems to have exited. That may be wrong, so this kind always starts with a pre-vote. */
 export type CampaignKind = 'timeout' | 'suspicion' | 'transfer';
 
-/** Starts an election unless this member leads, may not be elected, or would do so under an outdated configuration. */
+/** Starts an election, unless this member is the leader, is not promotable, or has an outdated configuration. */
 export function campaign(state: RaftState, kind: CampaignKind): boolean {
   if (state.role === 'leader') return false;
   if (!state.promotable) {
-    state.logger.warn('cannot campaign: not a voter, without a whole log or state, or the disk is stalled', {
-      id: state.id,
-    });
+    state.logger.warn(
+      'cannot campaign: this member is not a voter, has an incomplete log or state, or its disk is stalled',
+      {
+        id: state.id,
+      },
+    );
     return false;
   }
   if (state.log.committedUnapplied().some(isConfChangeEntry)) {
@@ -29,7 +32,7 @@ export function campaign(state: RaftState, kind: CampaignKind): boolean {
     });
     return false;
   }
-  // A transfer is wanted by the leader, so there is nothing to find out first.
+  // The leader itself requested a transfer, so a transfer skips the pre-vote.
   if (kind === 'suspicion' || (state.limits.preVote && kind === 'timeout')) startPreVote(state);
   else startVote(state, kind);
   return true;
@@ -62,21 +65,22 @@ function requestVotes(state: RaftState, type: number, term: number, context: Uin
 }
 
 /**
- * Changes in the log after which more members vote, if they are committed: then the others may have gone on without this one. Who
- * has lost its log has to know (rejoining.ts). etcd's members send none, and ignore them.
+ * The uncommitted entries that add a voter. If one of them has committed elsewhere, the larger cluster may have
+ * continued without this candidate, and a rejoining member must refuse its vote (Rejoining.mayVoteFor). etcd members
+ * neither send nor read entries in a vote request.
  */
 function pendingVoters({ log }: RaftState): Entry[] {
   const { committed, lastIndex } = log;
   return lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
 }
 
-/** The empty entry lets the leader commit what earlier terms left behind, and learn the commit index (paper §8). */
+/** The empty entry lets the leader commit the entries of earlier terms and learn the commit index (paper §8). */
 function lead(state: RaftState): void {
   state.becomeLeader();
   state.appendAsLeader([{ type: EntryType.EntryNormal, data: EMPTY }]);
 }
 
-/** A vote from an old term never gets here; one from a later term has moved this member to that term already. */
+/** Raft.step() has already dropped requests from earlier terms, and adopted the later term of a MsgVote. */
 export function onVoteRequest(state: RaftState, message: Message): void {
   const preVote = message.type === MessageType.MsgPreVote;
   const isTooEarly = state.rejoining?.isTooEarly(message) === true;
@@ -88,7 +92,7 @@ export function onVoteRequest(state: RaftState, message: Message): void {
   const mayVote = state.rejoining?.mayVoteFor(message) !== false;
   const granted = free && state.log.isUpToDate(message.index, message.logTerm) && mayVote && !isTooEarly;
   const response = newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from);
-  // A granted pre-vote is for the term asked about; a refusal tells the candidate where this member is.
+  // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt.
   response.term = granted ? message.term : state.term;
   response.reject = !granted;
   if (!granted) sendCommit(state, response);
@@ -104,22 +108,22 @@ export function onVoteRequest(state: RaftState, message: Message): void {
 export function sticksToLeader(state: RaftState, message: Message): boolean {
   if (message.type !== MessageType.MsgVote && message.type !== MessageType.MsgPreVote) return false;
   if (equalBytes(message.context, CAMPAIGN_TRANSFER)) return false;
-  // It has to see each election, to know that it was held without it.
+  // A rejoining member must see every election, to know that the winner was elected without its vote.
   if (state.rejoining !== undefined) return false;
   return state.limits.checkQuorum && state.leader !== NONE && state.electionElapsed < state.limits.electionTicks;
 }
 
 /**
- * A refusal says what is committed. A candidate may need votes by a configuration that it does not know to be outdated,
- * from members that have moved on and will not elect it: with this it moves on too. Others leave these fields unset and
- * ignore them.
+ * Adds the commit index and its term to a vote refusal. A candidate with an outdated configuration may need votes from
+ * members that are ahead of it and will never elect it. The commit index lets it apply the change that it is missing.
+ * etcd members neither set nor read these fields.
  */
 function sendCommit({ log }: RaftState, response: Message): void {
   response.commit = log.committed;
   response.logTerm = log.termAt(log.committed) ?? 0;
 }
 
-/** What another member knows to be committed is committed, and so is everything before it in a log that holds it. */
+/** Adopts a peer's commit index if this log holds that entry. By log matching, all earlier entries are the same. */
 function learnCommit({ log }: RaftState, { commit, logTerm }: Message): void {
   if (logTerm > 0 && log.holds(commit, logTerm)) log.commitTo(commit);
 }

@@ -7,7 +7,7 @@ import type { RaftState } from './raft-state.ts';
 export function onAppend(state: RaftState, message: Message): void {
   const { log } = state;
   const { index, logTerm, entries } = message;
-  // What is committed here matches the leader's log: no need to look, and nothing to take over before it.
+  // Committed entries already match the leader's log, so there is nothing to check or append up to the commit index.
   if (index < log.committed) return accept(state, message.from, log.committed);
   const last = log.merge({ index, term: logTerm }, entries);
   if (last === undefined) return reject(state, message);
@@ -23,8 +23,8 @@ function accept(state: RaftState, leader: bigint, index: number): void {
 }
 
 /**
- * Says where the logs may agree: the leader's entry before the gap has term logTerm, so none of this log's entries of a
- * later term can be in the leader's log up to there.
+ * Rejects an append, with a hint at the last index where the logs may match. The leader's entry at `message.index` has
+ * term `logTerm`, so up to that index no local entry with a later term can be in the leader's log.
  */
 function reject(state: RaftState, message: Message): void {
   const hint = state.log.highestNotAbove(Math.min(message.index, state.log.lastIndex), message.logTerm);
@@ -53,7 +53,7 @@ export function onSnapshot(state: RaftState, message: Message): void {
   accept(state, message.from, restored ? log.lastIndex : log.committed);
 }
 
-/** False if the snapshot brings nothing new, or is not meant for this member. */
+/** Returns false if the log already covers the snapshot, or if the snapshot's configuration lacks this member. */
 function restore(state: RaftState, snapshot: Snapshot): boolean {
   const { log } = state;
   const { metadata } = snapshot;
@@ -65,7 +65,7 @@ function restore(state: RaftState, snapshot: Snapshot): boolean {
     return false;
   }
   if (log.holds(position.index, position.term)) {
-    // The log has it all already; only the news of the commit was missing.
+    // The log already holds these entries. Only the commit index was behind.
     log.commitTo(position.index);
     return false;
   }
@@ -77,13 +77,13 @@ function restore(state: RaftState, snapshot: Snapshot): boolean {
 }
 
 /**
- * The state machine holds the snapshot at `index`. Its configuration counts only now, as entries from before it may have been
- * applied until now.
+ * The state machine has installed the snapshot at `index`. The snapshot's configuration takes effect only now, because
+ * entries from before the snapshot may have been applied up to this point.
  */
 export function onSnapshotInstalled(state: RaftState, index: number): void {
   state.log.snapshotInstalled(index);
-  const held = state.awaitedConfigurations.findLast((awaited) => awaited.index <= index);
-  if (held === undefined) return;
-  state.tracker.setConfiguration(held.configuration, state.log.lastIndex);
+  const installed = state.awaitedConfigurations.findLast((awaited) => awaited.index <= index);
+  if (installed === undefined) return;
+  state.tracker.setConfiguration(installed.configuration, state.log.lastIndex);
   state.awaitedConfigurations = state.awaitedConfigurations.filter((awaited) => awaited.index > index);
 }

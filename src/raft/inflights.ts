@@ -1,8 +1,8 @@
 import { assert } from '../base/assert.ts';
 
 /**
- * The MsgApps sent to one follower and not yet answered: a sliding window limited by count and by bytes, so that a slow
- * follower makes the leader wait instead of filling its memory.
+ * The unacknowledged MsgApps to one follower. The sliding window is limited by count and by bytes, so that a slow
+ * follower causes backpressure instead of filling the leader's memory.
  */
 export class Inflights {
   readonly #countMax: number;
@@ -32,7 +32,7 @@ export class Inflights {
     return this.#count >= this.#countMax || (this.#bytesMax > 0 && this.#bytes >= this.#bytesMax);
   }
 
-  /** Only when not full. The message that crosses the byte limit is let through. */
+  /** The window must not be full. The message that crosses the byte limit is still accepted. */
   add(lastIndex: number, bytes: number): void {
     assert(!this.full, 'add to a full window', { lastIndex, count: this.#count, bytes: this.#bytes });
     if (this.#count === this.#lastIndexes.length) this.#grow();

@@ -25,7 +25,7 @@ export function newMessage(type: number, to: bigint): Message {
   };
 }
 
-/** What a member tells itself (a tick, a report of its transport): never accepted from the network. */
+/** Whether the type is internal to a member, such as a tick or a transport report. Never accepted from the network. */
 export function isLocalMessage(type: number): boolean {
   switch (type) {
     case MessageType.MsgHup:
@@ -44,12 +44,12 @@ export function isLocalMessage(type: number): boolean {
   }
 }
 
-/** What only the leader of a term sends. */
+/** Whether only a leader sends this type. */
 export function isFromLeader(type: number): boolean {
   return type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap;
 }
 
-/** Answers that only matter when they come from a member of the configuration. */
+/** Whether the type is a response. Responses count only if the sender is in the configuration. */
 export function isPeerResponse(type: number): boolean {
   switch (type) {
     case MessageType.MsgAppResp:
@@ -62,7 +62,7 @@ export function isPeerResponse(type: number): boolean {
   }
 }
 
-/** Requests that a member passes on to the leader as they are; they carry no term. */
+/** Whether the type is a request that followers forward unchanged to the leader. These carry no term. */
 export function isForwardedRequest(type: number): boolean {
   return type === MessageType.MsgProp || type === MessageType.MsgReadIndex;
 }

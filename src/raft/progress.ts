@@ -4,29 +4,29 @@ import type { ProgressState } from './types.ts';
 /**
  * The leader's view of one member's log.
  *
- * probe: the follower's log is unknown; one MsgApp at a time, until it answers.
- * replicate: the follower accepts; MsgApps are pipelined and `next` runs ahead of the answers.
- * snapshot: the follower needs what the log no longer has; nothing is sent until the snapshot is in.
+ * - probe: the follower's log is unknown. The leader sends one MsgApp and waits for the response.
+ * - replicate: the follower accepts appends. MsgApps are pipelined, and `next` runs ahead of the responses.
+ * - snapshot: the follower needs compacted entries. The leader sends no MsgApp until the snapshot has arrived.
  *
  * Invariant: 0 <= match < next.
  */
 export class Progress {
-  /** The highest index known to be durable in the member's log. Never falls within a term. */
+  /** The highest index known to be durable in the member's log. Never decreases within a term. */
   match = 0;
   /** The first index of the next MsgApp. */
   next: number;
   state: ProgressState = 'probe';
-  /** In state snapshot: the index it stands for. */
+  /** In state snapshot: the index of the snapshot being sent. */
   pendingSnapshot = 0;
   /** Whether the member was heard from since the last quorum check. */
   recentActive = false;
-  /** In probe: a MsgApp is out. In replicate: the window was full. An answer or a heartbeat answer lifts it. */
+  /** Set while a probe is in flight or the inflight window is full. An append or heartbeat response clears it. */
   flowPaused = false;
   /** The highest commit index sent in a MsgApp that the member can act on. */
   sentCommit = 0;
-  /** The last entry that this member forwarded: it answers its client when it has applied that. */
+  /** The index of the last proposal that this member forwarded. Its client waits until the member has applied it. */
   awaited = 0;
-  /** For a leader that hands over because it is no voter any more: the first heartbeat round that told everybody of the commit. */
+  /** On a departing leader: the first heartbeat round that carried the full commit index to this member; 0 if none. */
   commitRound = 0;
   readonly inflights: Inflights;
 
@@ -39,7 +39,7 @@ export class Progress {
     return this.state === 'snapshot' || this.flowPaused;
   }
 
-  /** At the start of a term: nothing is known, except that the logs probably agree up to the last entry. */
+  /** Called when the role or term changes. The first probe assumes that the logs match up to `lastIndex`. */
   reset(lastIndex: number): void {
     this.#enter('probe');
     this.match = 0;
@@ -50,7 +50,7 @@ export class Progress {
     this.commitRound = 0;
   }
 
-  /** From state snapshot, probing goes on after the snapshot, which may have arrived without its answer. */
+  /** After state snapshot, probing resumes past the snapshot: it may have arrived even if the response was lost. */
   becomeProbe(): void {
     const from = this.state === 'snapshot' ? Math.max(this.match, this.pendingSnapshot) : this.match;
     this.#enter('probe');
@@ -70,7 +70,7 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** Notes a MsgApp of `entryCount` entries from `next` on that carried the commit index `commit`. */
+  /** Records a MsgApp with `entryCount` entries starting at `next`, and with the commit index `commit`. */
   sent(entryCount: number, bytes: number, commit: number): void {
     if (this.state === 'replicate') {
       if (entryCount > 0) {
@@ -79,23 +79,23 @@ export class Progress {
       }
       this.flowPaused = this.inflights.full;
     } else {
-      // An empty probe needs no pause: it is only sent in answer to a heartbeat, which paces it already.
+      // An empty probe needs no pause: it is sent only in reaction to a response, which already limits its rate.
       if (entryCount > 0) this.flowPaused = true;
     }
     this.sentCommit = commit;
   }
 
-  /** Whether an empty MsgApp would let the member commit more than it was told of. */
+  /** Whether an empty MsgApp would advance the member's commit index. */
   canLearnCommit(committed: number): boolean {
     return committed > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** Whether a client of the member waits for the news that the member was not told. */
+  /** Whether a client of the member is waiting for a commit index that has not been sent yet. */
   get awaitsCommit(): boolean {
     return this.sentCommit < this.awaited;
   }
 
-  /** The member holds everything up to `index`. False if that was known. */
+  /** Records that the member holds every entry up to `index`. Returns false if that was already known. */
   update(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -105,15 +105,15 @@ export class Progress {
   }
 
   /**
-   * The member refused a MsgApp whose previous entry was `rejected`; `hint` is the highest index that may match. Steps
-   * `next` back; false if the answer is stale.
+   * Moves `next` back after the member rejected a MsgApp whose previous index was `rejected`. `hint` is the highest
+   * index that may match. Returns false if the rejection is stale.
    */
   stepBack(rejected: number, hint: number): boolean {
     if (this.state === 'replicate') {
       if (rejected <= this.match) return false;
       this.next = this.match + 1;
     } else {
-      // A probe waits for one answer: any other index is from an earlier exchange.
+      // Only one probe is outstanding, so a rejection of any other index is stale.
       if (this.next - 1 !== rejected) return false;
       this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1);
       this.flowPaused = false;

@@ -1,4 +1,4 @@
-/** Taking in proposals (paper §5.3) and, for configuration changes, one at a time (dissertation §4.1). */
+/** Accepts and forwards proposals (paper §5.3). Only one configuration change may be pending (dissertation §4.1). */
 import { EMPTY } from '../base/bytes.ts';
 import { WireError } from '../base/wire.ts';
 import { EntryType, MessageType, type Message } from '../gen/raftpb.ts';
@@ -20,7 +20,7 @@ export interface Payload {
   readonly data: Uint8Array;
 }
 
-/** `payloads` are accepted all together or not at all. */
+/** Accepts all of `payloads` or none. */
 export function propose(state: RaftState, payloads: readonly Payload[]): ProposalOutcome {
   if (state.role !== 'leader') return forward(state, payloads);
   if (state.departing) return 'not-a-voter';
@@ -30,15 +30,15 @@ export function propose(state: RaftState, payloads: readonly Payload[]): Proposa
 
 export function proposeConfChange(state: RaftState, change: AnyConfChange, payload: Payload): ProposalOutcome {
   if (state.role === 'leader') {
-    const objection = objectionTo(state, change);
-    if (objection !== undefined) return objection;
+    const rejection = checkConfChange(state, change);
+    if (rejection !== undefined) return rejection;
   }
   const outcome = propose(state, [payload]);
   if (outcome === 'accepted') state.pendingConfIndex = state.log.lastIndex;
   return outcome;
 }
 
-/** What a follower forwarded. A configuration change that cannot be taken now leaves an empty entry in its place. */
+/** Handles a follower's MsgProp. A configuration change that cannot be accepted now is replaced by an empty entry. */
 export function onForwardedProposal(state: RaftState, message: Message): void {
   if (state.role !== 'leader') {
     if (state.leader !== NONE) forward(state, message.entries);
@@ -48,7 +48,7 @@ export function onForwardedProposal(state: RaftState, message: Message): void {
   const payloads = message.entries.map((entry, i): Payload => {
     if (!isConfChangeEntry(entry)) return { type: entry.type, data: entry.data };
     const change = readConfChange(entry);
-    if (change === undefined || pendingConfIndex > state.log.applied || objectionTo(state, change) !== undefined) {
+    if (change === undefined || pendingConfIndex > state.log.applied || checkConfChange(state, change) !== undefined) {
       state.logger.info('ignored a configuration change', { from: message.from, pendingConfIndex });
       return { type: EntryType.EntryNormal, data: EMPTY };
     }
@@ -61,7 +61,7 @@ export function onForwardedProposal(state: RaftState, message: Message): void {
   if (progress !== undefined) progress.awaited = state.log.lastIndex;
 }
 
-/** undefined for what no member could apply. */
+/** Returns undefined for a malformed change, which no member could apply. */
 function readConfChange(entry: Payload): AnyConfChange | undefined {
   try {
     return decodeAnyConfChange(entry);
@@ -71,7 +71,7 @@ function readConfChange(entry: Payload): AnyConfChange | undefined {
   }
 }
 
-function objectionTo(state: RaftState, change: AnyConfChange): ProposalOutcome | undefined {
+function checkConfChange(state: RaftState, change: AnyConfChange): ProposalOutcome | undefined {
   const { configuration } = state.tracker;
   if (state.pendingConfIndex > state.log.applied) return 'conf-change-pending';
   if (isJoint(configuration) !== isLeaveJoint(change)) {

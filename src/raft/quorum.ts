@@ -1,10 +1,10 @@
-/** Majorities: what a set of voters has agreed on. A joint configuration needs a majority of both of its halves. */
+/** Quorum arithmetic for commit indexes and votes. A joint configuration needs a majority of both of its halves. */
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
 type Ids = ReadonlySet<bigint>;
 
-/** The least number of `voters` members that is more than half of them. */
+/** The smallest majority of `voters` members. */
 export function quorumSize(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
@@ -24,7 +24,7 @@ export function jointIndex(incoming: Ids, outgoing: Ids, reached: (id: bigint) =
   return Math.min(majorityIndex(incoming, reached), majorityIndex(outgoing, reached));
 }
 
-/** Lost as soon as the votes still missing cannot make a majority. No voters: won, like majorityIndex. */
+/** The vote is lost once the outstanding votes cannot make a majority. An empty set wins, as in majorityIndex(). */
 export function majorityVote(voters: Ids, voteOf: (id: bigint) => boolean | undefined): VoteResult {
   if (voters.size === 0) return 'won';
   let granted = 0;

@@ -6,10 +6,10 @@ import type { InitialState, LogPosition } from './types.ts';
 /** Type, term, index and the two length prefixes of an encoded entry take at most this much in practice. */
 const ENTRY_OVERHEAD_BYTES = 24;
 
-/** What an entry takes in memory beside its payload: measured, with Node 24. */
+/** Memory overhead of an entry in addition to its payload, measured with Node 24. */
 const ENTRY_MEMORY_BYTES = 400;
 
-/** What an entry adds to a message, near enough for limits. */
+/** The approximate encoded size of an entry, for size limits. */
 export function entrySize(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
@@ -21,7 +21,7 @@ export function payloadBytes(entries: readonly Entry[]): number {
 }
 
 /**
- * The log as a window in memory: everything after `snapshot`, which stands for the rest.
+ * The in-memory window of the Raft log: all entries after `snapshot`, which represents the compacted prefix.
  *
  * Invariants:
  *   snapshot.index <= committed <= lastIndex
@@ -35,9 +35,9 @@ export class RaftLog {
   #entries: Entry[];
   #bytes = 0;
   #committed: number;
-  /** The commit index on stable storage: after a crash the log knows that at least so much was committed. */
+  /** The commit index on stable storage. After a crash the commit index is at least this. */
   #durableCommit: number;
-  /** The last change of the members that came to be committed while this log is in memory; 0 if none did. */
+  /** The index of the last configuration change that committed since this object was created; 0 if none. */
   #committedChange = 0;
   #applied: number;
   #offeredToApply: number;
@@ -45,7 +45,7 @@ export class RaftLog {
   #durable: number;
   /** Payload offered for apply and not applied. */
   #applyingBytes = 0;
-  /** See InitialState.isRestored; as long as the window starts there. */
+  /** See InitialState.isRestored. Cleared once the window no longer starts at the restored snapshot. */
   #isRestored: boolean;
   /** Whether the window starts with a snapshot that the state machine does not have yet. */
   #awaitsSnapshot = false;
@@ -103,8 +103,9 @@ export class RaftLog {
   }
 
   /**
-   * A change of the members is committed, and it might not be known after a crash that it is. Until then nobody acts on it,
-   * here or elsewhere: a member that was removed goes away, and the others may need its vote to commit the change again.
+   * Whether a configuration change is committed but the commit index is not durable yet. Meanwhile this member neither
+   * applies the change nor sends messages. A removed member exits once it learns of its removal. If this member then
+   * forgot the commit in a crash, it could need that member's vote to commit the change again.
    */
   get hidesChange(): boolean {
     return this.#committedChange > this.#durableCommit;
@@ -132,7 +133,7 @@ export class RaftLog {
     return this.#bytes;
   }
 
-  /** What the window takes in memory, about. */
+  /** The approximate memory use of the window. */
   get memoryBytes(): number {
     return this.#bytes + this.#entries.length * ENTRY_MEMORY_BYTES;
   }
@@ -144,9 +145,11 @@ export class RaftLog {
   }
 
   /**
-   * The term of an entry that another member must have to be sent what follows it; undefined where it needs a snapshot. Having
-   * the last entry before a restored state does not prove to have that state. As long as nothing is applied after it there is
-   * no snapshot that would do: then whoever talks to this member has to have been looked at before.
+   * The `logTerm` for a MsgApp whose previous index is `index`; undefined if the follower needs a snapshot instead.
+   *
+   * A follower can hold the entry at a restored snapshot's index without holding the restored data, so it gets a
+   * snapshot. Until a later entry is applied there is no snapshot that it would accept. During that time PeerAdmission
+   * must verify each peer's data (docs/raft.md, "Restored clusters").
    */
   termToFollow(index: number): number | undefined {
     return this.#isRestored && index === this.#snapshot.index && this.#applied > index ? undefined : this.termAt(index);
@@ -187,8 +190,8 @@ export class RaftLog {
   }
 
   /**
-   * A follower's append (paper §5.3): if this log holds `previous`, takes over `entries`, dropping what conflicts with
-   * them, and returns the index of the last entry now known to be the leader's. Undefined if it does not hold `previous`.
+   * A follower's append (paper §5.3). If this log holds `previous`, appends `entries`, truncating any conflicting
+   * suffix, and returns the last index now known to match the leader's log. Otherwise returns undefined.
    */
   merge(previous: LogPosition, entries: readonly Entry[]): number | undefined {
     if (!this.holds(previous.index, previous.term)) return undefined;
@@ -207,8 +210,8 @@ export class RaftLog {
   }
 
   /**
-   * The highest index up to `index` whose term is not above `term`: where two logs of which one holds (index, term) can
-   * agree at best. The term is undefined when it lies before the window.
+   * The highest index up to `index` whose term is at most `term`. This is the last index at which this log can match a
+   * log that holds (index, term). The returned term is undefined if the index lies before the window.
    */
   highestNotAbove(index: number, term: number): { index: number; term: number | undefined } {
     let at = Math.min(index, this.lastIndex);
@@ -232,7 +235,7 @@ export class RaftLog {
     return true;
   }
 
-  /** Entries and snapshot not offered for persisting before. */
+  /** Returns the entries that have not been offered for persisting yet, and marks them as offered. */
   takeUnpersisted(): Entry[] {
     const from = Math.max(this.#offeredToPersist, this.#snapshot.index) + 1;
     this.#offeredToPersist = this.lastIndex;
@@ -243,9 +246,9 @@ export class RaftLog {
     return this.#offeredToPersist < this.lastIndex;
   }
 
-  /** `index` is durable, given that what was offered after it may not be. */
+  /** Records that the log is durable up to `index`. Later entries may still be in flight. */
   setDurable(index: number): void {
-    if (index < this.#snapshot.index) return; // of a log that a snapshot is about to replace
+    if (index < this.#snapshot.index) return; // stale: a snapshot is about to replace that log
     this.#durable = Math.min(index, this.#offeredToPersist);
   }
 
@@ -253,11 +256,14 @@ export class RaftLog {
     this.#durableCommit = Math.max(this.#durableCommit, index);
   }
 
-  /** The next entries to apply, in the limit of `bytesMax` for these and of `applyingBytesMax` for all not yet applied. */
+  /**
+   * Returns the next entries to apply. `bytesMax` limits this batch; `applyingBytesMax` limits all entries that are
+   * offered but not yet applied.
+   */
   takeCommitted(bytesMax: number, applyingBytesMax: number): Entry[] {
     if (!this.hasCommitted(applyingBytesMax)) return [];
-    const room = Math.max(1, Math.min(bytesMax, applyingBytesMax - this.#applyingBytes));
-    const entries = this.slice(this.#offeredToApply + 1, this.#appliable(), room);
+    const limitBytes = Math.max(1, Math.min(bytesMax, applyingBytesMax - this.#applyingBytes));
+    const entries = this.slice(this.#offeredToApply + 1, this.#appliable(), limitBytes);
     this.#offeredToApply += entries.length;
     for (const entry of entries) this.#applyingBytes += entrySize(entry);
     return entries;
@@ -286,7 +292,7 @@ export class RaftLog {
     this.#applied = index;
   }
 
-  /** The last entry that may leave the memory: see Raft.compactLog(). */
+  /** The last index that may be dropped from memory: see Raft.compactLog(). */
   get compactable(): number {
     return this.#awaitsSnapshot ? Math.min(this.#committed, this.#durable) : this.#applied;
   }
@@ -303,7 +309,7 @@ export class RaftLog {
     this.#isRestored = false;
   }
 
-  /** Starts over from a leader's snapshot. Nothing is applied until it is installed. */
+  /** Replaces the log with a leader's snapshot. No entries are offered for apply until it is installed. */
   restore(snapshot: LogPosition): void {
     assert(snapshot.index > this.#committed, 'snapshot behind the commit index', {
       snapshot: snapshot.index,
@@ -320,8 +326,8 @@ export class RaftLog {
   }
 
   /**
-   * The state machine now holds everything up to `index`: an earlier snapshot, the awaited one, or that and some of the
-   * entries after it which have left the memory.
+   * Records that the state machine holds everything up to `index`. That is an earlier snapshot, the awaited snapshot,
+   * or the awaited snapshot plus later entries that were replayed from disk.
    */
   snapshotInstalled(index: number): void {
     assert(this.#awaitsSnapshot && index >= this.#applied && index <= this.#snapshot.index, 'no such snapshot', {
@@ -331,7 +337,7 @@ export class RaftLog {
     });
     this.#applied = index;
     this.#offeredToApply = Math.max(this.#offeredToApply, index);
-    // The leader has sent a newer one meanwhile, or entries that are not in memory have to be applied first.
+    // Still waiting: the leader has sent a newer snapshot, or compacted entries must be replayed from disk first.
     if (index < this.#snapshot.index) return;
     assert(index <= this.#durable, 'snapshot installed before it was durable', { index, durable: this.#durable });
     this.#awaitsSnapshot = false;

@@ -35,7 +35,7 @@ export interface RaftLimits {
 }
 
 /**
- * The state all parts of the algorithm work on. What they share of transitions and sending lives here; the rules live in
+ * The state shared by all parts of the algorithm, with role transitions and message queuing. The rules are in
  * elections.ts, replication.ts, following.ts, proposals.ts, reads.ts, transfer.ts and reconfiguration.ts.
  */
 export class RaftState {
@@ -54,15 +54,15 @@ export class RaftState {
   leader: bigint = NONE;
   role: Role = 'follower';
 
-  /** Follower and candidate: ticks since the leader or a granted candidate was heard. Leader: since the last quorum check. */
+  /** Ticks since the last message from the leader or the last granted vote. On a leader: since the last quorum check. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   /** In [electionTicks, 2 * electionTicks), drawn anew at each change of role or term. */
   randomizedElectionTicks = 0;
 
-  /** Leader: the member that is to take over. */
+  /** Leader: the target of the leadership transfer in progress, or NONE. */
   leadTransferee: bigint = NONE;
-  /** Leader: it is no voter any more, takes no proposals and is about to hand over. */
+  /** Leader: it is no longer a voter, accepts no proposals, and is about to transfer leadership. */
   departing = false;
   /** Leader: no configuration change is proposed until this index is applied. May be higher than that of any change. */
   pendingConfIndex = 0;
@@ -71,19 +71,19 @@ export class RaftState {
   /** Leader: there may be entries or a commit index that followers were not sent; ready() sends them. */
   appendsDue = false;
 
-  /** False where the state machine is not to be relied on. */
+  /** False if the state machine cannot be trusted. The member then never campaigns. */
   mayLead = true;
   diskHealth: DiskHealth = 'healthy';
-  /** Until this member has the log again that it lost. */
+  /** Set while this member is known to have lost data and has not caught up (rejoining.ts). */
   rejoining: Rejoining | undefined;
-  /** Until this member has the leader's log, where it may have had one before. */
+  /** Set while a member that joined as new has not caught up. It may still turn out to have lost data. */
   newcomer: RejoiningOptions | undefined;
   readonly onRollback: RaftOptions['onRollback'];
   acknowledged: Acknowledged = { mayHaveSent: true, index: 0 };
 
   /** Leader: see Raft.holdsCommits. */
   holdsCommits = false;
-  /** Leader: the commit index that some members were not told of for that reason; 0 if there is none. */
+  /** Leader: the commit index that `holdsCommits` is withholding from some followers; 0 if none. */
   commitHeld = 0;
 
   /** Leader: reads that wait for a quorum to confirm the leadership. */
@@ -93,7 +93,7 @@ export class RaftState {
 
   /** A leader's snapshot that no Ready has offered yet. */
   unofferedSnapshot: Snapshot | undefined;
-  /** The configurations of snapshots that wait to be installed, and the index of each. A later one may come before the first is. */
+  /** The index and configuration of each snapshot awaiting installation. A second can arrive before the first is done. */
   awaitedConfigurations: { readonly index: number; readonly configuration: Configuration }[] = [];
   readStates: ReadState[] = [];
   messages: Message[] = [];
@@ -123,10 +123,10 @@ export class RaftState {
     this.drawElectionTimeout();
   }
 
-  /** May be elected: a voter whose log and state machine are in place. */
+  /** Whether this member may campaign: it is a voter with a complete log, a trusted state machine and a working disk. */
   get promotable(): boolean {
-    const isWhole = !this.log.awaitsSnapshot && this.rejoining === undefined;
-    return this.tracker.isVoter(this.id) && isWhole && this.mayLead && this.diskHealth !== 'stalled';
+    const hasFullLog = !this.log.awaitsSnapshot && this.rejoining === undefined;
+    return this.tracker.isVoter(this.id) && hasFullLog && this.mayLead && this.diskHealth !== 'stalled';
   }
 
   /** An entry of this term is committed, so the commit index covers everything earlier leaders committed (paper §8). */
@@ -172,7 +172,7 @@ export class RaftState {
     assert(this.role !== 'follower', 'a follower cannot become leader', { term: this.term });
     this.#startRole('leader', this.term);
     this.leader = this.id;
-    // Its log is the leader's now.
+    // A leader has caught up by definition.
     this.newcomer = undefined;
     const self = this.tracker.progress.get(this.id);
     if (self !== undefined) {
@@ -180,7 +180,7 @@ export class RaftState {
       self.becomeReplicate();
       self.recentActive = true;
     }
-    // The tail may hold a configuration change of an earlier leader; waiting for all of it is simpler than looking.
+    // The log may end in an earlier leader's configuration change. Waiting for all of it is simpler than scanning.
     this.pendingConfIndex = this.log.lastIndex;
     const { committed, lastIndex } = this.log;
     this.uncommittedBytes =
@@ -189,8 +189,8 @@ export class RaftState {
   }
 
   /**
-   * Queues `message`. What promises something about this member's storage (a vote, an accepted entry, a leader's own
-   * term) waits until it is durable; all else goes at once.
+   * Queues `message`. A message that makes a promise about this member's storage (a vote, an accepted entry, a leader's
+   * own term) waits until that state is durable. All others are sent at once.
    */
   send(message: Message): void {
     if (message.from === NONE) message.from = this.id;
@@ -204,7 +204,7 @@ export class RaftState {
     let bytes = 0;
     for (const { data } of payloads) bytes += data.length;
     const { uncommittedBytesMax } = this.limits;
-    // One proposal of any size gets through an empty pipeline, and empty entries always do: the algorithm needs them.
+    // An empty pipeline accepts one proposal of any size. Empty entries are always accepted, because Raft needs them.
     if (bytes > 0 && this.uncommittedBytes > 0 && this.uncommittedBytes + bytes > uncommittedBytesMax) return false;
     this.uncommittedBytes += bytes;
     let index = this.log.lastIndex;
@@ -242,10 +242,13 @@ export class RaftState {
   }
 
   /**
-   * A granted vote and an accepted entry must survive a crash; a refusal promises nothing. A vote request states where
-   * the log ends and follows a vote for oneself; if a crash undid either, the votes it brings could elect a member that
-   * lacks committed entries. A leader's messages use its term, which must not be given out twice.
-   * What tells of a commit has to wait where that commit is to be kept to oneself (RaftLog.hidesChange).
+   * Whether `message` must wait until the pending writes are durable.
+   *
+   * - A granted vote and an accepted entry must survive a crash. A refusal promises nothing.
+   * - A vote request states where the log ends, and follows the candidate's vote for itself. If a crash undid either,
+   *   the responses could elect a member that lacks committed entries.
+   * - A leader's messages wait for its term, so that the term cannot be used twice.
+   * - Every message waits while a committed configuration change is hidden (RaftLog.hidesChange).
    */
   #promisesStorage(message: Message): boolean {
     if (this.log.hidesChange) return true;
@@ -255,8 +258,9 @@ export class RaftState {
         return !message.reject;
       case MessageType.MsgVote:
         return true;
-      // Whose proposals are carried out has followed a leader, and must know that after a crash.
-      // A stalled member knows it from an elected leader's entry in its log, and would hold the proposal until long after its timeout.
+      // A member whose proposal takes effect has followed a leader, and must remember that after a crash. A member with
+      // a stalled disk would hold the proposal long past its timeout. It need not wait if its durable log already has
+      // an entry of an elected leader (term > 1), which records the same fact.
       case MessageType.MsgProp:
         if (this.diskHealth === 'stalled' && (this.log.termAt(this.log.durable) ?? 0) > 1) return false;
         return this.durability.term < this.term;

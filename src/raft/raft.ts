@@ -43,20 +43,19 @@ import {
 } from './types.ts';
 
 /**
- * One member of a Raft group: a state machine without a clock, disk or network. Time comes in through tick(), messages
- * through step(), requests through propose() and its like; what is to be done about them comes out of ready(), in the
- * terms stated there. The rules are those of the Raft dissertation, in etcd's message vocabulary (etcd-behaviour §9.3), so that etcd
- * members can be peers.
+ * One member of a Raft group, as a pure state machine without a clock, disk or network. The inputs are tick() for time,
+ * step() for messages, and requests such as propose(). The only output is ready(); see Ready for the caller's
+ * obligations. It follows the Raft dissertation and uses etcd's messages (etcd-behaviour §9.3), so etcd members can be
+ * peers. docs/raft.md lists the departures from the textbook.
  *
- * A sole voter needs nobody: campaign() makes it the leader at once, and what is proposed commits as soon as it is
- * durable here.
+ * A sole voter becomes leader as soon as it calls campaign(), and commits each proposal once it is durable locally.
  */
 export class Raft {
   readonly #state: RaftState;
   #offeredHardState: HardState;
   #offeredSoftState: SoftState;
   #sequence = 0;
-  /** Up to where the log was lost, and is back. */
+  /** The last index at the time this member caught up. It counts as rejoining until that index is durable. */
   #rejoinedIndex = 0;
 
   constructor(options: RaftOptions) {
@@ -82,7 +81,7 @@ export class Raft {
     return this.#state.role;
   }
 
-  /** From now on this member does not stand for election: its state machine is not to be relied on. */
+  /** Stops this member from ever campaigning, because its state machine cannot be trusted. */
   neverLead(): void {
     this.#state.mayLead = false;
   }
@@ -91,13 +90,13 @@ export class Raft {
     this.#state.diskHealth = health;
   }
 
-  /** This member has lost its log, or may have, and does not have the leader's yet, durably. */
+  /** Whether this member has or may have lost its log, and has not yet durably caught up with a leader. */
   get isRejoining(): boolean {
     const { rejoining, newcomer, log } = this.#state;
     return rejoining !== undefined || newcomer !== undefined || log.durable < this.#rejoinedIndex;
   }
 
-  /** Reports the role that the peers know this member in; see RaftOptions.onRollback. */
+  /** Sets this member's role as its peers report it; see RaftOptions.onRollback. */
   setRejoiningRole(role: RejoiningRole): void {
     this.#state.rejoining?.setRole(role);
   }
@@ -108,17 +107,17 @@ export class Raft {
     return leader !== NONE && electionElapsed < 2 * limits.electionTicks;
   }
 
-  /** Of the last entry that is durable. */
+  /** The index of the last durable entry. */
   get durableIndex(): number {
     return this.#state.log.durable;
   }
 
-  /** Whether this member would take in what the leader of that term sends, if no later term has begun. */
+  /** Whether this member would currently accept messages from the leader of `term`. */
   mayFollow(term: number): boolean {
     return term >= this.#state.term && this.#state.rejoining?.mayFollow(this.#state, term) !== false;
   }
 
-  /** Leadership is being handed over: until that is done or given up, proposals are dropped. */
+  /** Whether a leadership transfer is in progress. Proposals are dropped until it completes or times out. */
   get isTransferring(): boolean {
     return this.#state.leadTransferee !== NONE;
   }
@@ -128,9 +127,9 @@ export class Raft {
   }
 
   /**
-   * Whether a leader may keep a new commit index to itself until the next entries (or heartbeats) carry it, which saves a
-   * message and its answer. The caller bounds for how long, with sendCommit(). Not kept from a member that forwarded one
-   * of the entries: its client waits.
+   * Whether the leader may withhold a new commit index until the next entries or heartbeat carry it, which saves a
+   * message and its response. The caller bounds the delay with sendCommit(). The index is never withheld from a
+   * follower that forwarded one of the entries, because its client is waiting.
    */
   get holdsCommits(): boolean {
     return this.#state.holdsCommits;
@@ -140,12 +139,12 @@ export class Raft {
     this.#state.holdsCommits = value;
   }
 
-  /** The commit index that some members have not been told of because of holdsCommits; 0 if there is none. */
+  /** The commit index that `holdsCommits` is withholding from some followers; 0 if none. */
   get commitHeld(): number {
     return this.#state.commitHeld;
   }
 
-  /** Tells everybody now. */
+  /** Sends the withheld commit index now. */
   sendCommit(): void {
     if (this.#state.role === 'leader') sendHeldCommit(this.#state);
   }
@@ -162,7 +161,7 @@ export class Raft {
     return this.#state.log.lastIndex;
   }
 
-  /** What the log takes in memory, about: what compactLog() can give back. */
+  /** The approximate memory use of the log, which compactLog() can free. */
   get logBytes(): number {
     return this.#state.log.memoryBytes;
   }
@@ -183,14 +182,14 @@ export class Raft {
   }
 
   /**
-   * Starts an election now. False if this member leads already, is no voter, or has still to apply a committed
-   * configuration change or to install a snapshot.
+   * Starts an election now. Returns false if this member is the leader, is not promotable (RaftState.promotable), or
+   * has a committed configuration change still to apply.
    */
   campaign(kind: 'timeout' | 'suspicion' = 'timeout'): boolean {
     return campaign(this.#state, kind);
   }
 
-  /** Takes in a message from another member. What does not concern the current state is ignored, as Raft demands. */
+  /** Processes a message from another member. Messages that do not apply to the current state are ignored. */
   step(message: Message): void {
     const state = this.#state;
     if (isLocalMessage(message.type)) return;
@@ -219,30 +218,32 @@ export class Raft {
   }
 
   /**
-   * Puts a committed change into force; call it when applying its entry, before applied(). With nodeId 0 the change is
-   * void (refused while applying). Throws ConfChangeError if the change cannot follow the current configuration.
+   * Applies a committed configuration change. Call it while applying its entry, before applied(). A change with nodeId
+   * 0 was rejected at apply time and has no effect. Throws ConfChangeError if the change is invalid for the current
+   * configuration.
    */
   applyConfChange(change: AnyConfChange): ConfState {
     return reconfigure(this.#state, change);
   }
 
   /**
-   * Starts a linearizable read; Ready.readStates answers it under the same `context`, whose bytes are not copied. No
-   * answer may come (leader lost, message lost): ask again with a new context. False if it was dropped right away.
+   * Starts a linearizable read. The result appears in Ready.readStates with the same `context`, which is not copied. If
+   * the leader or a message is lost there is no result, and the caller must retry with a new context. Returns false if
+   * the request was dropped immediately.
    */
   readIndex(context: Uint8Array): boolean {
     return requestRead(this.#state, this.#state.id, context);
   }
 
   /**
-   * The index a linearizable read has to wait for, where no other member needs to be asked: this member leads, is the
-   * only voter, and has committed in its term. Undefined otherwise: use readIndex().
+   * The read index, if this member can determine it alone: it is the leader and sole voter, and has committed an entry
+   * in its term. Otherwise undefined, and the caller must use readIndex().
    */
   readIndexNow(): number | undefined {
     return readIndexAlone(this.#state);
   }
 
-  /** Hands leadership to `target`; on a follower, asks the leader to. Given up after an election timeout. */
+  /** Transfers leadership to `target`. A follower forwards the request. The transfer expires after an election timeout. */
   transferLeader(target: bigint): void {
     const state = this.#state;
     if (state.role === 'leader') startTransfer(state, target);
@@ -253,7 +254,7 @@ export class Raft {
     }
   }
 
-  /** A follower stops sticking to its leader: it will vote for another at once. Nothing else changes. */
+  /** Ends a follower's leader stickiness, so that it can grant a vote immediately. Nothing else changes. */
   forgetLeader(): void {
     if (this.#state.role === 'follower') this.#state.leader = NONE;
   }
@@ -263,7 +264,7 @@ export class Raft {
     if (this.#state.role === 'leader') onUnreachable(this.#state, id);
   }
 
-  /** The end of sending the snapshot a MsgSnap asked for. Without it, the member gets nothing more. */
+  /** Reports the outcome of a MsgSnap. Replication to that member stays paused until this is called. */
   reportSnapshot(id: bigint, ok: boolean): void {
     if (this.#state.role === 'leader') onSnapshotReport(this.#state, id, ok);
   }
@@ -283,7 +284,7 @@ export class Raft {
     );
   }
 
-  /** What to do next; see Ready. Each thing is handed out once. */
+  /** Returns the pending work; see Ready. Each item is returned only once. */
   ready(): Ready {
     const state = this.#state;
     this.#flush();
@@ -316,7 +317,7 @@ export class Raft {
     return ready;
   }
 
-  /** What the Readys up to `sequence` had to be written is durable. May lag behind and skip Readys. */
+  /** Reports that the writes of all Readys up to `sequence` are durable. Calls may lag and may skip sequences. */
   appended(sequence: number): void {
     assert(sequence <= this.#sequence, 'no such Ready', { sequence, last: this.#sequence });
     this.#state.durability.acknowledged(sequence);
@@ -335,15 +336,15 @@ export class Raft {
   }
 
   /**
-   * The state machine holds Ready.snapshot at `index`, after it was made durable and acknowledged with appended(). Where
-   * compactLog() has dropped entries after it meanwhile, the caller applies those from the disk, and calls this again with
-   * the index that it has come to, until awaitsSnapshot is false.
+   * Reports that the state machine holds Ready.snapshot at `index`. The snapshot must already be durable and reported
+   * with appended(). If compactLog() has dropped later entries meanwhile, the caller replays them from disk and calls
+   * this again with each index it reaches, until `awaitsSnapshot` is false.
    */
   snapshotInstalled(index: number): void {
     onSnapshotInstalled(this.#state, index);
   }
 
-  /** Up to where compactLog() may go: what is applied or, while a snapshot is awaited, what is committed and durable. */
+  /** The limit for compactLog(): the applied index or, while a snapshot is awaited, the last committed durable index. */
   get compactableIndex(): number {
     return this.#state.log.compactable;
   }
@@ -354,8 +355,8 @@ export class Raft {
   }
 
   /**
-   * Describes a snapshot of the state machine as it is now; for a snapshot to keep, and to put into a MsgSnap with its
-   * data. Between applyConfChange() and the applied() that belongs to it, the two do not fit together.
+   * The metadata for a snapshot of the current state machine, to store or to send in a MsgSnap. Do not call it between
+   * applyConfChange() and the matching applied(): the index and the configuration disagree then.
    */
   snapshotMetadata(): SnapshotMetadata & { confState: ConfState } {
     return this.#state.snapshotMetadata();
@@ -426,31 +427,31 @@ export class Raft {
     }
   }
 
-  /** Moves to a later term, answers or drops what is of an earlier one (paper §5.1). False if the message ends here. */
+  /** Adopts a later term, and rejects or drops a message of an earlier one (paper §5.1). False ends its processing. */
   #admitTerm(message: Message): boolean {
     const state = this.#state;
     const { type, term, from } = message;
     if (term === state.term) return true;
     if (term === 0) return isForwardedRequest(type) || type === MessageType.MsgTransferLeader;
     if (term < state.term) {
-      this.#answerOldTerm(message);
+      this.#respondToOldTerm(message);
       return false;
     }
     if (sticksToLeader(state, message)) {
       state.logger.debug('ignored a vote request: the leader is alive', { from, term, leader: state.leader });
       return false;
     }
-    const asksOnly = type === MessageType.MsgPreVote || (type === MessageType.MsgPreVoteResp && !message.reject);
-    if (asksOnly) return true;
+    const keepsTerm = type === MessageType.MsgPreVote || (type === MessageType.MsgPreVoteResp && !message.reject);
+    if (keepsTerm) return true;
     state.becomeFollower(term, isFromLeader(type) ? from : NONE);
     return true;
   }
 
   /**
-   * A leader cut off for a while must learn of the later term even though, with pre-vote or check-quorum, nobody would
-   * disturb it with a vote request; and a pre-candidate behind in terms must not wait for an answer forever.
+   * Reports the current term to a stale sender. With pre-vote or check-quorum, no vote request would reveal the later
+   * term to a leader that was partitioned. A pre-candidate with a stale term would otherwise wait forever.
    */
-  #answerOldTerm(message: Message): void {
+  #respondToOldTerm(message: Message): void {
     const state = this.#state;
     const { type, from } = message;
     if (type === MessageType.MsgApp || type === MessageType.MsgHeartbeat) {
@@ -478,7 +479,7 @@ export class Raft {
       case MessageType.MsgTransferLeader:
         return startTransfer(state, message.from);
       default:
-        // Another leader's message of this term would break election safety; the rest is late.
+        // Election safety rules out a second leader in this term. Any other message is stale.
         return;
     }
   }
@@ -489,14 +490,14 @@ export class Raft {
       case MessageType.MsgApp:
         this.#follow(message);
         onAppend(state, message);
-        return this.#lookWhetherRejoined();
+        return this.#checkRejoined();
       case MessageType.MsgHeartbeat:
         this.#follow(message);
         return onHeartbeat(state, message);
       case MessageType.MsgSnap:
         this.#follow(message);
         onSnapshot(state, message);
-        return this.#lookWhetherRejoined();
+        return this.#checkRejoined();
       case MessageType.MsgVoteResp:
       case MessageType.MsgPreVoteResp:
         return onVoteResponse(state, message);
@@ -516,7 +517,7 @@ export class Raft {
     }
   }
 
-  #lookWhetherRejoined(): void {
+  #checkRejoined(): void {
     const state = this.#state;
     const { rejoining, newcomer, log } = state;
     if ((rejoining === undefined && newcomer === undefined) || !hasCaughtUp(state)) return;
@@ -524,7 +525,7 @@ export class Raft {
     state.newcomer = undefined;
     this.#rejoinedIndex = log.lastIndex;
     if (rejoining !== undefined) {
-      state.logger.info('has the log again: votes from now on', { lastIndex: log.lastIndex });
+      state.logger.info('caught up after losing its log: this member votes again', { lastIndex: log.lastIndex });
     }
   }
 

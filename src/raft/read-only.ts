@@ -3,27 +3,27 @@ import { Queue } from '../base/queue.ts';
 
 /** A linearizable read waiting for the leader to prove that it still leads. */
 export interface PendingRead {
-  /** Who asked: this member or a follower. */
+  /** The requester: this member or a follower. */
   readonly from: bigint;
-  /** The asker's own name for the read, returned to it as it is. */
+  /** The requester's identifier for the read, returned unchanged. */
   readonly context: Uint8Array;
-  /** The commit index when the read came in: what it must see. */
+  /** The commit index when the read arrived. The read must observe it. */
   readonly index: number;
 }
 
 /**
- * Confirms reads by rounds of heartbeats (dissertation §6.4). All reads that come in between two rounds share the next
- * one; its number travels in the heartbeats' context and back. Once a quorum has answered round n, the leader was still
- * the leader when round n began, so every read of round n or before may be served.
+ * Confirms reads with heartbeat rounds (dissertation §6.4). All reads that arrive between two rounds share the next
+ * one. Heartbeats carry the round number in their context, and responses echo it. Once a quorum has acknowledged round
+ * n, this member was still the leader when that round began, so the reads of rounds up to n may be served.
  */
 export class ReadOnly {
   readonly #queue = new Queue<PendingRead & { round: number }>();
   /** The last round begun; 0 before the first. */
   #round = 0;
-  /** Reads came in that no round covers yet. */
+  /** Whether there are reads that no round covers yet. */
   #due = false;
-  /** The highest round that each member answered. */
-  readonly #answered = new Map<bigint, number>();
+  /** The highest round that each member has acknowledged. */
+  readonly #acknowledged = new Map<bigint, number>();
 
   get round(): number {
     return this.#round;
@@ -43,14 +43,14 @@ export class ReadOnly {
     this.#due = true;
   }
 
-  /** Begins the next round, answered by `self`. Its heartbeats carry context(). */
+  /** Begins the next round, which `self` acknowledges at once. Its heartbeats carry context(). */
   begin(self: bigint): void {
     this.#round++;
     this.#due = false;
-    this.#answered.set(self, this.#round);
+    this.#acknowledged.set(self, this.#round);
   }
 
-  /** For every heartbeat while reads wait (or `always`), so that a lost one is made up for by the next. */
+  /** The heartbeat context. It is set while reads wait (or `always`), so the next heartbeat replaces a lost one. */
   context(always: boolean): Uint8Array {
     if (this.#queue.size === 0 && !always) return EMPTY;
     const context = new Uint8Array(8);
@@ -58,17 +58,17 @@ export class ReadOnly {
     return context;
   }
 
-  answer(id: bigint, context: Uint8Array): void {
+  acknowledge(id: bigint, context: Uint8Array): void {
     if (context.length !== 8) return;
     const round = getUint64BE(context, 0);
-    if (round <= this.#round && round > this.acknowledgedRound(id)) this.#answered.set(id, round);
+    if (round <= this.#round && round > this.acknowledgedRound(id)) this.#acknowledged.set(id, round);
   }
 
   acknowledgedRound(id: bigint): number {
-    return this.#answered.get(id) ?? 0;
+    return this.#acknowledged.get(id) ?? 0;
   }
 
-  /** Takes out the reads that `round` confirms. */
+  /** Removes and returns the reads that `round` confirms. */
   take(round: number): PendingRead[] {
     const confirmed: PendingRead[] = [];
     for (let read = this.#queue.peek(); read !== undefined && read.round <= round; read = this.#queue.peek()) {
@@ -80,7 +80,7 @@ export class ReadOnly {
 
   clear(): void {
     this.#queue.clear();
-    this.#answered.clear();
+    this.#acknowledged.clear();
     this.#round = 0;
     this.#due = false;
   }

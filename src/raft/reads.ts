@@ -20,19 +20,19 @@ export function requestRead(state: RaftState, from: bigint, context: Uint8Array)
 function readAsLeader(state: RaftState, from: bigint, context: Uint8Array): boolean {
   if (state.readOnly.size + state.earlyReads.length >= state.limits.pendingReadsMax) return false;
   const read: PendingRead = { from, context, index: state.log.committed };
-  // Until then the commit index may be behind what an earlier leader committed and acknowledged.
+  // Until the leader commits in its own term, its commit index may be behind what an earlier leader acknowledged.
   if (!state.committedInTerm) state.earlyReads.push(read);
   else confirm(state, read);
   return true;
 }
 
-/** What a read must see, if this member can tell by itself. */
+/** The read index if this member is the leader and sole voter and has committed in its term; otherwise undefined. */
 export function readIndexAlone(state: RaftState): number | undefined {
   const alone = state.role === 'leader' && isSoleVoter(state.tracker.configuration, state.id);
   return alone && state.committedInTerm ? state.log.committed : undefined;
 }
 
-/** Once the first entry of the term is committed. */
+/** Resumes the reads that were waiting for the first commit of this term. */
 export function serveEarlyReads(state: RaftState): void {
   if (state.earlyReads.length === 0 || !state.committedInTerm) return;
   const reads = state.earlyReads;
@@ -41,11 +41,12 @@ export function serveEarlyReads(state: RaftState): void {
 }
 
 /**
- * Whoever asks followed this member then, or an earlier leader: it had helped no later one. Where the two are a quorum, nobody else can have
- * committed anything by then, and a round of heartbeats would tell nothing new.
+ * A follower's ReadIndex request counts as its heartbeat response. When it sent the request it followed this leader or
+ * an earlier one, so it had helped no later leader. If the two are a quorum, no later leader can have committed
+ * anything by then, and no heartbeat round is needed.
  */
 function confirm(state: RaftState, read: PendingRead): void {
-  if (state.tracker.isQuorum(state.id, read.from)) answer(state, read);
+  if (state.tracker.isQuorum(state.id, read.from)) respond(state, read);
   else state.readOnly.add(read);
 }
 
@@ -56,18 +57,18 @@ export function startRound(state: RaftState): void {
 
 export function onReadRoundResponse(state: RaftState, message: Message): void {
   if (message.context.length === 0) return;
-  state.readOnly.answer(message.from, message.context);
+  state.readOnly.acknowledge(message.from, message.context);
   serveConfirmedReads(state);
 }
 
-/** Also when the configuration changed: a smaller quorum may have answered already. */
+/** Also called after a configuration change, because a smaller quorum may already have acknowledged the round. */
 export function serveConfirmedReads(state: RaftState): void {
   if (state.readOnly.size === 0) return;
   const round = state.tracker.quorumIndex((id) => state.readOnly.acknowledgedRound(id));
-  for (const read of state.readOnly.take(round)) answer(state, read);
+  for (const read of state.readOnly.take(round)) respond(state, read);
 }
 
-function answer(state: RaftState, { from, context, index }: PendingRead): void {
+function respond(state: RaftState, { from, context, index }: PendingRead): void {
   if (from === state.id || from === NONE) {
     state.readStates.push({ index, context });
     return;
@@ -78,7 +79,7 @@ function answer(state: RaftState, { from, context, index }: PendingRead): void {
   state.send(message);
 }
 
-/** The leader's answer to a read this member forwarded. */
+/** Handles the leader's response to a read that this member forwarded. */
 export function onReadResponse(state: RaftState, message: Message): void {
   const entry = message.entries[0];
   if (entry === undefined || message.entries.length !== 1) {

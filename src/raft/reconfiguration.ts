@@ -1,4 +1,4 @@
-/** Configuration changes taking effect: when their entry is applied (dissertation §4). */
+/** Configuration changes take effect when their entry is applied (dissertation §4). */
 import type { ConfState } from '../gen/raftpb.ts';
 import { LEAVE_JOINT, applyConfChange, encodeAnyConfChange, type AnyConfChange } from './conf-change.ts';
 import { confStateOf, isJoint } from './configuration.ts';
@@ -24,13 +24,13 @@ function adjustLeadership(state: RaftState): void {
   if (tracker.isVoter(state.id)) state.departing = false;
   else depart(state);
   if (state.leadTransferee !== NONE && !tracker.isVoter(state.leadTransferee)) state.leadTransferee = NONE;
-  // A smaller quorum may hold more; newcomers are to be probed without waiting for the next proposal.
+  // A smaller quorum may commit more entries. New members are probed without waiting for the next proposal.
   advanceCommit(state);
   serveConfirmedReads(state);
   state.appendsDue = true;
 }
 
-/** Leaves a joint configuration as soon as entering it is applied, if it is of the kind that leaves by itself. */
+/** Proposes leaving a joint configuration with `autoLeave` as soon as that configuration is applied. */
 export function autoLeave(state: RaftState): void {
   const { configuration } = state.tracker;
   if (state.role !== 'leader' || !configuration.autoLeave || !isJoint(configuration)) return;

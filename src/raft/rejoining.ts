@@ -1,20 +1,23 @@
 /**
- * A member that lost its log and comes back under its old id. What it voted for and acknowledged before is forgotten, and others
- * may still count it: with its help a leader could be elected that lacks an acknowledged entry. Until it has the log again, it
+ * Voting rules for a member that lost its log and returns under its old ID (docs/raft.md, "Members without data").
  *
- * - votes for nobody and does not stand for election;
- * - follows only a leader that was elected without it since it is back. Among those who elected that one is somebody who holds
- *   each entry that was committed with the help of this member, and the new leader counts from nothing what this one has;
- * - makes any other leader step down, by a later term in its answer.
+ * The member has forgotten its vote and the entries it acknowledged, but its peers may still count on both. Its vote
+ * could elect a leader that lacks a committed entry. So until it has caught up:
  *
- * It has the log again with the first entry of such a leader's term. A term in which it has refused its vote is kept as one in
- * which it voted for itself: so it survives a restart, and nobody else gets that vote.
+ * - It does not campaign, and grants no vote. The exception is the other of two voters; see mayVoteFor().
+ * - It follows only a leader that was elected without its vote after its return. That leader's quorum contains a holder
+ *   of every entry committed with this member's help, and the leader starts with no record of this member's progress.
+ * - It makes any other leader step down by responding with a higher term.
  *
- * All of this is done with messages that etcd's members understand.
+ * It has caught up once it holds an entry of such a leader's term. A refused vote is recorded as a vote for itself, so
+ * that the refusal survives a restart and no candidate gets the vote of that term. All messages are ones that etcd
+ * members understand.
  *
- * Two kinds of loss show only when a leader counts on entries that the member lacks (acknowledged.ts). The rules above apply from then on:
+ * Two kinds of loss show only when a leader counts on entries that the member lacks (acknowledged.ts). The rules above
+ * apply from then on:
  *
- * - A joining member whose peers confirmed that it never served may still have acknowledged entries before it lost its disk.
+ * - A joining member whose peers confirmed that it never served may still have acknowledged entries before it lost its
+ *   disk.
  * - A member's disk was rolled back to an older copy. It keeps the older log, which is a valid earlier state.
  */
 import { MessageType, type Message } from '../gen/raftpb.ts';
@@ -24,7 +27,7 @@ import { addsVoter } from './conf-change.ts';
 import { newMessage } from './messages.ts';
 import { NONE, type RejoiningOptions, type RejoiningRole } from './types.ts';
 
-/** What it reads and changes of Raft's state. */
+/** The part of RaftState that these rules read and change. */
 interface RejoiningState extends AcknowledgedState {
   readonly id: bigint;
   readonly term: number;
@@ -36,7 +39,7 @@ interface RejoiningState extends AcknowledgedState {
   send(message: Message): void;
 }
 
-interface Suspicion {
+interface LossState {
   rejoining: Rejoining | undefined;
   newcomer: RejoiningOptions | undefined;
   readonly onRollback: ((term: number) => void) | undefined;
@@ -47,12 +50,15 @@ export class Rejoining {
   #isLearner = false;
   /** See RejoiningOptions.rollbackTerm; 0 for a member that started empty. */
   readonly #rollbackTerm: number;
-  /** A learner is not asked for votes, and counted for nothing: any leader will do that came after the first one it met. */
+  /**
+   * The first term whose leader a learner may follow. A learner sees no vote requests and was never counted in a
+   * quorum, so any leader elected after the first one that it met is safe.
+   */
   #termMin = Infinity;
-  /** The first one in which it may vote; undefined until somebody has asked. */
+  /** The first term in which the other of two voters gets the vote; undefined until that voter first requests it. */
   #voteTermMin: number | undefined;
-  /** Ticks in which no other leader is sent away, for an election to end. */
-  #patienceTicks = 0;
+  /** Ticks until another leader may be made to step down. The pause lets an election finish. */
+  #cooldownTicks = 0;
 
   constructor(options: RejoiningRole & Pick<RejoiningOptions, 'rollbackTerm'>) {
     this.#rollbackTerm = options.rollbackTerm ?? 0;
@@ -65,17 +71,19 @@ export class Rejoining {
   }
 
   /**
-   * The other one of two voters holds all that was ever committed, and cannot be elected without this one. Unless its log has a
-   * change after which more than two vote, and it does not know whether that is committed: they may have gone on without it.
-   * Somebody else may ask, too: one that was removed and does not know that yet. With an empty log, any log would do.
+   * Only the other of two voters gets the vote: it holds every committed entry and cannot be elected alone. It is
+   * refused if its log has an uncommitted addition of a voter, because the larger cluster may have continued without
+   * it. Any other candidate is refused, such as a member that has not learned of its removal: compared with an empty
+   * log, every log is up to date.
    */
   mayVoteFor({ from, entries }: Message): boolean {
     return from === this.#otherOfTwo && !entries.some(addsVoter);
   }
 
   /**
-   * It may have voted in this very term before its log was lost. So the other one of two is told of a later term when it first asks, and gets the
-   * vote in the one after that.
+   * Whether a vote request from the other of two voters must be refused for its term. This member may have voted in the
+   * term of the first request before it lost its log. It therefore responds with the next term, and grants the vote in
+   * the term after that.
    */
   isTooEarly({ type, from, term }: Message): boolean {
     if (type !== MessageType.MsgVote || from !== this.#otherOfTwo) return false;
@@ -84,7 +92,7 @@ export class Rejoining {
   }
 
   tick(): void {
-    this.#patienceTicks--;
+    this.#cooldownTicks--;
   }
 
   /** Whether the leader of this term may be followed. */
@@ -93,13 +101,15 @@ export class Rejoining {
     return (term === state.term && state.vote !== NONE) || (this.#isLearner && term >= this.#termMin);
   }
 
-  /** Likewise, of the one that sent this message; another one is told to step down. */
+  /** Whether to process this message from a leader. A leader that may not be followed is made to step down. */
   admits(state: RejoiningState, message: Message): boolean {
     if (this.mayFollow(state, state.term) && !expectsLostEntries(state, message)) return true;
     state.leader = NONE;
-    if (this.#patienceTicks > 0) return false;
-    this.#patienceTicks = PATIENCE_ELECTIONS * state.limits.electionTicks;
-    state.logger.info('makes a leader step down that counts on a log that was lost', { leader: message.from });
+    if (this.#cooldownTicks > 0) return false;
+    this.#cooldownTicks = COOLDOWN_ELECTIONS * state.limits.electionTicks;
+    state.logger.info('forcing an election: the leader may count on entries that this member lost', {
+      leader: message.from,
+    });
     state.becomeFollower(state.term + 1, NONE);
     this.#termMin = state.term;
     const response = newMessage(MessageType.MsgAppResp, message.from);
@@ -109,19 +119,19 @@ export class Rejoining {
     return false;
   }
 
-  /** Refuses a vote for good. */
+  /** Records the refusal as a vote for itself, which is durable and final for this term. */
   refuse(state: RejoiningState): void {
     if (state.vote === NONE) state.vote = state.id;
   }
 }
 
-/** Whether an entry of the leader's own term has come in, and with it all before. */
+/** Whether the log holds an entry of the current leader's term, and therefore all entries before it. */
 export function hasCaughtUp({ log, term }: Pick<RejoiningState, 'log' | 'term'>): boolean {
   return log.lastTerm === term;
 }
 
 /** Starts rejoining if the leader's message shows that this member has lost entries that it acknowledged. */
-export function noticeLoss(state: RejoiningState & Suspicion, message: Message): void {
+export function noticeLoss(state: RejoiningState & LossState, message: Message): void {
   if (state.rejoining !== undefined || !expectsLostEntries(state, message)) return;
   const { newcomer, term } = state;
   if (newcomer === undefined) state.onRollback?.(term);
@@ -131,4 +141,4 @@ export function noticeLoss(state: RejoiningState & Suspicion, message: Message):
   state.newcomer = undefined;
 }
 
-const PATIENCE_ELECTIONS = 3;
+const COOLDOWN_ELECTIONS = 3;

@@ -8,7 +8,7 @@ import type { RaftState } from './raft-state.ts';
 import { startRound, serveEarlyReads } from './reads.ts';
 import { sendTimeoutNow } from './transfer.ts';
 
-/** Queues what followers are missing and may be sent now. All that came together since the last Ready goes in one MsgApp. */
+/** Queues the entries that followers lack and flow control permits. Entries added since the last Ready are batched. */
 export function sendDueAppends(state: RaftState): void {
   if (!state.appendsDue) return;
   state.appendsDue = false;
@@ -23,7 +23,7 @@ export function sendDueAppends(state: RaftState): void {
   }
 }
 
-/** Tells those that were not told of a commit yet because holdsCommits was set. */
+/** Sends the commit index to the followers from which `holdsCommits` withheld it. */
 export function sendHeldCommit(state: RaftState): void {
   state.commitHeld = 0;
   for (const [id, progress] of state.tracker.progress) {
@@ -31,7 +31,7 @@ export function sendHeldCommit(state: RaftState): void {
   }
 }
 
-/** One MsgApp, or a MsgSnap if the log no longer has what comes next. False if nothing was sent. */
+/** Sends one MsgApp, or a MsgSnap if the next entry is compacted. Returns false if nothing was sent. */
 function sendAppend(state: RaftState, id: bigint, progress: Progress, evenIfEmpty: boolean): boolean {
   if (progress.paused) return false;
   const { log } = state;
@@ -54,8 +54,8 @@ function sendAppend(state: RaftState, id: bigint, progress: Progress, evenIfEmpt
 }
 
 /**
- * Asks the caller to send a snapshot: the message says from where on one is good enough and carries no data. Not to a
- * member that was not heard from lately: it would be made for nothing.
+ * Asks the caller to send a snapshot. The message has no data, and its index is the minimum that the snapshot must
+ * cover. Inactive members are skipped, because the snapshot would be wasted.
  */
 function sendSnapshot(state: RaftState, id: bigint, progress: Progress): boolean {
   if (!progress.recentActive) return false;
@@ -92,7 +92,7 @@ export function sendDueReadRound(state: RaftState): void {
   sendHeartbeats(state);
 }
 
-/** Commits what a quorum holds, but counts only for entries of the own term (§5.4.2): that commits all before them. */
+/** Commits the quorum's match index if that entry is of the current term (§5.4.2). Earlier entries commit with it. */
 export function advanceCommit(state: RaftState): boolean {
   const { log, tracker } = state;
   const index = tracker.quorumMatch();
@@ -104,7 +104,7 @@ export function advanceCommit(state: RaftState): boolean {
   return true;
 }
 
-/** The leader's own log counts like a follower's: as far as it is durable (dissertation §10.2.1). */
+/** The leader's own log counts like a follower's: only up to its durable index (dissertation §10.2.1). */
 export function countOwnAppend(state: RaftState): void {
   if (state.tracker.progress.get(state.id)?.update(state.log.durable) === true) advanceCommit(state);
 }
@@ -118,8 +118,8 @@ export function onAppendResponse(state: RaftState, message: Message): void {
 }
 
 function onReject(state: RaftState, progress: Progress, message: Message): void {
-  // Everything the follower has after the hint is of a later term than logTerm; what this log has of later terms than
-  // that up to the hint cannot match either. So whole terms are skipped at once.
+  // The follower's entries up to the hint have terms of at most logTerm, so this log's entries with later terms cannot
+  // match them. Skipping those moves back by whole terms at a time.
   const hint =
     message.logTerm > 0 ? state.log.highestNotAbove(message.rejectHint, message.logTerm).index : message.rejectHint;
   if (!progress.stepBack(message.index, hint)) return;
@@ -130,7 +130,7 @@ function onReject(state: RaftState, progress: Progress, message: Message): void 
 
 function onAccept(state: RaftState, progress: Progress, message: Message): void {
   const advanced = progress.update(message.index);
-  // A probe at what is already known to match is answered without advancing anything: it has done its work.
+  // A successful probe at the known match index advances nothing, but still ends probing.
   if (!advanced && !(progress.state === 'probe' && message.index === progress.match)) return;
   if (progress.state === 'probe') progress.becomeReplicate();
   else if (progress.state === 'replicate') progress.inflights.freeTo(message.index);
@@ -143,8 +143,8 @@ function onAccept(state: RaftState, progress: Progress, message: Message): void 
 }
 
 /**
- * Also lets a member out of a stall: if all messages in flight were lost, nothing but this would make it be sent
- * another, whose rejection then shows what it lacks.
+ * Also resumes stalled replication. If all MsgApps in flight were lost, only this triggers another one, whose rejection
+ * then shows what the follower lacks.
  */
 export function onHeartbeatResponse(state: RaftState, message: Message): void {
   const progress = state.tracker.progress.get(message.from);
@@ -157,13 +157,13 @@ export function onHeartbeatResponse(state: RaftState, message: Message): void {
   }
 }
 
-/** Messages to `id` are being lost: stop pipelining into the void. */
+/** Messages to `id` are being lost, so the leader stops pipelining. */
 export function onUnreachable(state: RaftState, id: bigint): void {
   const progress = state.tracker.progress.get(id);
   if (progress?.state === 'replicate') progress.becomeProbe();
 }
 
-/** The snapshot was sent or could not be; either way the next probe waits for a sign of the member. */
+/** Whether or not the snapshot was sent, the next probe waits for a response from the member. */
 export function onSnapshotReport(state: RaftState, id: bigint, ok: boolean): void {
   const progress = state.tracker.progress.get(id);
   if (progress?.state !== 'snapshot') return;

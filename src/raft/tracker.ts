@@ -4,7 +4,7 @@ import { Inflights } from './inflights.ts';
 import { Progress } from './progress.ts';
 import { jointIndex, jointVote, type VoteResult } from './quorum.ts';
 
-/** The configuration in force, the leader's progress per member, and the votes of the election under way. */
+/** The active configuration, the leader's progress for each member, and the votes of the current election. */
 export class Tracker {
   #configuration: Configuration;
   /** Exactly the members of the configuration. Meaningful on a leader; elsewhere it only says who is a member. */
@@ -28,7 +28,7 @@ export class Tracker {
     return this.#configuration;
   }
 
-  /** New members are probed from the last entry on: an empty log answers where it really ends. */
+  /** New members are probed from the last entry. A member's rejection then reports where its log ends. */
   setConfiguration(configuration: Configuration, lastIndex: number): void {
     this.#configuration = configuration;
     const present = members(configuration);
@@ -36,13 +36,13 @@ export class Tracker {
     for (const id of present) {
       if (this.progress.has(id)) continue;
       const progress = this.#newProgress(Math.max(lastIndex, 1));
-      // Counts as heard from, so that the next quorum check does not depose the leader before the newcomer could answer.
+      // A new member counts as active, so that check-quorum does not depose the leader before the member can respond.
       progress.recentActive = true;
       this.progress.set(id, progress);
     }
   }
 
-  /** Forgets what is known of all members, also the inflight windows' memory. */
+  /** Clears the votes, and each member's progress and inflight window. */
   reset(lastIndex: number): void {
     this.#votes.clear();
     for (const progress of this.progress.values()) progress.reset(lastIndex);
@@ -66,7 +66,7 @@ export class Tracker {
     return jointIndex(this.#configuration.voters, this.#configuration.votersOutgoing, reached);
   }
 
-  /** Whether these two, who may be the same, are a quorum by themselves. */
+  /** Whether these two members, which may be the same, form a quorum. */
   isQuorum(one: bigint, other: bigint): boolean {
     return this.#tally((id) => id === one || id === other) === 'won';
   }
@@ -82,7 +82,7 @@ export class Tracker {
     this.#votes.clear();
   }
 
-  /** A member's first answer counts. */
+  /** Only a member's first response counts. */
   recordVote(id: bigint, granted: boolean): VoteResult {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
     return this.#tally((voter) => this.#votes.get(voter));

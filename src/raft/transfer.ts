@@ -1,4 +1,4 @@
-/** Handing leadership over (dissertation §3.10): bring the target's log up to date, then tell it to campaign at once. */
+/** Leadership transfer (dissertation §3.10): bring the target's log up to date, then make it campaign at once. */
 import { MessageType } from '../gen/raftpb.ts';
 import { newMessage } from './messages.ts';
 import type { RaftState } from './raft-state.ts';
@@ -8,7 +8,7 @@ import { NONE } from './types.ts';
 export function startTransfer(state: RaftState, target: bigint): void {
   const progress = state.tracker.progress.get(target);
   if (progress === undefined || !state.tracker.isVoter(target)) {
-    state.logger.warn('cannot transfer leadership to a member that is no voter', { target });
+    state.logger.warn('cannot transfer leadership to a member that is not a voter', { target });
     return;
   }
   if (state.leadTransferee === target) return;
@@ -26,16 +26,16 @@ export function sendTimeoutNow(state: RaftState, target: bigint): void {
 }
 
 /**
- * A leader that is no longer a voter stays until one of the voters certainly knows that this is committed, then hands
- * over to it (§4.2.2). Leaving earlier could end the group: members act on a configuration once it is committed, and
- * whoever does not know that yet may need votes from members that are gone.
+ * A leader that is no longer a voter stays until a voter has confirmed that the change is committed, and then transfers
+ * leadership to that voter (§4.2.2). Leaving earlier could make the cluster unavailable for good: a member that has not
+ * learned of the commit keeps the old configuration, and may need votes from members that are gone.
  *
- * Only a heartbeat sent when the voter's log was complete carries the whole commit index, and its answer shows by the
- * round in its context that it arrived.
+ * A heartbeat carries the full commit index only if the voter's log was complete when it was sent. The round number in
+ * the response proves that such a heartbeat arrived.
  */
 export function depart(state: RaftState): void {
   if (state.departing) return;
-  state.logger.info('no longer a voter: will hand over the leadership', { id: state.id, term: state.term });
+  state.logger.info('no longer a voter: this leader will transfer leadership', { id: state.id, term: state.term });
   state.departing = true;
   state.leadTransferee = NONE;
   for (const progress of state.tracker.progress.values()) progress.commitRound = 0;

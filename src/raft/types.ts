@@ -1,4 +1,4 @@
-/** The shapes that go in and out of the Raft core. Wire types (Entry, Message, ...) are those of src/gen/raftpb.ts. */
+/** The inputs and outputs of the Raft core. The wire types (Entry, Message, ...) come from src/gen/raftpb.ts. */
 import type { Random } from '../base/random.ts';
 import type { ConfState, Entry, HardState, Message, Snapshot } from '../gen/raftpb.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -15,7 +15,7 @@ export type {
   SnapshotMetadata,
 } from '../gen/raftpb.ts';
 
-/** No member: no leader is known, no vote was given, no transfer is under way. */
+/** The null member ID: no known leader, no vote, or no transfer in progress. */
 export const NONE = 0n;
 
 /** `slow`: does not accept a leadership transfer. `stalled`: does not campaign at all. */
@@ -35,11 +35,11 @@ export interface InitialState {
   readonly hardState: HardState;
   /** The configuration as of `applied`. */
   readonly confState: ConfState;
-  /** Stands for everything before `entries`; index 0, term 0 for a log that was never compacted. */
+  /** The position just before `entries`; index 0 and term 0 for a log that was never compacted. */
   readonly snapshot: LogPosition;
   /**
-   * The state at `snapshot` was restored: it did not come out of the log. Others can have the entry at that place without the
-   * state, from founding the same cluster.
+   * The state at `snapshot` came from a restore, not from the log. A member that bootstrapped with the same flags holds
+   * the same entry at that position, but not the state.
    */
   readonly isRestored?: boolean;
   /** The log after `snapshot`, without gaps. */
@@ -47,52 +47,58 @@ export interface InitialState {
   /** The last entry whose effect the state machine holds; not below `snapshot.index`, unless `awaitsSnapshot`. */
   readonly applied: number;
   /**
-   * A leader's snapshot has taken the log's place, and the state machine does not hold it yet: nothing is offered for apply,
-   * and this member does not stand for election, until snapshotInstalled() has reached `snapshot.index`. `confState` is
-   * the snapshot's then.
+   * A leader's snapshot has replaced the log, but is not installed in the state machine yet. Until snapshotInstalled()
+   * reaches `snapshot.index`, no entries are offered for apply and this member does not campaign. `confState` is then
+   * the snapshot's configuration.
    */
   readonly awaitsSnapshot?: boolean | undefined;
 }
 
-/** A member's place in the current configuration, as its peers report it. Its own data cannot say: it is gone or outdated. */
+/** A member's role in the current configuration, as its peers report it. Its own data is lost or outdated. */
 export type RejoiningRole = Pick<RejoiningOptions, 'isLearner' | 'otherOfTwo'>;
 
 /** A member that lost its log and comes back under its old id: see rejoining.ts. */
 export interface RejoiningOptions {
-  /** False where nobody has told of that log: then it had one only if a leader counts on it. */
+  /** False if no peer knows of an earlier run. The loss then becomes certain only if a leader counts on lost entries. */
   readonly isCertain: boolean;
   readonly isLearner: boolean;
-  /** Where two members vote: the other one. */
+  /** The other voter's ID, if the cluster has exactly two voters. */
   readonly otherOfTwo: bigint | undefined;
-  /** Set after a rollback: the log may still hold entries and votes of this term and earlier ones, so their leaders do not count. */
+  /**
+   * The term in which a rollback was detected. The member follows no leader up to that term, because its disk may still
+   * hold entries and votes of those terms.
+   */
   readonly rollbackTerm?: number | undefined;
-  /** Where it was not certain and a leader turns out to count on that log. It has to be known after a restart, too, before anybody is told. */
+  /** Called when an uncertain loss becomes certain. The callback must record that durably before it returns. */
   readonly onCertain?: (() => void) | undefined;
 }
 
 export interface RaftOptions {
   /** This member's id; not 0. */
   readonly id: bigint;
-  /** A follower that heard nothing campaigns after [electionTicks, 2 * electionTicks) ticks. */
+  /** A follower campaigns after [electionTicks, 2 * electionTicks) ticks without a message from the leader. */
   readonly electionTicks: number;
-  /** A leader sends heartbeats every so many ticks; less than electionTicks. */
+  /** The heartbeat interval in ticks; less than electionTicks. */
   readonly heartbeatTicks: number;
   readonly random: Random;
   /** Ask whether an election could be won before disturbing the term (dissertation §9.6). */
   readonly preVote: boolean;
-  /** A leader that no quorum answered for an election timeout steps down; followers of a live leader ignore votes (§6.2, §4.2.3). */
+  /**
+   * A leader steps down after an election timeout without contact to a quorum (§6.2), and followers of a live leader
+   * ignore vote requests (§4.2.3).
+   */
   readonly checkQuorum: boolean;
-  /** Entries of one MsgApp; one entry is always allowed. */
+  /** Size limit for the entries of one MsgApp. One entry is always allowed. */
   readonly maxSizePerMessageBytes: number;
-  /** MsgApps sent to one follower and not yet answered. */
+  /** Limit on the unacknowledged MsgApps to one follower. */
   readonly inflightMessagesMax: number;
-  /** Their payload; 0 for no limit. */
+  /** Limit on the payload of those MsgApps; 0 for no limit. */
   readonly inflightBytesMax: number;
   /** Payload of the leader's uncommitted entries beyond which proposals are dropped; 0 for no limit. */
   readonly uncommittedBytesMax: number;
-  /** Entries of one Ready.committedEntries; one entry is always allowed. Default: maxSizePerMessageBytes. */
+  /** Size limit for one Ready.committedEntries. One entry is always allowed. Default: maxSizePerMessageBytes. */
   readonly committedBytesPerReadyMax?: number | undefined;
-  /** Entries offered for apply and not yet applied, over all Readys. Default: 16 * committedBytesPerReadyMax. */
+  /** Size limit for all entries offered for apply and not yet applied. Default: 16 * committedBytesPerReadyMax. */
   readonly applyingBytesMax?: number | undefined;
   /** Linearizable reads waiting in the leader; more are refused. Default: 65,536. */
   readonly pendingReadsMax?: number | undefined;
@@ -121,22 +127,20 @@ export interface ReadState {
 }
 
 /**
- * What the core wants done since the Ready before. The caller
+ * The work that has accumulated since the previous Ready. The caller must:
  *
- * 1. sends `messages` at once;
- * 2. writes `snapshot`, `entries` and `hardState`, in this order, after the writes of all earlier Readys; syncs if
- *    `mustSync`, then calls `appended(sequence)`. Writes may be queued: the next Ready can be taken before they end, and
- *    one call of appended() covers all Readys up to that sequence;
- * 3. sends `messagesAfterAppend` when this Ready's write and all earlier ones are durable (a Ready that has nothing to
- *    write waits for the earlier ones only);
- * 4. installs `snapshot` in the state machine once it is durable, then calls `snapshotInstalled(index)`;
- * 5. applies `committedEntries` in order, passes configuration changes to `applyConfChange`, and then calls
- *    `applied(index)`.
+ * - Send `messages` at once.
+ * - Write `snapshot`, `entries` and `hardState`, in this order, after the writes of all earlier Readys. If `mustSync`
+ *   is set, sync and then call `appended(sequence)`. Writes may be queued: the caller can take the next Ready before
+ *   they complete, and one call of appended() covers all Readys up to that sequence.
+ * - Send `messagesAfterAppend` once this Ready's write, if any, and all earlier writes are durable.
+ * - Install `snapshot` in the state machine once it is durable, then call `snapshotInstalled(index)`.
+ * - Apply `committedEntries` in order, pass configuration changes to `applyConfChange`, then call `applied(index)`.
  *
- * A write replaces whatever the log held from its first index on.
+ * A write replaces the log from its first index on.
  *
- * A MsgSnap among the messages carries no data: the caller makes a snapshot of the state machine, fills in its data and
- * metadata (Raft.snapshotMetadata(), of that moment), sends it, and says how that went with reportSnapshot().
+ * A MsgSnap carries no data. The caller takes a snapshot of the state machine, fills in the data and the matching
+ * Raft.snapshotMetadata(), sends it, and reports the outcome with reportSnapshot().
  */
 export interface Ready {
   /** Counts Readys from 1. */
@@ -147,32 +151,32 @@ export interface Ready {
   readonly hardState: HardState | undefined;
   /** From the leader, to replace the whole log and the state machine. Its metadata is set. */
   readonly snapshot: Snapshot | undefined;
-  /** To persist; each entry is offered once, unless another entry took its place. */
+  /** Entries to persist. Each is offered once, unless another entry replaced it in between. */
   readonly entries: readonly Entry[];
   /**
-   * False when only the commit index changed, and covers no further change of the members: losing that costs nothing.
-   * appended() is then not needed.
+   * False if at most the commit index changed and it covers no new configuration change. Losing such a write is
+   * harmless, and the caller need not call appended().
    */
   readonly mustSync: boolean;
   readonly messages: readonly Message[];
   readonly messagesAfterAppend: readonly Message[];
-  /** To apply; durable here, each offered once. */
+  /** Entries to apply. They are durable locally, and each is offered once. */
   readonly committedEntries: readonly Entry[];
   readonly readStates: readonly ReadState[];
 }
 
 /**
- * What became of a proposal. `accepted`: in this leader's log. `forwarded`: sent to the leader, fate unknown.
- * All else: dropped, and will never be committed.
+ * The result of a proposal. `accepted`: it is in this leader's log. `forwarded`: it was sent to the leader, and the
+ * outcome is unknown. Any other value: it was dropped and will never commit.
  */
 export type ProposalOutcome =
   | 'accepted'
   | 'forwarded'
   /** No leader is known. */
   | 'no-leader'
-  /** Leadership is being handed over. */
+  /** A leadership transfer is in progress. */
   | 'transferring'
-  /** This leader was removed or made a learner, and is about to hand over. */
+  /** This leader was removed or made a learner, and is about to transfer leadership. */
   | 'not-a-voter'
   /** uncommittedBytesMax is reached. */
   | 'too-much-uncommitted'
@@ -192,7 +196,7 @@ export interface ProgressStatus {
   readonly recentActive: boolean;
   readonly paused: boolean;
   readonly inflightMessages: number;
-  /** The index of the snapshot under way, or 0. */
+  /** The index of the snapshot being sent, or 0. */
   readonly pendingSnapshot: number;
 }
 
@@ -202,7 +206,7 @@ export interface RaftStatus {
   readonly vote: bigint;
   readonly leader: bigint;
   readonly role: Role;
-  /** NONE unless leadership is being handed over. */
+  /** NONE unless a leadership transfer is in progress. */
   readonly leadTransferee: bigint;
   readonly committed: number;
   readonly applied: number;

@@ -139,12 +139,12 @@ describe('ReadOnly', () => {
     add('b');
     reads.begin(1n);
     const second = reads.context(false);
-    reads.answer(2n, second);
-    reads.answer(2n, first);
+    reads.acknowledge(2n, second);
+    reads.acknowledge(2n, first);
     expect(reads.acknowledgedRound(2n)).toBe(2);
     const future = second.slice();
     future[7] = 9;
-    reads.answer(2n, future);
+    reads.acknowledge(2n, future);
     expect(reads.acknowledgedRound(2n)).toBe(2);
     expect(reads.take(1)).toHaveLength(1);
     expect(reads.take(2)).toHaveLength(1);
