@@ -1,6 +1,6 @@
 /**
- * The file of the running database for another member: it goes from the disk to the connection as it is, nothing is copied before, and the
- * other one need not build anything of it.
+ * Serves images of the live database file as snapshots for other members. An image streams from the disk to the
+ * connection unchanged: the sender makes no copy, and the receiver rebuilds nothing.
  */
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { BackendImage, StoredBackend } from '../mvcc/backend.ts';
@@ -10,10 +10,10 @@ import type { Flusher } from '../server/state/flusher.ts';
 import { fileChunks } from '../storage/file-chunks.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 
-const PIECE_BYTES = 256 * 1024;
-/** A disk that takes no commits would let the other member wait. */
-const PATIENCE_MS = 5000;
-/** With more free pages than this in the file, a copy without them is sooner there. */
+const CHUNK_BYTES = 256 * 1024;
+/** How long to wait for a flush. A stalled disk must not keep the follower waiting. */
+const FLUSH_TIMEOUT_MS = 5000;
+/** If a larger share of the file is free pages, a compact copy is faster to send. */
 const FREE_SHARE_MAX = 0.5;
 
 export interface DatabaseImagesDeps {
@@ -33,13 +33,13 @@ export class DatabaseImages implements ImageSource {
     this.form = deps.backend.imageForm;
   }
 
-  /** Of a state that is no older than the call. */
+  /** Opens an image that is at least as new as this call. Resolves with undefined if a copy should be sent instead. */
   open(): Promise<DatabaseImage | undefined> {
     const { backend, flusher, clock } = this.#deps;
     if (backend.sizeInUseBytes() < (1 - FREE_SHARE_MAX) * backend.sizeBytes()) return Promise.resolve(undefined);
     return new Promise((resolve, reject) => {
       let isAwaited = true;
-      const cancel = clock.after(PATIENCE_MS, () => {
+      const cancel = clock.after(FLUSH_TIMEOUT_MS, () => {
         isAwaited = false;
         resolve(undefined);
       });
@@ -91,7 +91,7 @@ class OpenImage implements DatabaseImage {
       if (this.#isClosed) throw new Error('the database is being closed');
       this.#image.read(into, at);
     };
-    return fileChunks(read, this.sizeBytes, PIECE_BYTES, this.#clock);
+    return fileChunks(read, this.sizeBytes, CHUNK_BYTES, this.#clock);
   }
 
   close(): void {

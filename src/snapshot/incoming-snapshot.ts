@@ -1,6 +1,6 @@
 /**
- * A snapshot from the leader on disk. It is stored before the log begins at it, and stays until a database that was made of it
- * has taken the place of the old one (install.ts): whatever interrupts that, it can begin again.
+ * Stores a leader's snapshot on disk. The snapshot is durable before the log begins at it, and is kept until the
+ * database built from it has replaced the old one (install.ts). An interrupted installation can therefore restart.
  */
 import { must } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
@@ -21,17 +21,17 @@ import { readApplied } from '../server/state/applied-state.ts';
 import type { ImportDatabase } from '../migrate/import-database.ts';
 import { copySparseInSteps } from '../storage/atomic-files.ts';
 
-/** Tells which snapshot counts. Written last: where it is, that snapshot's database is complete. */
+/** Names the current snapshot. It is written last, so if it exists, that snapshot's database is complete. */
 const METADATA = 'incoming.meta';
-/** Its database under the name that released versions gave it. */
+/** The database's file name in earlier releases. */
 const FORMER_DATABASE = 'incoming.db';
-/** A file that is being removed, which takes its time. */
+/** Suffix of a file that is being deleted in the background. */
 const REMOVED = '.removed';
 
-/** Between two syncs of a file that comes in: at its end, little is left to wait for. */
+/** An incoming file is synced at this interval, so that the final sync is short. */
 const SYNC_BYTES = 64 * 1024 ** 2;
 
-/** Where it is told how long that took. */
+/** What is needed to record the snapshot metrics. */
 export interface SnapshotMeasures {
   readonly clock: Clock;
   readonly metrics: EtcdMetrics;
@@ -39,13 +39,13 @@ export interface SnapshotMeasures {
 
 export interface StoreOptions {
   readonly measures?: SnapshotMeasures | undefined;
-  /** Given where the database comes as an image, not as a file of etcd's. */
+  /** Set if the database arrives as an image instead of a bbolt file. */
   readonly openImage?: ((path: string) => Backend) | undefined;
 }
 
 /**
- * Stores the database that comes in; durable when it resolves. It counts once commitIncoming() was called; a snapshot that
- * was stored before counts until then.
+ * Stores the incoming database, and resolves once it is durable. An earlier snapshot stays current until
+ * commitIncoming() is called for this one.
  */
 export async function storeIncoming(
   files: FileSystem,
@@ -103,7 +103,7 @@ async function storeMeasured(
   snapshot?.dbSaveDuration.observe(saveSeconds());
 }
 
-/** The stored snapshot counts from now on, in the place of an earlier one. Returns when that is durable. */
+/** Durably makes the stored snapshot the current one, replacing any earlier one. */
 export function commitIncoming(files: FileSystem, dir: string, metadata: SnapshotMetadata): void {
   // The directory is synced first, because the metadata's file must never exist without the database.
   files.syncDir(dir);
@@ -116,17 +116,17 @@ export function commitIncoming(files: FileSystem, dir: string, metadata: Snapsho
   files.syncDir(dir);
 }
 
-/** A database of etcd's. */
+/** The file name of a snapshot in bbolt format. */
 function fileName({ index }: SnapshotMetadata): string {
   return `incoming-${index}.db`;
 }
 
-/** A database in the form in which this member keeps its own. */
+/** The file name of a snapshot that is an image of quorate's own database. */
 function imageName({ index }: SnapshotMetadata): string {
   return `incoming-${index}.mdb`;
 }
 
-/** Position and members of a stored snapshot that is not taken over yet; undefined if there is none. */
+/** The metadata of the stored snapshot that awaits installation; undefined if there is none. */
 export function incomingMetadata(files: FileSystem, dir: string): SnapshotMetadata | undefined {
   const path = `${dir}/${METADATA}`;
   if (!files.exists(path)) return undefined;
@@ -137,19 +137,19 @@ export function incomingMetadata(files: FileSystem, dir: string): SnapshotMetada
   return decodeSnapshotMetadata(bytes);
 }
 
-/** This snapshot is not needed any more: the database stands where it does, or further on, or a later one counts. */
+/** Deletes a snapshot that the database has reached, or that a later snapshot has superseded. */
 export function discardIncoming(files: FileSystem, dir: string, metadata: SnapshotMetadata): void {
   const isFormer = databaseOf(files, dir, metadata).endsWith(`/${FORMER_DATABASE}`);
   if (incomingMetadata(files, dir)?.index === metadata.index) {
     files.remove(`${dir}/${METADATA}`);
-    // There is no metadata without its database.
+    // The metadata must never exist without its database.
     files.syncDir(dir);
   }
   if (isFormer) removeLarge(files, dir, FORMER_DATABASE);
   else removeDatabase(files, dir, metadata);
 }
 
-/** At the start: removes the databases of snapshots that do not count, or not any more. */
+/** At startup: deletes the databases of all snapshots except the current one. */
 export function removeLeftovers(files: FileSystem, dir: string): void {
   const metadata = incomingMetadata(files, dir);
   const kept = metadata === undefined ? undefined : databaseOf(files, dir, metadata);
@@ -159,13 +159,13 @@ export function removeLeftovers(files: FileSystem, dir: string): void {
   }
 }
 
-/** The database of this snapshot, if there is one, and what is beside it since it was open. */
+/** Deletes this snapshot's database, if it exists, and its lock file. */
 function removeDatabase(files: FileSystem, dir: string, metadata: SnapshotMetadata): void {
   const image = imageName(metadata);
   for (const name of [fileName(metadata), image, `${image}-lock`]) removeLarge(files, dir, name);
 }
 
-/** Off this thread, and under another name at once: its own may be used again. Where it is cut short, the next start does it. */
+/** Renames the file so that its name is free at once, then deletes it off-thread. A restart finishes the deletion. */
 function removeLarge(files: FileSystem, dir: string, name: string): void {
   const path = `${dir}/${name}`;
   if (!files.exists(path)) return;
@@ -174,7 +174,7 @@ function removeLarge(files: FileSystem, dir: string, name: string): void {
   files.removeAsync(doomed, () => {});
 }
 
-/** The members of the cluster as the stored snapshot knows them: the old database may lack the leader. */
+/** The members listed in the stored snapshot. The old database may not list the leader. */
 export function incomingMembers(
   { files, dir, open }: Pick<IncomingDeps, 'files' | 'dir' | 'open'>,
   metadata: SnapshotMetadata,
@@ -195,7 +195,6 @@ function membersIn(view: BackendView): Member[] {
   return members;
 }
 
-/** What it takes to make a database of the stored snapshot. */
 export interface IncomingDeps {
   readonly files: FileSystem;
   readonly dir: string;
@@ -204,7 +203,7 @@ export interface IncomingDeps {
   readonly importDatabase: ImportDatabase;
 }
 
-/** Makes a database at `target` of the stored snapshot; durable when it resolves. Rejects soon after `signal` is aborted. */
+/** Builds a durable database at `target` from the stored snapshot. Rejects soon after `signal` is aborted. */
 export async function importIncoming(
   { files, dir, clock, open, importDatabase }: IncomingDeps,
   metadata: SnapshotMetadata,
@@ -212,14 +211,14 @@ export async function importIncoming(
   signal?: AbortSignal,
 ): Promise<void> {
   const source = databaseOf(files, dir, metadata);
-  if (isImage(source)) await takeImage(files, source, target, clock);
+  if (isImage(source)) await linkImage(files, source, target, clock);
   else await importDatabase({ source, target, signal });
   const backend = open(target);
   try {
     const confState = must(metadata.confState, 'conf state of a snapshot');
     const batch = new WriteBatch();
     batch.put('meta', utf8Encode(APPLIED.confState), encodeConfState(confState));
-    // An image is of the leader.
+    // An image carries the leader's identity.
     batch.delete('meta', MEMBER_IDENTITY);
     await commit(backend, batch);
   } finally {
@@ -229,10 +228,10 @@ export async function importIncoming(
 }
 
 /**
- * The file is the new database already. It keeps its first name until that one counts, though: should this process end before, the next one
- * begins with it again, whatever was written into it by then.
+ * An image already is the new database, so it is hard-linked. It keeps its original name until the installation is
+ * complete. After a crash the next start installs it again, regardless of what was written to it meanwhile.
  */
-async function takeImage(files: FileSystem, source: string, target: string, clock: Clock): Promise<void> {
+async function linkImage(files: FileSystem, source: string, target: string, clock: Clock): Promise<void> {
   try {
     files.link(source, target);
   } catch (error) {

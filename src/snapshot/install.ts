@@ -1,8 +1,9 @@
 /**
- * Puts a leader's snapshot in the place of this member's database while the process runs. The snapshot is stored, and the log
- * begins at it. Its database is built beside the old one, which goes on answering reads; then everything that reads the old
- * one goes over to the new one in one step. Entries after the snapshot are stored and acknowledged meanwhile; those that have
- * left the memory are read from the log again.
+ * Installs a leader's snapshot while the member runs. The snapshot is already stored, and the log begins at it.
+ *
+ * The new database is built beside the old one, which keeps serving reads. All readers then switch to the new one in a
+ * single step. Entries after the snapshot are stored and acknowledged meanwhile, and those that have left memory are
+ * replayed from the WAL.
  */
 import { asError } from '../base/thrown.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
@@ -17,17 +18,17 @@ import type { RaftNode } from '../server/raft/raft-node.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import { discardIncoming, importIncoming, type IncomingDeps } from './incoming-snapshot.ts';
 
-/** The database while it is built. */
+/** The file name of the new database while it is being built. */
 const BUILT = 'taken.mdb';
-/** Entries that are read from the log at once to be applied. */
+/** Size of one batch of entries replayed from the WAL. */
 const REPLAY_BYTES = 1024 ** 2;
 /** Between two attempts to build the database on a full disk. */
-const ROOM_LOOK_MS = 1000;
-/** Between two looks whether what was pushed to the apply loop is applied. */
-const LOOK_MS = 5;
+const DISK_FULL_RETRY_MS = 1000;
+/** Poll interval while waiting for the apply loop. */
+const POLL_MS = 5;
 
 export interface SnapshotInstallerDeps extends IncomingDeps {
-  /** What is replaced. */
+  /** The database to replace. */
   readonly backend: StoredBackend;
   readonly log: DurableLog;
   readonly node: RaftNode;
@@ -36,22 +37,22 @@ export interface SnapshotInstallerDeps extends IncomingDeps {
   readonly compactor: Compactor;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The backend holds the snapshot's state now: everything that was read from the old one is to be read again, in this call. */
+  /** Called once the backend holds the snapshot's state. Must synchronously reload all state read from the old one. */
   readonly onReplaced: (metadata: SnapshotMetadata) => void;
-  /** The stored snapshot cannot be taken over, and the log begins at it: this member cannot go on. */
+  /** The installation failed. The log already begins at the snapshot, so this member must stop. */
   readonly onError: (error: Error) => void;
 }
 
-/** Thrown to end the building of a database that is not wanted any more. */
+/** Thrown to end an installation after stop(), or after a newer snapshot has arrived. */
 class Abandoned extends Error {}
 
 export class SnapshotInstaller {
   readonly #deps: SnapshotInstallerDeps;
-  /** Stored, and the log begins at it; undefined once its turn has come. */
+  /** The snapshot to install next; cleared when its installation starts. */
   #next: SnapshotMetadata | undefined;
-  /** Resolves when nothing is under way. */
+  /** Resolves when no installation is in progress. */
   #running: Promise<void> | undefined;
-  /** Ends the building of a database that is not wanted any more. */
+  /** Aborts the current build. */
   #building: AbortController | undefined;
   #isStopped = false;
 
@@ -59,7 +60,7 @@ export class SnapshotInstaller {
     this.#deps = deps;
   }
 
-  /** A snapshot is stored, and the log begins at it. An earlier one that is being taken over is abandoned. */
+  /** Installs a stored snapshot at which the log begins. Abandons an installation in progress. */
   begin(metadata: SnapshotMetadata): void {
     this.#next = metadata;
     this.#building?.abort();
@@ -68,7 +69,7 @@ export class SnapshotInstaller {
     });
   }
 
-  /** Resolves when the old database and the new one may be closed. What is left to do is left to the next start. */
+  /** Resolves when both databases may be closed. The next start finishes the installation. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#building?.abort();
@@ -84,19 +85,19 @@ export class SnapshotInstaller {
       const metadata = this.#next;
       this.#next = undefined;
       try {
-        await this.#takeOver(metadata);
+        await this.#install(metadata);
       } catch (error) {
         if (!(error instanceof Abandoned)) {
           this.#deps.onError(asError(error));
           return;
         }
-        // A later one counts.
+        // A later snapshot supersedes this one.
         if (!this.#isStopped) discardIncoming(this.#deps.files, this.#deps.dir, metadata);
       }
     }
   }
 
-  async #takeOver(metadata: SnapshotMetadata): Promise<void> {
+  async #install(metadata: SnapshotMetadata): Promise<void> {
     const { files, dir, clock, logger } = this.#deps;
     const { index, term } = metadata;
     const startMs = clock.monotonicMs();
@@ -123,7 +124,7 @@ export class SnapshotInstaller {
         this.#deps.logger.warn('no space left for the database of a snapshot; waiting for it', {
           dir: this.#deps.dir,
         });
-        await this.#pause(ROOM_LOOK_MS);
+        await this.#pause(DISK_FULL_RETRY_MS);
       }
     }
   }
@@ -136,11 +137,11 @@ export class SnapshotInstaller {
     this.#checkWanted();
   }
 
-  /** The moment from which the new database counts, for everybody who reads and after a crash. */
+  /** Switches to the new database, both for readers and for a restart after a crash. */
   async #replace(metadata: SnapshotMetadata): Promise<void> {
     const { applyLoop, compactor, flusher, backend, dir, onReplaced } = this.#deps;
-    // Entries from before the snapshot that were committed when it came.
-    while (applyLoop.backlog > 0) await this.#pause(LOOK_MS);
+    // Wait for the entries before the snapshot that were already queued for apply.
+    while (applyLoop.backlog > 0) await this.#pause(POLL_MS);
     await compactor.suspend();
     await new Promise<void>((resolve) => flusher.hold(resolve));
     try {
@@ -157,15 +158,15 @@ export class SnapshotInstaller {
     }
   }
 
-  /** Applies what came after the snapshot and is not in memory any more. Raft offers the rest. */
+  /** Applies the entries after the snapshot that have left memory. Raft offers the rest. */
   async #replay(from: number): Promise<void> {
     const { node, log, applyLoop, clock } = this.#deps;
     if (!node.awaitsSnapshot || this.#isAbandoned) return;
     const reader = log.read(from);
     while (node.awaitsSnapshot) {
       this.#checkWanted();
-      if (node.isTakingSnapshot) {
-        await this.#pause(LOOK_MS);
+      if (node.isMarkingSnapshot) {
+        await this.#pause(POLL_MS);
         continue;
       }
       const entries = reader.next(node.firstIndex - 1, REPLAY_BYTES);
@@ -174,8 +175,8 @@ export class SnapshotInstaller {
         continue;
       }
       applyLoop.push(entries);
-      // The next ones are read before the last of these are applied.
-      while (applyLoop.backlog > entries.length / 2) await this.#pause(LOOK_MS);
+      // Read the next batch while the rest of this one is being applied.
+      while (applyLoop.backlog > entries.length / 2) await this.#pause(POLL_MS);
     }
   }
 

@@ -1,21 +1,23 @@
 /**
- * Drops a follower's answer to the news of a commit. Raft answers every append, also one that only tells of a commit, and that answer
- * repeats the one before. With one write at a time these are a quarter of all messages, and each wakes the leader.
+ * Drops a follower's redundant MsgAppResp. Raft responds to every MsgApp, including one that only advances the commit
+ * index, and that response repeats the previous one. With sequential writes these are 25% of all messages, and each
+ * wakes the leader.
  *
- * Raft allows any message to be lost. If the earlier answer was lost too, the leader appends after every heartbeat until it has one. It
- * gets one, because an answer is dropped only when the commit index advances, and that ends at the index that the answer tells.
+ * Raft tolerates the loss of any message. If the earlier response was lost too, the leader sends a MsgApp after every
+ * heartbeat until it gets one. It eventually does: a response is dropped only when the commit index advances, and the
+ * commit index cannot advance past the acknowledged index.
  */
 import { MessageType, type Message } from '../../gen/raftpb.ts';
 import type { Ready } from '../../raft/types.ts';
 
 export class Acknowledgements {
-  /** The last answer to an append that was let through. */
+  /** The last MsgAppResp that was not dropped. */
   #last: Message | undefined;
 
   /** Returns the messages of a Ready that are to be sent once it is durable. Must see every Ready, in order. */
   worthSending(ready: Pick<Ready, 'hardState' | 'messagesAfterAppend' | 'mustSync'>): readonly Message[] {
     const messages = ready.messagesAfterAppend;
-    // A new term, a vote and entries all need a sync, so this hard state has only a new commit.
+    // A new term, a vote and entries all need a sync, so only the commit index changed in this hard state.
     const isCommitOnly = ready.hardState !== undefined && !ready.mustSync;
     if (isCommitOnly && messages.every((message) => this.#isRepetition(message))) return [];
     for (const message of messages) if (message.type === MessageType.MsgAppResp) this.#last = message;

@@ -1,10 +1,10 @@
-/** How a cluster begins: the ids of its members, and the entries that every member's log starts with. */
+/** Derives a new cluster's IDs, and the entries that every initial member's log starts with. */
 import type { Entry, HardState } from '../../gen/raftpb.ts';
 import { ConfChangeType, encodeConfChange, EntryType } from '../../gen/raftpb.ts';
 import { clusterId, memberId, type Sha1 } from '../../membership/ids.ts';
 import { encodeMember, type Member } from '../../membership/member.ts';
 
-/** The term of the entries that a cluster begins with: those of later terms are some leader's. */
+/** The term of the bootstrap entries. An entry with a later term comes from an elected leader. */
 export const BOOTSTRAP_TERM = 1;
 
 /** One `name=url,url` group of --initial-cluster. */
@@ -20,7 +20,7 @@ export interface Bootstrap {
   readonly self: Member;
   /** One conf change per member, indexes from 1, term 1: the same on every member. */
   readonly entries: readonly Entry[];
-  /** All of them are committed from the start. */
+  /** Marks all bootstrap entries as committed. */
   readonly hardState: HardState;
 }
 

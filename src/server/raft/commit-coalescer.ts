@@ -1,27 +1,27 @@
 /**
- * Lets a leader tell followers of a commit with the next entries, where those come soon anyway. One put at a time, that is two
- * messages and two answers to each of them instead of four, and on a busy machine a put takes as long as its messages. Where
- * writes are further apart, followers are told at once.
+ * Lets the leader piggyback a new commit index on the next entries, if entries usually follow soon. With sequential
+ * puts this halves the messages per put, and on a busy machine the messages dominate latency. If writes are further
+ * apart, the leader sends the commit index at once.
  */
 import type { Clock } from '../../ports/clock.ts';
 import type { Raft } from '../../raft/raft.ts';
 
-/** How long a commit may be kept from followers; also, how soon entries have to follow a commit to count as soon. */
+/** The longest delay of a commit index. Entries that follow a commit within this time count as "soon". */
 const HOLD_MS = 1;
-/** The weight of the newest commit in the moving average: the share of commits that entries followed soon. */
+/** The weight of the newest sample in `#soonShare`, the moving average of commits that entries followed soon. */
 const EWMA_WEIGHT = 1 / 16;
 const SHARE_MIN = 0.5;
 
 export interface CommitCoalescerDeps {
   readonly raft: Pick<Raft, 'commitHeld' | 'sendCommit' | 'holdsCommits'>;
   readonly clock: Clock;
-  /** Messages may have come to be. */
+  /** Called when Raft may have new messages to send. */
   readonly onChange: () => void;
 }
 
 export class CommitCoalescer {
   readonly #deps: CommitCoalescerDeps;
-  /** Since when a commit was followed by no entries; undefined if entries came last. */
+  /** The time of the first commit since the last entries; undefined if there has been none. */
   #committedAtMs: number | undefined;
   #soonShare = 0;
   #cancelTimer: (() => void) | undefined;
@@ -30,7 +30,7 @@ export class CommitCoalescer {
     this.#deps = deps;
   }
 
-  /** After each Ready of a leader. */
+  /** Call after each Ready on a leader. */
   note(hasEntries: boolean, hasCommitted: boolean): void {
     const { clock, raft } = this.#deps;
     if (hasEntries && this.#committedAtMs !== undefined) {
@@ -52,7 +52,7 @@ export class CommitCoalescer {
     this.#cancelTimer = clock.after(HOLD_MS, () => {
       this.#cancelTimer = undefined;
       if (raft.commitHeld === 0) return;
-      // A later one is not overdue yet.
+      // A newer commit index is being withheld, and it is not overdue yet.
       if (raft.commitHeld > commit) return this.#arm(raft.commitHeld);
       raft.sendCommit();
       onChange();

@@ -1,4 +1,4 @@
-/** Who votes, as etcd stores it in its database: JSON with the ids as numbers beyond 2^53. */
+/** Encodes a ConfState as etcd stores it in its database: JSON, with IDs as numbers that may exceed 2^53. */
 import { must } from '../../base/assert.ts';
 import { utf8Decode, utf8Encode } from '../../base/utf8.ts';
 import type { ConfState } from '../../gen/raftpb.ts';
@@ -20,7 +20,7 @@ export function encodeConfState(state: ConfState): Uint8Array {
   return utf8Encode(`{${fields.join(',')}}`);
 }
 
-/** Nobody votes where nothing is stored. */
+/** Returns an empty configuration if nothing is stored. */
 export function decodeConfState(bytes: Uint8Array | undefined): ConfState {
   const state: ConfState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   if (bytes === undefined) return state;

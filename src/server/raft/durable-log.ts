@@ -1,21 +1,21 @@
 /**
- * The Raft log on disk, as the server uses it. One adapter: the WAL in etcd's file format (src/storage/wal).
+ * The server's interface to the Raft log on disk. src/storage/wal implements it in etcd's WAL format.
  *
- * What the log promises:
- * - `done` without an error means: this append and every one before it survives a crash of the process and of the machine.
- * - The `done`s come in the order of the calls, never from inside the call.
- * - After the first error the log has failed: every waiting and later call gets an error, and nothing is written any more.
- *   The process has to end; a restart reads what did reach the disk.
+ * Guarantees:
+ * - `done` without an error means that this append and all earlier ones survive a process or machine crash.
+ * - The `done` callbacks run in call order, and never synchronously.
+ * - The first error is final: every pending and later call fails, and nothing more is written. The process must exit; a
+ *   restart reads whatever reached the disk.
  */
 import type { Metadata } from '../../gen/etcdserver.ts';
 import type { Entry, EntryInit, HardState } from '../../gen/raftpb.ts';
 import type { ConfStateInit } from '../../gen/raftpb.ts';
 import type { Snapshot } from '../../gen/walpb.ts';
 
-/** `error` is undefined when the call did what it says. */
+/** `error` is undefined on success. */
 export type LogDone = (error?: Error) => void;
 
-/** A place in the log that a state machine can start from: its state holds everything up to and including `index`. */
+/** A log position from which a restart can begin: the state machine holds everything up to and including `index`. */
 export type SnapshotMark = Snapshot;
 
 export interface SnapshotMarkInit {
@@ -30,12 +30,11 @@ export type AppendMode = 'sync' | 'lazy';
 
 export interface DurableLog {
   /**
-   * Appends `entries` and then `hardState`. Entries follow the last one without a gap, or start at or below it: then the
-   * old tail from there on is replaced. The bytes are taken before the call returns; the caller may reuse them.
+   * Appends `entries` and then `hardState`. The entries either follow the last entry without a gap, or replace the log
+   * from their first index on. The bytes are copied before the call returns, so the caller may reuse them.
    *
-   * With `lazy`, which is for a hard state of which only the commit index changed, `done` does not wait for the disk, and the
-   * state is written together with whatever has to be durable next. After a crash the commit index may therefore be older than
-   * what was seen; the entries are not.
+   * `lazy` is for a hard state in which only the commit index changed. `done` does not wait for the disk, and the state
+   * is written with the next synced write. After a crash the commit index may therefore be stale, but no entry is lost.
    */
   append(hardState: HardState | undefined, entries: readonly EntryInit[], mode: AppendMode, done: LogDone): void;
 
@@ -46,32 +45,32 @@ export interface DurableLog {
   markSnapshot(mark: SnapshotMarkInit, done: LogDone): void;
 
   /**
-   * Lets go of what a restart from `index`, and one from the newest mark that is durable, does not need. Whole segments
-   * are deleted, one after the other, and only those beyond the configured number of segments to keep. Does nothing while
-   * that goes on: what is let go of meanwhile is deleted after a later call.
+   * Deletes the segments that are needed neither for a restart from `index` nor for one from the newest durable mark.
+   * The configured number of segments is always kept. Segments are deleted one at a time. A call during a deletion does
+   * nothing; a later call deletes those segments.
    */
   release(index: number): void;
 
   /**
-   * The files with entries after `index` are kept, whatever release() is told, for a member that is taking a snapshot; but
-   * no more than a stated number of files. Undefined: no longer.
+   * Retains the segments with entries after `index` despite release(), for a follower that is receiving a snapshot. The
+   * number of retained segments is bounded. `undefined` ends the hold.
    */
   hold(index: number | undefined): void;
 
   /**
-   * Reads entries after `index` from the disk: committed ones that are no longer in memory. Throws where they are not
-   * kept any more; so does the reader, where they are deleted meanwhile.
+   * Reads committed entries after `index` that are no longer in memory. Throws if they have been deleted. The reader
+   * throws if they are deleted later.
    */
   read(index: number): EntryReader;
 
-  /** Writes what waits and frees the files; `done` is called last. Calls after it get an error. */
+  /** Flushes pending writes, closes the files and then calls `done`. Later calls fail. */
   close(done: LogDone): void;
 }
 
 export interface EntryReader {
   /**
-   * The entries that follow those given out before, up to `through`, which is committed and durable; about `bytesMax` of
-   * them. None where it has only come a little further in the files: ask again, in another turn of the event loop.
+   * Returns about `bytesMax` of the next entries, up to index `through`, which must be committed and durable. An empty
+   * result means that the reader is still scanning: call again in a later event-loop iteration.
    */
   next(through: number, bytesMax: number): Entry[];
 }
@@ -82,9 +81,9 @@ export interface RecoveredLog {
   /** All zero when none was ever written. The commit index is at least `start.index`. */
   readonly hardState: HardState;
   /**
-   * Where `entries` begin: the index asked for, or the newest usable mark. A higher index than the one asked for means
-   * that a snapshot was marked which replaced the log in between. `term` is undefined when nothing in the log tells it.
-   * `isRestored`: that snapshot is the one from which this member was restored.
+   * The position just before `entries`: the requested index, or the newest usable mark. An index above the requested
+   * one means that a snapshot has replaced the log in between. `term` is undefined if the log does not record it.
+   * `isRestored` is set if this member was restored from that snapshot.
    */
   readonly start: { readonly index: number; readonly term: number | undefined; readonly isRestored?: boolean };
   /** The entries after `start.index`, without a gap. */

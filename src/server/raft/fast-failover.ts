@@ -1,29 +1,29 @@
 /**
- * What a follower does when the process of its leader has ended: it need not wait for an election timeout of silence to stand
- * for election. The voters do so one after the other, in the order of their ids, so that they do not split the votes.
+ * Starts an election without waiting for the election timeout when the leader's process has exited. The voters campaign
+ * one after another, in ID order, to avoid split votes.
  *
- * Nothing rests on the news being true. Members that still hear from the leader refuse the pre-vote, and the leader's next
- * heartbeat makes it known here again.
+ * Safety does not depend on the report being true. Members that still hear the leader refuse the pre-vote, and the
+ * leader's next heartbeat restores it here.
  */
 import type { Clock } from '../../ports/clock.ts';
 import { isVoter } from '../../raft/configuration.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { NONE } from '../../raft/types.ts';
 
-/** For the others to have heard of it too: until then they would stick to the leader. */
+/** Time for the other followers to notice the exit too. Until then, leader stickiness makes them ignore the pre-vote. */
 const NOTICE_MS = 20;
-/** For an election, before the next one stands. */
+/** Time for one voter's election to finish before the next voter campaigns. */
 const HEAD_START_MS = 100;
 /**
- * Each stands up to so many times. The only one whose log is long enough may have asked before the others had the news, and they
- * cannot win in its place.
+ * How often each voter campaigns. The only voter with an up-to-date log may have campaigned before the others noticed
+ * the exit, and none of them can win instead.
  */
-const TURNS = 3;
+const ATTEMPTS_MAX = 3;
 
 export interface FastFailoverDeps {
   readonly raft: Raft;
   readonly clock: Clock;
-  /** Raft has changed. */
+  /** Called after Raft's state has changed. */
   readonly onChange: () => void;
 }
 
@@ -35,7 +35,7 @@ export class FastFailover {
     this.#deps = deps;
   }
 
-  /** The process of this member has ended, as far as can be told from here. */
+  /** Reports that the process of member `id` appears to have exited. */
   gone(id: bigint): void {
     const { raft, clock, onChange } = this.#deps;
     const { configuration, term } = raft;
@@ -47,15 +47,15 @@ export class FastFailover {
     voters.delete(id);
     const before = [...voters].filter((voter) => voter < raft.id).length;
     const roundMs = voters.size * HEAD_START_MS;
-    const stand = (turn: number): void => {
-      // A candidate and a leader have a later term, so this is a follower or one whose pre-vote has no result.
+    const campaignOnce = (attempt: number): void => {
+      // A candidate or leader would have a later term, so past this check the member is a follower or pre-candidate.
       if (raft.leader !== NONE || raft.term !== term) return;
-      if (turn < TURNS) this.#cancel = clock.after(roundMs, () => stand(turn + 1));
+      if (attempt < ATTEMPTS_MAX) this.#cancel = clock.after(roundMs, () => campaignOnce(attempt + 1));
       raft.campaign('suspicion');
       onChange();
     };
     this.#cancel?.();
-    this.#cancel = clock.after(NOTICE_MS + before * HEAD_START_MS, () => stand(1));
+    this.#cancel = clock.after(NOTICE_MS + before * HEAD_START_MS, () => campaignOnce(1));
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-/** One member's log becomes that of a cluster of its own (--force-new-cluster): when the others are lost for good. */
+/** --force-new-cluster: turns a member's log into that of a single-member cluster, after permanent quorum loss. */
 import { EMPTY } from '../../base/bytes.ts';
 import {
   ConfChangeType,
@@ -13,27 +13,27 @@ import { encodeMember, encodePromotion, type Member } from '../../membership/mem
 
 export interface ForcedClusterInput {
   readonly self: bigint;
-  /** For the case that the log does not know this member any more. */
+  /** Used to add this member again if the log has removed it. */
   readonly peerURLs: readonly string[];
-  /** Who votes after the last entry that was applied. */
+  /** The configuration at `appliedIndex`. */
   readonly confState: ConfState;
   readonly appliedIndex: number;
   readonly hardState: HardState;
-  /** The log; it may begin before what is applied. */
+  /** The log. It may begin before `appliedIndex`. */
   readonly entries: readonly Entry[];
 }
 
 export interface ForcedCluster {
-  /** All that were there, and then `changes`. */
+  /** The existing entries, followed by `changes`. */
   readonly entries: readonly Entry[];
-  /** This member comes in as a voter, if it is none, and the others go; each keeps its id. Committed, because it is decided here. */
+  /** Committed changes that make this member a voter if necessary, and remove all others. IDs do not change. */
   readonly changes: readonly Entry[];
   readonly hardState: HardState;
 }
 
 /**
- * What is in the log counts as committed, all of it: this member may never have been told of a commit that a client was, and the
- * others, who would know, are lost.
+ * Commits the entire log. This member may not have learned of a commit that was acknowledged to a client, and the
+ * members that would know are lost.
  */
 export function forceNewCluster({ self, peerURLs, ...input }: ForcedClusterInput): ForcedCluster {
   const { confState, appliedIndex, hardState } = input;
@@ -48,7 +48,7 @@ export function forceNewCluster({ self, peerURLs, ...input }: ForcedClusterInput
     const data = encodeConfChange({ id: 0n, type, nodeId, context });
     changes.push({ type: EntryType.EntryConfChange, term: hardState.term, index, data });
   };
-  // First, because there is no cluster without a voter.
+  // This change comes first, because a configuration must always have a voter.
   if (learners.has(self)) change(ConfChangeType.ConfChangeAddNode, self, encodePromotion(self));
   else if (!voters.has(self)) change(ConfChangeType.ConfChangeAddNode, self, encodeMember(newcomer(self, peerURLs)));
   const others = [...voters, ...learners].filter((id) => id !== self).sort((a, b) => (a < b ? -1 : 1));
@@ -60,7 +60,7 @@ export function forceNewCluster({ self, peerURLs, ...input }: ForcedClusterInput
   };
 }
 
-/** Who belongs to the cluster after conf changes among these entries. */
+/** The voters and learners after the configuration changes in `entries`. */
 export function membersAfter(
   { voters: firstVoters, learners: firstLearners }: ConfState,
   entries: readonly Pick<Entry, 'type' | 'data'>[],

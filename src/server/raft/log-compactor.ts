@@ -1,4 +1,4 @@
-/** Keeps the log short: marks snapshots and lets go of what the database holds durably. */
+/** Bounds the log: marks snapshots in the WAL, and drops entries that the database holds durably. */
 import type { ConfState } from '../../gen/raftpb.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -7,11 +7,11 @@ import type { DurableLog } from './durable-log.ts';
 export interface LogCompactorOptions {
   /** Applied entries between two marks (snapshot-count). */
   readonly snapshotCount: number;
-  /** Entries that stay in memory behind a mark, for followers that are a little behind. */
+  /** Entries kept in memory before a mark, for followers that lag slightly. */
   readonly catchupEntries: number;
   /**
-   * Bytes of entries in memory from which a mark is set early, and less is kept behind it. Up to there the leader keeps what
-   * its slowest follower lacks.
+   * Above this log size in memory, a mark is set early and fewer entries are kept before it. Below it, the leader keeps
+   * every entry that its slowest follower lacks.
    */
   readonly memoryBytesMax: number;
 }
@@ -31,7 +31,7 @@ export class LogCompactor {
   readonly #logger: Logger;
   readonly #onLogError: (error: Error) => void;
   #markedIndex: number;
-  /** Everything up to here is forgotten at the next mark, whoever may lack it. */
+  /** The next mark drops all entries up to this index, even if a follower lacks them. */
   #unwantedIndex = 0;
   #marking = false;
   #stopped = false;
@@ -45,25 +45,25 @@ export class LogCompactor {
     this.#markedIndex = markedIndex;
   }
 
-  /** The database was replaced by one that stands at a mark which is in the log. */
+  /** Call after a snapshot has replaced the database. The log already has a mark at `markedIndex`. */
   restart(markedIndex: number): void {
     this.#markedIndex = markedIndex;
   }
 
-  /** Before the log is closed. */
+  /** Call before the log is closed. */
   stop(): void {
     this.#stopped = true;
   }
 
   /**
-   * Nobody is to get what is committed by now as entries: who lacks them gets a snapshot. An etcd 3.5 that joins after a
-   * downgrade ends itself when it comes upon the entry that had once made the cluster's version 3.6.
+   * Drops all entries committed so far at the next mark, so that a follower that lacks them gets a snapshot. An etcd
+   * 3.5 member that joins after a downgrade exits if it applies the old entry that set the cluster version to 3.6.
    */
   forgetCommitted(): void {
     this.#unwantedIndex = this.#raft.committed;
   }
 
-  /** The database holds everything up to `index`, durably; `confState`: the members there. */
+  /** Reports that the database is durable up to `index`. `confState` is the configuration at that index. */
   flushed(index: number, confState: ConfState): void {
     const isHeavy = this.#raft.logBytes > this.#options.memoryBytesMax;
     const isUnwanted = this.#unwantedIndex > this.#markedIndex && index >= this.#unwantedIndex;
@@ -86,16 +86,16 @@ export class LogCompactor {
     });
   }
 
-  /** Up to where the log in memory can be forgotten once `index` is marked. */
+  /** The index up to which the in-memory log can be dropped once `index` is marked. */
   #compactable(index: number, isHeavy: boolean): number {
     const slowest = this.#slowestFollower(index);
     if (!isHeavy) return Math.max(0, Math.min(index - this.#options.catchupEntries, slowest));
-    // A follower that lacks more than half of so much is given up on; half of it makes room for some time.
+    // Drop at least half of the log, so that the space lasts a while. A follower further behind needs a snapshot.
     const half = Math.floor((this.#raft.firstIndex + index) / 2);
     return slowest < index ? Math.max(slowest, half) : index;
   }
 
-  /** What every follower has, as far as the leader knows; on other members, which serve nobody, `index`. */
+  /** The lowest match index, at most `index`. Only a leader tracks progress, so other members return `index`. */
   #slowestFollower(index: number): number {
     let slowest = index;
     for (const { match } of this.#raft.status().progress.values()) slowest = Math.min(slowest, match);

@@ -1,4 +1,4 @@
-/** Carries out changes of the members when their entries are applied: in Raft, in the database, and towards the peers. */
+/** Applies committed membership changes to Raft, the database and the peer transport. */
 import { EtcdError } from '../../base/etcd-error.ts';
 import { ConfChangeType, type ConfChange, type ConfState } from '../../gen/raftpb.ts';
 import type { Cluster, MemberChange } from '../../membership/cluster.ts';
@@ -17,7 +17,7 @@ export interface MembershipDeps {
   readonly applyToRaft: (change: ConfChange) => ConfState;
   readonly isLeader: () => boolean;
   readonly knowsLeader: () => boolean;
-  /** How long this member stays at most after it was removed, for as long as the others may need it. */
+  /** The longest that a removed member keeps running while the others may still need it. */
   readonly leaveMs: number;
   readonly onRemoved: () => void;
   readonly initial: ConfState;
@@ -25,38 +25,38 @@ export interface MembershipDeps {
   readonly contacts: readonly Member[];
 }
 
-/** For answers to leave, and for the others to learn that the removal is committed. */
-const LEAVE_LOOK_MS = 1000;
-/** How long a removed member is still answered: if it leads, it needs to know who can take over. */
-const FAREWELL_MS = 1000;
+/** How often a removed member checks whether it may exit. The first wait lets responses and the commit index go out. */
+const LEAVE_POLL_MS = 1000;
+/** How long a removed member stays a peer. If it is the leader, it needs responses to choose a successor. */
+const PEER_REMOVAL_DELAY_MS = 1000;
 
 export class Membership {
   readonly #deps: MembershipDeps;
   #confState: ConfState;
   #cancelLeaving: (() => void) | undefined;
-  /** Others know that this member was removed. */
+  /** Whether a peer has reported this member's removal. */
   #isRemovalKnown = false;
 
   constructor(deps: MembershipDeps) {
     this.#deps = deps;
     this.#confState = deps.initial;
-    // The flags may be older than what the cluster was told since.
+    // The flags may be older than the cluster's last update of this member's peer URLs.
     const self = deps.cluster.member(deps.memberId);
     if (self !== undefined) deps.transport.updateSelf(self.peerURLs);
     for (const member of [...deps.contacts, ...deps.cluster.members()]) this.#addPeer(member);
   }
 
-  /** Who votes after the last entry that was applied. */
+  /** The configuration at the applied index. */
   get confState(): ConfState {
     return this.#confState;
   }
 
-  /** Members as a snapshot from the leader has them: the database may not know the leader until it is taken over. */
+  /** Adds peers from a leader's snapshot. Until the snapshot is installed, the database may not list the leader. */
   meet(members: readonly Member[]): void {
     for (const member of members) this.#addPeer(member);
   }
 
-  /** The cluster was replaced by its state at a snapshot. */
+  /** Call after a snapshot has replaced the membership. */
   restart(confState: ConfState): void {
     const { cluster, transport, memberId } = this.#deps;
     this.#confState = confState;
@@ -66,7 +66,7 @@ export class Membership {
     for (const id of transport.peers()) if (cluster.member(id) === undefined) transport.removePeer(id);
   }
 
-  /** Returns why the change is refused; then it changes nothing, on any member. */
+  /** Returns the error if the change is rejected. Every member rejects it alike, and it has no effect. */
   apply(conf: ConfChange): EtcdError | undefined {
     const { cluster, learnersMax, applyToRaft } = this.#deps;
     const change = changeOf(conf);
@@ -78,11 +78,11 @@ export class Membership {
       return error;
     }
     this.#confState = applyToRaft(conf);
-    this.#carryOut(change);
+    this.#applyChange(change);
     return undefined;
   }
 
-  /** Others say that this member was removed: the process ends. */
+  /** A peer has reported that this member was removed. Schedules the exit. */
   leave(): void {
     this.#isRemovalKnown = true;
     this.#leaveWhenPossible();
@@ -102,22 +102,22 @@ export class Membership {
 
   #awaitLeaving(untilMs: number): void {
     const { clock, onRemoved } = this.#deps;
-    this.#cancelLeaving = clock.after(LEAVE_LOOK_MS, () => {
+    this.#cancelLeaving = clock.after(LEAVE_POLL_MS, () => {
       if (this.#isNeeded && clock.monotonicMs() < untilMs) this.#awaitLeaving(untilMs);
       else onRemoved();
     });
   }
 
   /**
-   * A leader has to hand over. And where nobody leads, the others may not know yet that the removal is committed: without this
-   * member's vote the other one of two could not be elected any more.
+   * A leader must transfer leadership first. Without a leader, the others may not know that the removal is committed,
+   * and the remaining one of two voters could never be elected without this member's vote.
    */
   get #isNeeded(): boolean {
     const { isLeader, knowsLeader } = this.#deps;
     return isLeader() || !(knowsLeader() || this.#isRemovalKnown);
   }
 
-  #carryOut({ kind, member }: MemberChange): void {
+  #applyChange({ kind, member }: MemberChange): void {
     const { cluster, transport, memberId, clock, logger } = this.#deps;
     const id = member.id.toString(16);
     switch (kind) {
@@ -140,7 +140,7 @@ export class Membership {
         cluster.remove(member.id);
         logger.info('removed member', { id });
         if (member.id === memberId) this.#leaveWhenPossible();
-        else clock.after(FAREWELL_MS, () => transport.removePeer(member.id));
+        else clock.after(PEER_REMOVAL_DELAY_MS, () => transport.removePeer(member.id));
     }
   }
 

@@ -9,21 +9,21 @@ interface Held {
 
 export class Outbox {
   readonly #send: (messages: readonly Message[]) => void;
-  /** In the order of their Readys; the first one is never durable. */
+  /** In Ready order. The head of the queue is never durable. */
   readonly #held = new Queue<Held>();
 
   constructor(send: (messages: readonly Message[]) => void) {
     this.#send = send;
   }
 
-  /** Messages of a Ready that has nothing to write: they wait for the Readys before it. */
+  /** Sends the messages of a Ready without a write, as soon as all earlier Readys are durable. */
   follow(messages: readonly Message[]): void {
     if (messages.length === 0) return;
     if (this.#held.size === 0) this.#send(messages);
     else this.#held.push({ messages, isDurable: true });
   }
 
-  /** Messages of a Ready that is being written; the returned function tells that it is durable. */
+  /** Holds the messages of a Ready that is being written. Call the returned function once the write is durable. */
   hold(messages: readonly Message[]): () => void {
     const held: Held = { messages, isDurable: false };
     this.#held.push(held);

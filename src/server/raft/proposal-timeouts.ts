@@ -1,4 +1,4 @@
-/** Why a proposal timed out, as far as this member can tell (etcd-behaviour §2.14). */
+/** Chooses the timeout error for a proposal from its likely cause (etcd-behaviour §2.14). */
 import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
 import type { Cluster } from '../../membership/cluster.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -19,11 +19,11 @@ export class ProposalTimeouts {
     this.#deps = deps;
   }
 
-  /** For a proposal made at `startMs`, of the monotonic clock. */
+  /** `startMs` is the monotonic time at which the proposal was made. */
   errorFor(startMs: number): EtcdError {
     const { electionMs, memberId, cluster, node } = this.#deps;
     const { leader, leaderSinceMs } = node;
-    // The leader before may have taken the proposal with it.
+    // The proposal may have been lost with the previous leader.
     if (startMs > leaderSinceMs - 2 * electionMs && startMs < leaderSinceMs) return etcdError('TimeoutDueToLeaderFail');
     if (leader === 0n) return etcdError('Timeout');
     if (leader !== memberId) {

@@ -6,11 +6,11 @@ import type { AnyResponse } from '../../apply/applier.ts';
 import type { Command } from '../../apply/command.ts';
 import type { RequestHeader } from '../../gen/raft-internal.ts';
 
-/** What an entry says. */
+/** A decoded log entry. */
 export interface ReadEntry {
-  /** What its proposer waits for it under; 0n in entries without one. */
+  /** The request ID that the proposer waits on; 0n if the entry has none. */
   readonly id: bigint;
-  /** Undefined where there is nothing to carry out. */
+  /** Undefined if there is nothing to apply. */
   readonly command: Command | undefined;
   /** Undefined in entries of old releases. */
   readonly header: RequestHeader | undefined;
@@ -26,27 +26,27 @@ interface Waiting extends ReadEntry {
   readonly reject: (error: Error) => void;
 }
 
-interface Place {
+interface Slot {
   readonly id: bigint;
   readonly startMs: number;
-  /** Undefined once it is settled: one that is stuck before many others must not keep their requests in memory. */
+  /** Cleared once settled, so that a stuck proposal at the head of the queue does not keep later requests in memory. */
   waiting: Waiting | undefined;
 }
 
 export class Proposals {
-  readonly #places = new Map<bigint, Place>();
+  readonly #slots = new Map<bigint, Slot>();
   /**
-   * In the order in which they were made. That is the order of their deadlines, because every proposal gets the same time, and nearly
-   * always that of their entries in the log.
+   * In proposal order. This is also deadline order, because all proposals have the same timeout, and nearly always log
+   * order.
    */
-  readonly #queue = new Queue<Place>();
+  readonly #queue = new Queue<Slot>();
   #bytes = 0;
   #failures = 0;
   readonly #timeoutMs: number;
 
   /**
-   * Told of every proposal that was applied, or given up on: what it was, when it was made, whether it was applied (what that
-   * answered does not matter), and when that was, where it is known.
+   * Called for every proposal that was applied or failed. `isApplied` is true even if applying it returned an error.
+   * `endMs` is set only if the caller of settle() supplied the time.
    */
   onEnded:
     ((kind: Command['kind'], startMs: number, isApplied: boolean, endMs: number | undefined) => void) | undefined;
@@ -56,15 +56,15 @@ export class Proposals {
   }
 
   get size(): number {
-    return this.#places.size;
+    return this.#slots.size;
   }
 
-  /** How many deadlines are remembered: those of proposals under way, and of some that were settled. */
+  /** The length of the deadline queue: pending proposals, plus settled ones that have not been removed yet. */
   get deadlines(): number {
     return this.#queue.size;
   }
 
-  /** How many were not applied in time, or could not be made. */
+  /** The number of proposals that timed out or were dropped. */
   get failures(): number {
     return this.#failures;
   }
@@ -74,7 +74,7 @@ export class Proposals {
     return this.#bytes;
   }
 
-  /** The promise settles when the entry with this id was applied, or the time is up. `header`: of a request, as encoded in `data`. */
+  /** The promise settles when the entry with this ID is applied or times out. `header` is the one encoded in `data`. */
   add(
     id: bigint,
     command: Command,
@@ -82,25 +82,25 @@ export class Proposals {
     data: Uint8Array,
     header?: RequestHeader,
   ): Promise<AnyResponse | undefined> {
-    const before = this.#places.size;
-    const place: Place = { id, startMs: nowMs, waiting: undefined };
-    this.#places.set(id, place);
-    assert(this.#places.size > before, 'proposal id used twice', { id });
-    this.#queue.push(place);
+    const before = this.#slots.size;
+    const slot: Slot = { id, startMs: nowMs, waiting: undefined };
+    this.#slots.set(id, slot);
+    assert(this.#slots.size > before, 'proposal id used twice', { id });
+    this.#queue.push(slot);
     this.#bytes += data.length;
     return new Promise((resolve, reject) => {
-      place.waiting = { id, startMs: nowMs, command, data, header, resolve, reject };
+      slot.waiting = { id, startMs: nowMs, command, data, header, resolve, reject };
     });
   }
 
   has(id: bigint): boolean {
-    return this.#places.has(id);
+    return this.#slots.has(id);
   }
 
   /**
-   * What the next entry says, where this member proposed it, still waits for it, and took it into its own log. Told by the bytes
-   * themselves, not by their id: after a restart with a clock that was set back, an entry of the run before can have the same. Undefined,
-   * too, where an earlier proposal still waits: whoever asks can decode the entry.
+   * Returns the decoded form of `data` if it is the oldest pending proposal of this member, which saves decoding it
+   * again. Otherwise returns undefined, and the caller decodes the entry. The match is by buffer identity, not by ID:
+   * after a restart with the clock set back, an entry of the previous run can have the same ID.
    */
   entryOf(data: Uint8Array): ReadEntry | undefined {
     for (let first = this.#queue.peek(); first !== undefined; first = this.#queue.peek()) {
@@ -111,7 +111,7 @@ export class Proposals {
     return undefined;
   }
 
-  /** `nowMs`: for who has just looked at the clock. */
+  /** A caller that has just read the clock can pass `nowMs`. */
   settle(id: bigint, response: AnyResponse | undefined, error: EtcdError | undefined, nowMs?: number): void {
     const waiting = this.#take(id);
     if (waiting === undefined) return;
@@ -129,16 +129,16 @@ export class Proposals {
   }
 
   failAll(error: Error): void {
-    for (const { waiting } of this.#places.values()) waiting?.reject(error);
-    this.#places.clear();
+    for (const { waiting } of this.#slots.values()) waiting?.reject(error);
+    this.#slots.clear();
     this.#queue.clear();
     this.#bytes = 0;
   }
 
   /**
-   * Gives up on proposals whose time is up; their entries may still be applied later. Returns how many. Also forgets the
-   * deadlines of those at the front that were settled: else there would be as many as come in until the first would be due.
-   * `timeoutError` tells what to say of a proposal made at `startMs`.
+   * Fails the proposals that have timed out, and returns their number. Their entries may still be applied later. Also
+   * removes settled proposals from the head of the queue, which would otherwise grow for a full timeout. `timeoutError`
+   * returns the error for a proposal made at `startMs`.
    */
   expire(nowMs: number, timeoutError: (startMs: number) => EtcdError = plainTimeout): number {
     let expired = 0;
@@ -154,11 +154,11 @@ export class Proposals {
   }
 
   #take(id: bigint): Waiting | undefined {
-    const place = this.#places.get(id);
-    const waiting = place?.waiting;
-    if (place === undefined || waiting === undefined) return undefined;
-    this.#places.delete(id);
-    place.waiting = undefined;
+    const slot = this.#slots.get(id);
+    const waiting = slot?.waiting;
+    if (slot === undefined || waiting === undefined) return undefined;
+    this.#slots.delete(id);
+    slot.waiting = undefined;
     this.#bytes -= waiting.data.length;
     return waiting;
   }

@@ -1,6 +1,6 @@
 /**
- * Drives the Raft core: hands it proposals, messages and ticks, and carries out what each Ready asks for. Writes to the log go
- * on while later Readys are taken, so that what queues up during one sync shares the next.
+ * Drives the Raft core: feeds it proposals, messages and ticks, and processes each Ready. Log writes are asynchronous,
+ * so the entries that arrive during one sync share the next (group commit).
  */
 import { assert, must } from '../../base/assert.ts';
 import { EtcdError, etcdError, Code } from '../../base/etcd-error.ts';
@@ -32,19 +32,19 @@ export interface RaftNodeDeps {
   readonly readTimeoutMs: number;
   /** The log cannot be written any more: nothing may be acknowledged from here on. */
   readonly onLogError: (error: Error) => void;
-  /** What the log may take in memory while this member waits for the state of a snapshot; the rest is read from the disk again. */
+  /** Limit on the in-memory log while a snapshot is being installed. Entries beyond it are later replayed from disk. */
   readonly waitingBytesMax: number;
 }
 
-/** Those who work with the node once it runs. They are made after it, because they know it. */
+/** Collaborators that depend on the node. They are constructed after it, and passed to start() or replay(). */
 export interface RaftNodePartners {
   readonly applyLoop: ApplyLoop;
-  /** To other members. None is a MsgSnap. */
+  /** Sends messages to peers. Never receives a MsgSnap. */
   readonly send: (messages: readonly Message[]) => void;
-  /** The member that `message` is for lacks entries that the log here does not hold any more. */
+  /** Completes and sends a MsgSnap: its recipient lacks entries that have been compacted. */
   readonly sendSnapshot: (message: Message) => void;
   readonly onSoftState: (state: SoftState) => void;
-  /** What to say of a proposal made at `startMs` whose time is up. Default: Timeout. */
+  /** The error for a timed-out proposal that was made at `startMs`. Default: Timeout. */
   readonly timeoutError?: ((startMs: number) => EtcdError) | undefined;
 }
 
@@ -52,11 +52,11 @@ type Proposal =
   | { readonly id: bigint; readonly data: Uint8Array; readonly ownTerm: number | undefined }
   | { readonly id: bigint; readonly change: ConfChange };
 
-/** Messages with proposals of other members that wait for a new leader, and their bytes. */
+/** Limits on the forwarded proposals that are held during a leadership transfer. */
 const HELD_MAX = 4096;
 const HELD_BYTES_MAX = 64 * 1024 ** 2;
-/** The proposal was dropped for a reason that passes: it is made again until its time is up. */
-const PASSING: ReadonlySet<ProposalOutcome> = new Set(['no-leader', 'transferring', 'conf-change-pending']);
+/** Transient outcomes: the proposal is retried until it times out. */
+const TRANSIENT: ReadonlySet<ProposalOutcome> = new Set(['no-leader', 'transferring', 'conf-change-pending']);
 
 export class RaftNode {
   readonly #deps: RaftNodeDeps;
@@ -68,22 +68,22 @@ export class RaftNode {
   /** Undefined before the start. */
   #partners: RaftNodePartners | undefined;
   #queued: Proposal[] = [];
-  /** Proposals of other members that came in while leadership is handed over: Raft would drop them. */
+  /** Forwarded proposals that arrived during a leadership transfer, which Raft would drop. */
   #held: Message[] = [];
   #heldBytes = 0;
   #scheduled = false;
   #pumping = false;
   #stopped = false;
   #cancelTick: (() => void) | undefined;
-  /** The last one that was known. */
+  /** The leader in the previous SoftState. */
   #lastLeader = NONE;
   #leaderChanges = 0;
   #lateHeartbeats = 0;
   #lastTickMs = 0;
   #leaderSinceMs = 0;
-  /** Called when the snapshot that installSnapshot() is about begins the log, durably. */
+  /** Called once the WAL has durably marked the snapshot that was passed to installSnapshot(). */
   #onSnapshotMarked: (() => void) | undefined;
-  #isTakingSnapshot = false;
+  #isMarkingSnapshot = false;
 
   constructor(deps: RaftNodeDeps) {
     this.#deps = deps;
@@ -127,17 +127,17 @@ export class RaftNode {
     return this.#deps.raft.committed;
   }
 
-  /** Monotonic time at which the leader that is known, or was known last, came to be known. */
+  /** The monotonic time of the last leader change. */
   get leaderSinceMs(): number {
     return this.#leaderSinceMs;
   }
 
-  /** How often a leader came to be known that was not known just before. */
+  /** The number of leader changes seen. Regaining a lost leader counts as one. */
   get leaderChanges(): number {
     return this.#leaderChanges;
   }
 
-  /** How often this member, as the leader of others, sent heartbeats a whole interval too late. */
+  /** How often this leader sent heartbeats more than one interval late. */
   get lateHeartbeats(): number {
     return this.#lateHeartbeats;
   }
@@ -152,7 +152,7 @@ export class RaftNode {
     return this.#deps.raft.mayFollow(term);
   }
 
-  /** Whether the log has this entry, or has it behind it. */
+  /** Whether the log holds this entry, or is already committed up to its index. */
   holds(index: number, term: number): boolean {
     const { raft } = this.#deps;
     return index <= raft.committed || raft.termAt(index) === term;
@@ -163,12 +163,12 @@ export class RaftNode {
     return this.#deps.raft.awaitsSnapshot;
   }
 
-  /** The log is about to begin at another snapshot: what is before that is not in memory, and may not be on the disk. */
-  get isTakingSnapshot(): boolean {
-    return this.#isTakingSnapshot;
+  /** Whether a new snapshot is being marked in the WAL. Earlier entries have left memory and may not be on disk. */
+  get isMarkingSnapshot(): boolean {
+    return this.#isMarkingSnapshot;
   }
 
-  /** The term of an entry that is in memory, or just before. */
+  /** The term of an entry in memory, or of the entry just before `firstIndex`. */
   termAt(index: number): number | undefined {
     return this.#deps.raft.termAt(index);
   }
@@ -187,9 +187,9 @@ export class RaftNode {
   }
 
   /**
-   * Takes in a MsgSnap whose database is stored durably. Resolves with true once the log begins at the snapshot, durably:
-   * from then on entries after it are stored and acknowledged, and nothing is applied until applied() was called with its
-   * index or a later one. With false where it brings nothing new.
+   * Passes a MsgSnap to Raft. Its database must already be stored durably. Resolves with true once the log durably
+   * begins at the snapshot. From then on later entries are stored and acknowledged, but none is applied until applied()
+   * is called with the snapshot's index or a later one. Resolves with false if Raft ignores the snapshot.
    */
   async installSnapshot(message: Message): Promise<boolean> {
     if (this.#stopped || this.#partners === undefined) throw new Error('not running');
@@ -198,14 +198,14 @@ export class RaftNode {
     });
     this.#deps.raft.step(message);
     this.#pump();
-    // Set to undefined when a Ready came with it.
+    // #mark() clears the callback if a Ready contained the snapshot.
     if (this.#onSnapshotMarked !== undefined) {
       this.#onSnapshotMarked = undefined;
       return false;
     }
-    this.#isTakingSnapshot = true;
+    this.#isMarkingSnapshot = true;
     await marked;
-    this.#isTakingSnapshot = false;
+    this.#isMarkingSnapshot = false;
     return true;
   }
 
@@ -228,7 +228,7 @@ export class RaftNode {
     this.#pump();
   }
 
-  /** Lets so much of the first election timeout pass at once. */
+  /** Fast-forwards the first election timeout by `count` ticks. */
   skipTicks(count: number): void {
     for (let i = 0; i < count; i++) this.#deps.raft.tick();
     this.#pump();
@@ -239,16 +239,16 @@ export class RaftNode {
     this.#pump();
   }
 
-  /** A message from another member; dropped before the start. Several that come in during one turn of the event loop are answered together. */
+  /** Processes a peer's message, or drops it before start(). Messages of one event-loop iteration share a Ready. */
   step(message: Message): void {
     if (this.#stopped || this.#partners === undefined) return;
     const { raft } = this.#deps;
-    if (message.type === MessageType.MsgProp && raft.isTransferring && this.#hasRoomToHold()) this.#hold(message);
+    if (message.type === MessageType.MsgProp && raft.isTransferring && this.#canHold()) this.#hold(message);
     else raft.step(message);
     this.#schedule();
   }
 
-  #hasRoomToHold(): boolean {
+  #canHold(): boolean {
     return this.#held.length < HELD_MAX && this.#heldBytes < HELD_BYTES_MAX;
   }
 
@@ -261,7 +261,7 @@ export class RaftNode {
     this.#deps.raft.reportUnreachable(id);
   }
 
-  /** The process of this member has ended. */
+  /** Reports that the process of member `id` has exited. */
   reportGone(id: bigint): void {
     if (!this.#stopped) this.#fastFailover.gone(id);
   }
@@ -272,16 +272,17 @@ export class RaftNode {
   }
 
   /**
-   * Queues a proposal; all that come in during one turn of the event loop go to the log together. With `ownTerm` it is made
-   * only while this member leads that term, and fails with NotLeader otherwise: an entry of a term can commit only if no
-   * later one had begun, so what a leader knows of its own term holds for the entry.
+   * Queues a proposal. All proposals of one event-loop iteration are appended together.
+   *
+   * With `ownTerm`, the proposal is appended only while this member is the leader of that term, and otherwise fails
+   * with NotLeader. It is never forwarded, so a deposed leader cannot commit a decision that it based on stale state.
    */
   propose(id: bigint, data: Uint8Array, ownTerm?: number): void {
     this.#queued.push({ id, data, ownTerm });
     this.#schedule();
   }
 
-  /** Likewise for a change of the members; `change.id` is the proposal's id. */
+  /** Queues a configuration change. `change.id` is the proposal's ID. */
   proposeConfChange(change: ConfChange): void {
     this.#queued.push({ id: change.id, change });
     this.#schedule();
@@ -291,7 +292,7 @@ export class RaftNode {
     return this.#deps.raft.applyConfChange(change);
   }
 
-  /** Told by the apply loop: Raft may offer more. */
+  /** Called by the apply loop. Raft may then offer more committed entries. */
   applied(index: number): void {
     const { raft } = this.#deps;
     if (raft.awaitsSnapshot) raft.snapshotInstalled(index);
@@ -300,8 +301,8 @@ export class RaftNode {
   }
 
   /**
-   * Resolves when this member has applied all that was committed when it was called; undefined when it has already, and is
-   * certain to lead (the only voter). Rejects with Timeout, or with LeaderChanged where a new leader came to be meanwhile.
+   * Resolves once this member has applied everything that was committed at the time of the call. Returns undefined if
+   * it is the sole voter and has already done so. Rejects with Timeout, or with LeaderChanged if the leader changes.
    */
   linearizable(): Promise<void> | undefined {
     const index = this.#deps.raft.readIndexNow();
@@ -312,13 +313,13 @@ export class RaftNode {
     return read;
   }
 
-  /** Resolves when a quorum has confirmed the leader since this was called; unlike linearizable(), whatever is to be applied. */
+  /** Resolves once a quorum has confirmed the leader after this call. Unlike linearizable(), does not wait for apply. */
   confirmLeader(): Promise<void> | undefined {
     if (this.#deps.raft.readIndexNow() !== undefined) return undefined;
     if (this.#stopped) return Promise.reject(etcdError('Stopped'));
-    const answer = this.#reads.addProbe();
+    const confirmed = this.#reads.addProbe();
     this.#schedule();
-    return answer;
+    return confirmed;
   }
 
   /** Fails every pending linearizable read with Timeout. */
@@ -364,7 +365,7 @@ export class RaftNode {
     });
   }
 
-  /** Takes Readys until there is nothing to do, from the start on. Reentrant calls return: the outer one goes on. */
+  /** Processes Readys until none is left. Does nothing before start(), or if called reentrantly. */
   #pump(): void {
     if (this.#pumping || this.#stopped || this.#partners === undefined) return;
     this.#pumping = true;
@@ -393,8 +394,8 @@ export class RaftNode {
       }
       const outcome = 'data' in proposal ? raft.propose([proposal.data]) : raft.proposeConfChange(proposal.change);
       if (outcome === 'accepted' || outcome === 'forwarded') continue;
-      // As many as there are proposals under way, which is limited.
-      if (PASSING.has(outcome)) this.#queued.push(proposal);
+      // Bounded by the limit on pending proposals.
+      if (TRANSIENT.has(outcome)) this.#queued.push(proposal);
       else proposals.fail(proposal.id, droppedError(outcome));
     }
   }
@@ -442,7 +443,7 @@ export class RaftNode {
     this.#pump();
   }
 
-  /** The log begins anew with a snapshot from the leader; what the same Ready has to write follows it. */
+  /** Marks a leader's snapshot as the new start of the log. The other writes of the same Ready follow it. */
   #mark({ metadata }: Snapshot): void {
     const mark = must(metadata, 'metadata of a snapshot');
     const marked = this.#onSnapshotMarked;

@@ -1,6 +1,6 @@
 /**
- * Linearizable reads in rounds: the reads of a round share one question to the leader, which is asked again every 500 ms until
- * it is answered, the leader changes or the time is up (etcd-behaviour §2.14).
+ * Batches linearizable reads into rounds. The reads of a round share one ReadIndex request, which is retried every 500
+ * ms until there is a response, the leader changes or the reads time out (etcd-behaviour §2.14).
  */
 import { type EtcdError, etcdError, type EtcdErrorName } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -8,7 +8,7 @@ import type { RequestIds } from './request-ids.ts';
 
 export interface ReadIndexBatcherDeps {
   readonly clock: Clock;
-  /** A leader of etcd's kind tells reads apart by their context alone, so it has to be unique in the cluster. */
+  /** An etcd leader identifies reads by their context alone, so contexts must be unique across the cluster. */
   readonly requestIds: RequestIds;
   /** Asks Raft for a read index under this context. */
   readonly ask: (context: Uint8Array) => void;
@@ -20,33 +20,33 @@ interface Reader {
   readonly resolve: () => void;
   readonly reject: (error: EtcdError) => void;
   readonly deadlineMs: number;
-  /** Wants to know that the leader still leads, not what was committed by then. */
+  /** A probe only confirms the leader. It does not wait for the read index to be applied. */
   readonly isProbe: boolean;
 }
 
 interface Round {
   readers: Reader[];
-  /** One for each time it was asked: any answer will do. */
+  /** One context for each attempt. A response to any of them completes the round. */
   readonly contexts: bigint[];
-  askedMs: number;
+  requestedMs: number;
 }
 
 const RETRY_MS = 500;
-/** Reads under way; beyond, new ones are refused. */
+/** Limit on pending reads. Further reads are rejected. */
 const READERS_MAX = 65_536;
-/** Rounds under way; what comes in meanwhile shares the next one. */
+/** Limit on rounds in flight. At the limit, new reads wait and share the next round. */
 const ROUNDS_MAX = 8;
 
 export class ReadIndexBatcher {
   readonly #deps: ReadIndexBatcherDeps;
   readonly #rounds = new Set<Round>();
   readonly #byContext = new Map<bigint, Round>();
-  /** For the next round. */
+  /** Reads that wait for the next round. */
   #waiting: Reader[] = [];
-  /** Answered, and waiting for their index to be applied. */
+  /** Rounds that have their read index and wait for it to be applied. */
   readonly #applying = new Set<Round>();
   #size = 0;
-  /** Rounds that were not in time (answers out of date too), and rounds that failed: as etcd counts them. */
+  /** Counted as in etcd. `slow`: timeouts and stale responses. `failed`: rounds ended by a leader change. */
   readonly totals = { slow: 0, failed: 0 };
 
   constructor(deps: ReadIndexBatcherDeps) {
@@ -73,13 +73,13 @@ export class ReadIndexBatcher {
   /** Starts a round for the reads that wait for one. */
   begin(): void {
     if (this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
-    const round: Round = { readers: this.#waiting, contexts: [], askedMs: 0 };
+    const round: Round = { readers: this.#waiting, contexts: [], requestedMs: 0 };
     this.#waiting = [];
     this.#rounds.add(round);
-    this.#ask(round);
+    this.#request(round);
   }
 
-  /** Raft answered. An answer to a round that is over is ignored. */
+  /** Handles a ReadState from Raft. A response to a finished round is ignored. */
   answered(index: number, context: Uint8Array): void {
     if (context.length !== 8) return;
     const id = new DataView(context.buffer, context.byteOffset, 8).getBigUint64(0);
@@ -101,7 +101,7 @@ export class ReadIndexBatcher {
     });
   }
 
-  /** An answer of the leader before may never come. */
+  /** Fails the rounds in flight, because the previous leader may never respond. */
   leaderChanged(): void {
     for (const round of this.#rounds) {
       this.#forget(round);
@@ -125,7 +125,7 @@ export class ReadIndexBatcher {
     for (const round of this.#rounds) {
       round.readers = expire(round.readers);
       if (round.readers.length === 0) this.#forget(round);
-      else if (nowMs - round.askedMs >= RETRY_MS) this.#ask(round);
+      else if (nowMs - round.requestedMs >= RETRY_MS) this.#request(round);
     }
   }
 
@@ -140,11 +140,11 @@ export class ReadIndexBatcher {
     this.#waiting = [];
   }
 
-  #ask(round: Round): void {
+  #request(round: Round): void {
     const { requestIds, clock, ask } = this.#deps;
     const id = requestIds.next();
     round.contexts.push(id);
-    round.askedMs = clock.monotonicMs();
+    round.requestedMs = clock.monotonicMs();
     this.#byContext.set(id, round);
     const context = new Uint8Array(8);
     new DataView(context.buffer).setBigUint64(0, id);

@@ -1,6 +1,7 @@
 /**
- * Ids for proposals and for leases whose id the server picks, as etcd makes them: the low 16 bits of the member id, then 40
- * bits of milliseconds at the start, then a counter of 8 bits that carries upward. Unique across members and restarts.
+ * Generates IDs for proposals and for server-assigned leases, as etcd does: the low 16 bits of the member ID, 40 bits
+ * of the start time in milliseconds, and an 8-bit counter that carries into the time. They are unique across members
+ * and restarts.
  */
 export class RequestIds {
   readonly #prefix: bigint;
