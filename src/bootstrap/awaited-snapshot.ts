@@ -1,4 +1,4 @@
-/** The log of a member that was interrupted while it took a snapshot over: it begins there, and the database does not hold that yet. */
+/** Opens the log after an interrupted snapshot installation: the log begins at a snapshot that the database lacks. */
 import { must } from '../base/assert.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { Member } from '../membership/member.ts';
@@ -7,8 +7,8 @@ import type { WalOptions } from '../storage/wal/wal-options.ts';
 import { markTaken, type OpenedLog } from './open-log.ts';
 
 /**
- * Opens it so that entries can go on to be stored. `contacts`: the members as the snapshot knows them. Of the entries that wait for
- * the database, `bytesMax` are kept in memory; the rest is read again.
+ * Opens the log for further appends. `contacts` are the members listed in the snapshot. Up to `bytesMax` of the entries
+ * that wait for the database stay in memory; the rest are replayed from disk later.
  */
 export async function openLogAtSnapshot(
   options: WalOptions,

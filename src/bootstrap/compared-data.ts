@@ -1,7 +1,9 @@
 /**
- * Members that joined a restored cluster when it was served by release 0.1 got the log, and not what the snapshot before it held.
- * Nothing in their files tells that; their revision is lower than the others' at the same place of the log. Who joined by the log
- * alone is compared once. One that lacks data goes on storing the log, which the cluster may need it for, and does not lead.
+ * Detects members that joined a restored cluster under release 0.1. They received the log, but not the restored
+ * snapshot before it. Their files do not show this, but their revision is lower than their peers' at the same index.
+ *
+ * A member that joined by log replication alone therefore compares revisions once. If it lacks data it never leads. It
+ * keeps storing the log, because the cluster may need it for a quorum.
  */
 import { join } from 'node:path';
 import { codeOf } from '../base/thrown.ts';
@@ -16,9 +18,9 @@ import { listSegments } from '../storage/wal/recovery.ts';
 import { SegmentReader } from '../storage/wal/segment-reader.ts';
 import { readFileBytes, removeIfThere, writeFileAtomic } from '../storage/atomic-files.ts';
 
-const AGAIN_MS = 2000;
+const RETRY_MS = 2000;
 
-/** What the comparison said, if there was one. */
+/** The result of the comparison, as stored in `member/compared`. */
 export type Compared = 'whole' | 'lacking';
 
 type ComparedServer = Pick<Server, 'calls' | 'cluster' | 'core' | 'memberId' | 'store'>;
@@ -35,12 +37,12 @@ export function comparedBefore({ files, dataDir }: ComparisonPaths): Compared | 
   return Buffer.from(readFileBytes(files, path)).toString() === 'lacking' ? 'lacking' : 'whole';
 }
 
-/** The operator has decided that these data are the cluster's. */
+/** Discards the result, because the operator has declared this member's data authoritative. */
 export function forgetComparison(files: FileSystem, dataDir: string): void {
   removeIfThere(files, pathIn(dataDir));
 }
 
-/** Whether the log begins with the founding of a cluster, by others than this member. */
+/** Whether the log begins with the bootstrap entries of a cluster in which this member was not an initial member. */
 export function joinedByLog({ files, walDir }: ComparisonPaths, memberId: bigint): boolean {
   const [oldest, ...later] = listSegments(files, walDir);
   if (oldest?.index !== 0) return false;
@@ -49,21 +51,21 @@ export function joinedByLog({ files, walDir }: ComparisonPaths, memberId: bigint
   if (file === undefined) return false;
   try {
     const reader = new SegmentReader(file, path, later.length === 0, undefined);
-    let initialCluster = 0;
+    let initialMembers = 0;
     while (reader.next() === 'record') {
       if (reader.type !== RecordType.entry) continue;
       const { type, term, data } = decodeEntry(reader.data);
       if (term !== BOOTSTRAP_TERM || type !== EntryType.EntryConfChange) break;
       if (decodeConfChange(data).nodeId === memberId) return false;
-      initialCluster++;
+      initialMembers++;
     }
-    return initialCluster > 0;
+    return initialMembers > 0;
   } finally {
     file.close();
   }
 }
 
-/** The log deletes what it no longer needs, while it is looked at, too. */
+/** The WAL may delete an old segment concurrently. */
 function openUnlessGone(files: FileSystem, path: string): File | undefined {
   try {
     return files.open(path, 'read');
@@ -73,15 +75,15 @@ function openUnlessGone(files: FileSystem, path: string): File | undefined {
   }
 }
 
-/** Goes on until a majority has answered; `neverLead` is called where this member turns out to lack data. */
+/** Retries until a majority has responded, and records the result. Calls `neverLead` if this member lacks data. */
 export async function compareOnce(
   server: ComparedServer & LeadershipDeps,
-  place: ComparisonPaths,
+  paths: ComparisonPaths,
   isStopped: () => boolean,
   neverLead: () => void,
 ): Promise<void> {
   const { logger, memberId, clock, node } = server;
-  const pause = (): Promise<void> => new Promise((resolve) => void clock.after(AGAIN_MS, resolve));
+  const pause = (): Promise<void> => new Promise((resolve) => void clock.after(RETRY_MS, resolve));
   let found: Compared | undefined;
   for (;;) {
     found = await compare(server).catch(() => undefined);
@@ -90,11 +92,11 @@ export async function compareOnce(
     await pause();
   }
   if (isStopped()) return;
-  writeFileAtomic(place.files, pathIn(place.dataDir), utf8Encode(found));
+  writeFileAtomic(paths.files, pathIn(paths.dataDir), utf8Encode(found));
   if (found === 'whole') return;
   neverLead();
   logger.error(LACKING, { member: memberId.toString(16) });
-  // One try may fail: the other one has just been started, for example.
+  // A transfer can fail, for example if the target has only just started.
   while (node.isLeader && !isStopped()) {
     await handOver(server);
     await pause();
@@ -104,11 +106,11 @@ export async function compareOnce(
 export const LACKING =
   'this member lacks data that the cluster was restored with, and will not lead: empty its data directory, and start it with --initial-cluster-state=existing';
 
-/** Whoever has applied all that another one had has its revision too. */
+/** After a linearizable read, a member with complete data has at least the revision that any peer reported before. */
 async function compare(server: ComparedServer): Promise<Compared | undefined> {
   const { core, cluster, memberId, calls, store } = server;
   const others = cluster.members().filter(({ id }) => id !== memberId);
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     others.map(({ peerURLs }) =>
       calls.hashKv(peerURLs, 0).then(
         ({ header }) => header?.revision,
@@ -117,7 +119,7 @@ async function compare(server: ComparedServer): Promise<Compared | undefined> {
     ),
   );
   await core.linearizable();
-  const revisions = answers.filter((revision) => revision !== undefined);
+  const revisions = responses.filter((revision) => revision !== undefined);
   if (revisions.some((revision) => revision > store.currentRev)) return 'lacking';
   return 2 * (revisions.length + 1) > others.length + 1 ? 'whole' : undefined;
 }

@@ -1,10 +1,10 @@
-/** --bootstrap-defrag-threshold-megabytes: before anything is served, the database gives back what it does not use. */
+/** --bootstrap-defrag-threshold-megabytes: defragments the database before the member serves. */
 import type { Backend } from '../mvcc/backend.ts';
 import type { Logger } from '../ports/logger.ts';
 
 const MEGABYTE_BYTES = 1024 ** 2;
 
-/** Rewrites the file where that frees so much; 0: never. Rejects where it fails: the file is as it was then. */
+/** Defragments if that frees at least the threshold; 0 disables it. On failure it rejects and the file is unchanged. */
 export async function defragAtStart(backend: Backend, thresholdMegabytes: number, logger: Logger): Promise<void> {
   if (thresholdMegabytes === 0) return;
   const before = backend.sizeBytes();

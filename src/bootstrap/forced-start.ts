@@ -1,6 +1,6 @@
 /**
- * Whether --force-new-cluster is carried out. It makes the others' data worthless, so it is refused while one of them answers; and
- * it counts for one start: left in a manifest, it would throw out whoever has joined since.
+ * Guards --force-new-cluster. The flag invalidates the other members' data, so it is refused while any of them
+ * responds. It takes effect only once: left in a manifest, it would otherwise remove every member that joined since.
  */
 import type { Entry } from '../gen/raftpb.ts';
 import type { Member } from '../membership/member.ts';
@@ -11,10 +11,10 @@ import { membersIn } from '../server/raft/members-in-log.ts';
 import { ALL, writeSuperseded } from './restore-records.ts';
 import { removeIfThere, writeFileAtomic } from '../storage/atomic-files.ts';
 
-/** There since a start with the flag, until one without it. */
+/** Created by a start with the flag, and removed by the next start without it. */
 const MARKER = 'forced-new-cluster';
 const MARKER_TEXT = `--force-new-cluster was carried out. Start once without it, to use it again.\n`;
-/** How often another member is asked before it counts as gone. */
+/** Requests to a member before it is considered gone. */
 const ATTEMPTS = 3;
 
 export interface ForcedStartDeps {
@@ -23,13 +23,13 @@ export interface ForcedStartDeps {
   readonly dir: string;
   readonly network: PeerNetwork;
   readonly logger: Logger;
-  /** The members of the cluster that the database has. */
+  /** The members listed in the database. */
   readonly members: readonly Member[];
 }
 
 /**
- * For a start with the flag, by the member `self`. Rejects with an Error of one clear line while another member answers. `entries`: what the
- * log has and the database may not have yet.
+ * Whether to carry out the flag on member `self`. Rejects with a one-line Error if another member responds. `entries`
+ * are the log entries that the database may not have applied yet.
  */
 export async function mayForce(deps: ForcedStartDeps, self: bigint, entries: readonly Entry[]): Promise<boolean> {
   const { files, dir, logger, members } = deps;
@@ -37,9 +37,11 @@ export async function mayForce(deps: ForcedStartDeps, self: bigint, entries: rea
     logger.warn('--force-new-cluster was carried out by an earlier start, and does nothing now: leave it out');
     return false;
   }
-  // One that is gone by now does not answer.
+  // This may include removed members, which no longer respond.
   const others = [...members, ...membersIn(entries)].filter(({ id }) => id !== self);
-  const running = (await Promise.all(others.map((other) => answers(deps, other)))).find((other) => other !== undefined);
+  const running = (await Promise.all(others.map((other) => findRunning(deps, other)))).find(
+    (other) => other !== undefined,
+  );
   if (running === undefined) return true;
   const { name, id, peerURLs } = running;
   throw new Error(
@@ -48,7 +50,7 @@ export async function mayForce(deps: ForcedStartDeps, self: bigint, entries: rea
   );
 }
 
-/** After each start that went through. */
+/** Creates or removes the marker. Call after each successful start. */
 export function noteForced({ files, dir }: Pick<ForcedStartDeps, 'files' | 'dir'>, isFlagSet: boolean): void {
   const path = `${dir}/${MARKER}`;
   if (!isFlagSet) return removeIfThere(files, path);
@@ -59,10 +61,10 @@ export function noteForced({ files, dir }: Pick<ForcedStartDeps, 'files' | 'dir'
 }
 
 /**
- * The member, if it is what answers at its URLs: by now another cluster may be there. One on a busy machine may miss a question or two, and
- * what is at stake is all of its data.
+ * Returns `other` if it is still running. The response must list it, because another cluster may use its URLs by now.
+ * The request is retried, because a busy member may miss one and all of its data is at stake.
  */
-async function answers({ network }: ForcedStartDeps, other: Member): Promise<Member | undefined> {
+async function findRunning({ network }: ForcedStartDeps, other: Member): Promise<Member | undefined> {
   const calls = network.calls(undefined);
   try {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {

@@ -1,4 +1,4 @@
-/** Who founds the cluster, found out when this member has no data yet: as listed, by DNS, or through another etcd. */
+/** Determines the initial cluster of a member without data: from the flags, DNS SRV records or a discovery service. */
 import { messageOf } from '../base/thrown.ts';
 import { parseInitialCluster } from '../config/initial-cluster.ts';
 import { ConfigError } from '../config/config-error.ts';
@@ -13,9 +13,9 @@ import type { Clock } from '../ports/clock.ts';
 import type { InitialMember } from '../server/raft/bootstrap.ts';
 
 export interface InitialCluster {
-  /** This member among them. */
+  /** Includes this member. */
   readonly members: readonly InitialMember[];
-  /** Goes into their ids. */
+  /** An input to the member IDs. */
   readonly token: string;
 }
 
@@ -29,12 +29,12 @@ export interface InitialClusterDeps {
   readonly names?: NameService | undefined;
 }
 
-/** What the options list, unchecked. */
+/** The initial cluster as the flags list it, without validation. */
 export function listedInitialCluster({ initialCluster, initialClusterToken }: ServerConfig): InitialCluster {
   return { members: initialCluster, token: initialClusterToken };
 }
 
-/** What is needed for it is loaded when it is. */
+/** The discovery modules are loaded on demand. */
 export async function findInitialCluster(config: ServerConfig, deps: InitialClusterDeps): Promise<InitialCluster> {
   const { discovery } = config;
   if (discovery?.kind === 'registry') return fromRegistry(config, discovery, deps);
@@ -53,7 +53,7 @@ async function matchOwnEntry(
   { members }: InitialCluster,
   deps: InitialClusterDeps,
 ): Promise<void> {
-  // Who joins has told the cluster its URLs before.
+  // A joining member's URLs were registered when it was added.
   if (config.initialClusterState === 'existing') return;
   const advertised = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const listed = members.find(({ name }) => name === config.name)?.peerURLs ?? [];
@@ -104,14 +104,14 @@ async function fromRegistry(
       client.close(),
     );
     logger.info('discovery joined cluster successfully', { cluster: text });
-    return { members: readFounders(text, config.name, peerURLs), token };
+    return { members: parseRegistryMembers(text, config.name, peerURLs), token };
   } catch (error) {
     throw new Error(`failed to join discovery cluster (${messageOf(error)})`, { cause: error });
   }
 }
 
-/** What the registry holds comes from others: names and URLs may collide. */
-function readFounders(text: string, name: string, peerURLs: readonly string[]): InitialMember[] {
+/** Validates the registry's list. Other members wrote it, so names and URLs may collide. */
+function parseRegistryMembers(text: string, name: string, peerURLs: readonly string[]): InitialMember[] {
   let members: InitialMember[];
   try {
     members = parseInitialCluster(text);

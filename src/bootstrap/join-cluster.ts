@@ -73,7 +73,7 @@ async function isConfirmedNew(
   const urls = new Map(others.map(({ id, peerURLs }) => [id, peerURLs]));
   let warnAtMs = clock.monotonicMs() + FIRST_WARNING_MS;
   for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
-    const finding = await check.look(urls);
+    const finding = await check.poll(urls);
     if (typeof finding === 'string') return finding === 'none';
     const lists = check.responses.map((response) => response.members);
     if (lists.length > 0 && !lists.flat().some(({ id }) => id === self.id)) return undefined;
@@ -119,7 +119,7 @@ async function findCluster(
   throw new Error(`cannot fetch cluster info from peer urls: ${cause}`);
 }
 
-/** This member among those of the cluster. Throws if --initial-cluster says anything but what the cluster says. */
+/** Finds this member in the cluster's list. Throws if --initial-cluster differs from that list. */
 function matchMembers(initial: readonly InitialMember[], members: readonly Member[], name: string): Member {
   if (initial.length !== members.length) {
     throw new Error(
@@ -141,12 +141,12 @@ function matchMembers(initial: readonly InitialMember[], members: readonly Membe
   return self;
 }
 
-/** Throws where this member could not deal with what the cluster does. */
+/** Throws if this member cannot serve the cluster's version. */
 async function checkVersions(others: readonly Member[], calls: PeerCalls): Promise<void> {
   const versions = await Promise.all(
     others.map(({ peerURLs }) =>
       calls.versions(peerURLs).then(
-        // A cluster that has not agreed on a version yet takes whoever comes: it may need this member to do so.
+        // A cluster without a version yet accepts any member: it may need this one to agree on a version.
         ({ cluster }) => cluster ?? INITIAL_CLUSTER_VERSION,
         () => undefined,
       ),

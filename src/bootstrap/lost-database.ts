@@ -1,13 +1,13 @@
 /**
- * A member whose database is gone, for instance because somebody moved a corrupt one away. Its log gives everything again where
- * it goes back to the first entry of the cluster. Where it begins with a snapshot, it does not; and the leader, which counts the
- * log as there, would not send what is missing.
+ * Handles a missing database, for example after an operator moved a corrupt one away. The log can rebuild it only if it
+ * goes back to the cluster's first entry. Otherwise the member must not start: the leader considers the log replicated,
+ * and would never send the missing state.
  */
 import type { ServerConfig } from '../config/server-config.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { listSegments, readWal } from '../storage/wal/recovery.ts';
 
-/** Throws where the log in place cannot make up for a database that is not there. Changes nothing. */
+/** Throws if the existing log cannot rebuild a missing database. Changes nothing. */
 export function refuseLostDatabase(files: FileSystem, { dataDir, walDir }: ServerConfig): void {
   const [oldest] = listSegments(files, walDir);
   if (oldest === undefined) return;

@@ -1,4 +1,4 @@
-/** What a member has on disk, opened: the log, the database, and the state machines read from it. */
+/** Opens a member's data directory: the log, the database, and the state machines loaded from it. */
 import { dirname, join } from 'node:path';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import { tooOldFor } from '../membership/versions.ts';
@@ -41,35 +41,35 @@ import { readStateMachines, type StateMachines } from '../server/state/state-mac
 
 const DIR_MODE = 0o700;
 const LOG_MEMORY_BYTES = 16 * 1024 ** 2;
-/** Between two looks whether another process has let go of the directory. */
-const LOCK_LOOK_MS = 100;
+/** Poll interval while another process holds the directory lock. */
+const LOCK_POLL_MS = 100;
 
 export interface MemberState extends OpenedLog, StateMachines {
   readonly unlock: () => void;
   readonly backend: StoredBackend;
   readonly buffer: WriteBuffer;
   readonly applied: AppliedState;
-  /** Set as long as this member has not got back the log that it lost. */
+  /** Set while this member has or may have lost its log, and has not caught up. */
   readonly rejoining: RejoiningOptions | undefined;
-  /** A leader's snapshot that the log begins at, and that has to take the database's place: see install.ts. */
+  /** A leader's snapshot at which the log begins, and which is still to be installed: see snapshot/install.ts. */
   readonly awaited: SnapshotMetadata | undefined;
   readonly walProgress: WriteProgress;
   /** Where a temporary copy of the database may be put. */
   readonly databaseDir: string;
 }
 
-/** The machine below a member: the real one, or a simulated one. */
+/** The machine that a member runs on, real or simulated. */
 export interface Platform {
   readonly files: FileSystem;
-  /** The process that has an flock on a file, as etcd on its database; without, nobody looks. */
+  /** Returns the PID that holds an flock on a file, as etcd does on its database. Default: no check. */
   readonly flockHolder?: ((path: string) => number | undefined) | undefined;
   readonly openBackend: (path: string, noSync: boolean) => StoredBackend;
-  /** Reads long ranges of an open backend off this thread; without, they are read here. */
+  /** Opens worker threads for large range reads. Default: ranges are read on the main thread. */
   readonly openReaders?:
     ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
-  /** Makes a database of one of etcd's, off this thread; without, it is made here. */
+  /** Converts a bbolt database on a worker thread. Default: it is converted on the main thread. */
   readonly importDatabase?: ImportDatabase | undefined;
-  /** Tells how much room the volume of a directory has. Default: nobody looks. */
+  /** Returns the size and free space of a directory's volume. Default: free space is not monitored. */
   readonly volume?: ((dir: string) => ReturnType<StatVolume>) | undefined;
   /** About how much of the log is kept in memory. Default: 16 MiB. */
   readonly logMemoryBytes?: number | undefined;
@@ -83,16 +83,16 @@ export interface StateDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly walMetrics: WalMetrics;
-  /** The log waits for room on its disk. */
+  /** Called when the WAL is waiting for free disk space. */
   readonly onDiskFull?: (() => void) | undefined;
   readonly network: PeerNetwork;
-  /** A leader's snapshot that is stored takes the place of the database before anything else, not while the member runs. */
+  /** Installs a stored snapshot during startup instead of in the background. */
   readonly installAtOnce?: boolean | undefined;
-  /** Asked when there is no log yet; without, it is as the configuration lists them. */
+  /** Called if there is no log yet. Default: the initial cluster that the flags list. */
   readonly findInitialCluster?: FindInitialCluster | undefined;
 }
 
-/** Opens the data directory, or makes it. Throws an Error with one clear line when it cannot be used. */
+/** Opens or creates the data directory. Throws a one-line Error if it cannot be used. */
 export async function openMemberState(deps: StateDeps): Promise<MemberState> {
   const { config, platform } = deps;
   const memberDir = join(config.dataDir, 'member');
@@ -112,17 +112,17 @@ export async function openMemberState(deps: StateDeps): Promise<MemberState> {
   }
 }
 
-/** How far the start is. */
+/** The progress of a start, for cleaning up after a failure. */
 interface Opening {
   readonly databaseDir: string;
   readonly lock: DirectoryLock;
-  /** Until something of the log is made or changed. */
+  /** True until the log is first created or changed. Until then a failed start removes the files it created. */
   isRefusable: boolean;
-  /** Closes what is open of the database. */
+  /** Closes whatever has been opened of the database. */
   close: () => void;
 }
 
-/** A process that still ends, in a container that is being replaced for instance, has the directory until it is gone. */
+/** Waits for the directory lock. An exiting process may still hold it, for example in a container being replaced. */
 async function lockWhenFree({ config, platform, clock, logger }: StateDeps, memberDir: string): Promise<DirectoryLock> {
   const { files, flockHolder } = platform;
   for (let isFirst = true; ; isFirst = false) {
@@ -132,7 +132,7 @@ async function lockWhenFree({ config, platform, clock, logger }: StateDeps, memb
       if (!(error instanceof DirectoryInUseError)) throw error;
       if (isFirst) logger.warn(`${error.message}; waiting until that has ended`);
     }
-    await new Promise<void>((resolve) => void clock.after(LOCK_LOOK_MS, resolve));
+    await new Promise<void>((resolve) => void clock.after(LOCK_POLL_MS, resolve));
   }
 }
 
@@ -208,7 +208,7 @@ async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend
     await migrateEtcdData({ config, files, dir, logger, monotonicMs, pause, openBackend: open, importDatabase });
   }
   const stored = incomingMetadata(files, dir);
-  // A log that is about to become that of this member alone needs the newest state there is, at once.
+  // --force-new-cluster rewrites the log from the applied state, so the snapshot must be installed first.
   if (stored !== undefined && (config.forceNewCluster || deps.installAtOnce === true))
     await installNow(deps, dir, path, stored);
   if (stored === undefined && !files.exists(path)) refuseLostDatabase(files, config);
@@ -223,7 +223,7 @@ async function installNow(
 ): Promise<void> {
   const { files } = platform;
   for (const name of files.list(dir)) if (name.startsWith('quorate.mdb')) files.remove(join(dir, name));
-  // The database before must not come back once the snapshot is gone: this makes the removal durable, too.
+  // This also syncs the removal above: the old database must not reappear after the snapshot is deleted.
   await importIncoming({ files, dir, clock, ...importTools(platform) }, stored, path);
 }
 
@@ -231,13 +231,13 @@ export function logMemoryBytes(platform: Platform): number {
   return platform.logMemoryBytes ?? LOG_MEMORY_BYTES;
 }
 
-/** How to make a database of one of etcd's. */
+/** The functions that build a database from a bbolt file. */
 export function importTools(platform: Platform): Pick<IncomingDeps, 'open' | 'importDatabase'> {
   const open = (path: string): StoredBackend => platform.openBackend(path, false);
   return { open, importDatabase: platform.importDatabase ?? importHere(platform.files, open) };
 }
 
-/** The snapshot that came in before the last end, if the database is behind it. */
+/** Returns the stored snapshot if it is ahead of the database. Otherwise marks it in the log and deletes it. */
 async function storedSnapshot(
   { platform }: StateDeps,
   dir: string,

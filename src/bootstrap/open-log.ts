@@ -1,4 +1,4 @@
-/** The log of a member: opened again, or begun by founding a cluster or by joining one. */
+/** Opens a member's log: reopens an existing one, or creates one by bootstrapping or joining a cluster. */
 import type { ServerConfig } from '../config/server-config.ts';
 import type { ConfState, Entry, HardState, SnapshotMetadata } from '../gen/raftpb.ts';
 import type { Member } from '../membership/member.ts';
@@ -30,16 +30,16 @@ export interface OpenedLog {
   readonly clusterId: bigint;
   readonly log: DurableLog;
   readonly hardState: HardState;
-  /** Where `entries` begin: not after what the database holds. */
+  /** The position just before `entries`. Not beyond the applied index, unless a snapshot awaits installation. */
   readonly logStart: LogPosition;
-  /** There is a restored snapshot there: what it holds is in no log. */
+  /** Whether `logStart` is a restored snapshot, whose state is in no log. */
   readonly isRestored: boolean;
   readonly entries: readonly Entry[];
-  /** Where other members are that the database here may know nothing of yet. */
+  /** Members that the database may not list yet. */
   readonly contacts: readonly Member[];
 }
 
-/** Rejects with an Error of one clear line where the log cannot be used. */
+/** Rejects with a one-line Error if the log cannot be used. */
 export async function openLog(
   options: WalOptions,
   config: ServerConfig,
@@ -54,7 +54,7 @@ export async function openLog(
       throw new Error(`the database in ${config.dataDir} is there, but its WAL in ${options.dir} is not`);
     return beginLog(options, config, await findInitialCluster(), network);
   }
-  const first = appliedIndex === 0 ? await unwrittenFounding(options, config, findInitialCluster) : undefined;
+  const first = appliedIndex === 0 ? await unwrittenBootstrap(options, config, findInitialCluster) : undefined;
   const catchupEntries = isAlone(applied.confState) ? 1 : config.snapshotCatchupEntries;
   const opened = reopenLog(options, config, appliedIndex, catchupEntries);
   const { log, hardState, entries } = opened;
@@ -74,16 +74,16 @@ export async function openLog(
 }
 
 /**
- * What the cluster begins with, where the process before died when it had made the log and not yet written that. The log is only
- * read: it is refused, and stays as it is, where it was made with other flags.
+ * Returns the bootstrap entries if an earlier process crashed after creating the WAL and before writing them. Only
+ * reads the WAL. Throws if it was created with other flags.
  */
-async function unwrittenFounding(
+async function unwrittenBootstrap(
   { fs, dir }: WalOptions,
   config: ServerConfig,
   findInitialCluster: FindInitialCluster,
 ): Promise<Bootstrap | undefined> {
-  const mayFound = config.initialClusterState === 'new' && rejoiningMark(fs, config.dataDir) === undefined;
-  if (!mayFound || listSegments(fs, dir).length > 1) return undefined;
+  const mayBootstrap = config.initialClusterState === 'new' && rejoiningMark(fs, config.dataDir) === undefined;
+  if (!mayBootstrap || listSegments(fs, dir).length > 1) return undefined;
   const { entries, hardState, lastIndex, metadata } = readWal(fs, dir, 0);
   if (entries.length > 0 || lastIndex > 0 || hardState.term > 0) return undefined;
   const first = bootstrapOf(config, await findInitialCluster());
@@ -91,7 +91,7 @@ async function unwrittenFounding(
   throw new Error(`the WAL in ${dir} was begun with other flags, and never used: remove it`);
 }
 
-/** The other members are lost: the log goes on as that of this one alone. */
+/** Appends the changes of --force-new-cluster, which remove all other members. */
 async function forced(opened: OpenedLog, config: ServerConfig, applied: AppliedState): Promise<OpenedLog> {
   const { memberId: self, log } = opened;
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
@@ -101,11 +101,11 @@ async function forced(opened: OpenedLog, config: ServerConfig, applied: AppliedS
   return { ...opened, hardState, entries };
 }
 
-/** The database was replaced by a snapshot: the log goes on from there. */
+/** Marks a leader's snapshot in the WAL, unless it is marked already, so that the log continues from it. */
 export async function markTaken(options: WalOptions, { index, term, confState }: SnapshotMetadata): Promise<void> {
   const { wal, log } = openWal(options, undefined);
   const { term: current, vote, commit } = log.hardState;
-  // A vote counts in its term only. Entries after the snapshot may have come in before the end; they stay.
+  // A vote is valid only in its term. Entries after the snapshot that arrived before the shutdown are kept.
   const hardState = {
     ...(term > current ? { term, vote: 0n } : { term: current, vote }),
     commit: Math.max(index, commit),
@@ -124,12 +124,12 @@ function done(start: (ended: (error: Error | undefined) => void) => void): Promi
   });
 }
 
-/** Without followers nobody needs what is applied: the entry that the database ends at is enough, for its term. */
+/** A member without followers needs no applied entries except the last one, for its term. */
 function isAlone({ voters, learners, votersOutgoing, learnersNext }: ConfState): boolean {
   return voters.length + learners.length + votersOutgoing.length + learnersNext.length <= 1;
 }
 
-/** A restart: the flags about the initial cluster do not matter any more. */
+/** Reopens the log after a restart. The initial-cluster flags are ignored. */
 function reopenLog(
   options: WalOptions,
   { dataDir }: ServerConfig,
@@ -160,12 +160,12 @@ function reopenLog(
   // The log then starts one entry later, at the first entry whose term is known.
   const [first, ...entries] = log.entries;
   if (first === undefined || first.index > appliedIndex) {
-    throw new Error(`the WAL in ${dir} does not tell the term of entry ${index}, which the database ends at`);
+    throw new Error(`the WAL in ${dir} does not record the term of entry ${index}, at which the database ends`);
   }
   return { ...opened, logStart: { index: first.index, term: first.term }, entries };
 }
 
-/** A member that has no log yet. */
+/** Creates the log of a member that has none. */
 async function beginLog(
   options: WalOptions,
   config: ServerConfig,
@@ -176,20 +176,20 @@ async function beginLog(
   try {
     return config.initialClusterState === 'existing'
       ? await joinCluster(options, config, initialCluster, calls)
-      : await foundCluster(options, config, initialCluster, calls);
+      : await bootstrapCluster(options, config, initialCluster, calls);
   } finally {
     calls.close();
   }
 }
 
-async function foundCluster(
+async function bootstrapCluster(
   options: WalOptions,
   config: ServerConfig,
   initialCluster: InitialCluster,
   calls: PeerCalls,
 ): Promise<OpenedLog> {
   const first = bootstrapOf(config, initialCluster);
-  await refuseSecondFounding(first, calls, options.clock);
+  await refuseSecondBootstrap(first, calls, options.clock);
   return writeFirst(createWal(options, { nodeID: first.self.id, clusterID: first.clusterId }), first);
 }
 
@@ -204,15 +204,15 @@ async function writeFirst(log: DurableLog, first: Bootstrap): Promise<OpenedLog>
   return { memberId: self.id, clusterId, log, hardState, logStart, isRestored: false, entries, contacts: members };
 }
 
-/** It is asked again before this member listens to others: those that know may not answer yet. */
-async function refuseSecondFounding({ self, members }: Bootstrap, calls: PeerCalls, clock: Clock): Promise<void> {
+/** Throws if a peer knows that this member has run before. That peer may be down now, so PeerAdmission checks again. */
+async function refuseSecondBootstrap({ self, members }: Bootstrap, calls: PeerCalls, clock: Clock): Promise<void> {
   const others = new Map(members.filter(({ id }) => id !== self.id).map(({ id, peerURLs }) => [id, peerURLs]));
   if (others.size === 0) return;
-  if ((await new DataLossCheck({ memberId: self.id, calls, clock }).look(others)) !== 'known') return;
+  if ((await new DataLossCheck({ memberId: self.id, calls, clock }).poll(others)) !== 'known') return;
   throw new Error(`member ${self.id.toString(16)} has already been bootstrapped`);
 }
 
-/** The cluster knows this member already: by its peer URLs. The log comes from the leader. */
+/** Joins a cluster that already lists this member's peer URLs. The log starts empty and is filled by the leader. */
 async function joinCluster(
   options: WalOptions,
   config: ServerConfig,

@@ -1,5 +1,6 @@
 /**
- * The file that tells, from one start to the next, that this member has lost its log, or may have, and does not have the leader's yet.
+ * The file `member/rejoining`. It records across restarts that this member has or may have lost its log, and has not
+ * caught up with a leader yet (docs/raft.md, "Members without data").
  */
 import { dirname, join } from 'node:path';
 import { utf8Encode } from '../base/utf8.ts';
@@ -14,11 +15,11 @@ function pathIn(dataDir: string): string {
 const LEARNER = 'learner';
 const VOTER = 'voter';
 const OTHER_OF_TWO = 'voter beside ';
-/** Before one of these where the loss is not certain. */
+/** Prefixes the role if the loss is not certain. */
 const NEW = 'new ';
 const ROLLED_BACK = /^rolled back in term (\d+)$/;
 
-/** Durable when it returns: before there is a log. */
+/** Durable when it returns. A joining member must call it before it creates the WAL. */
 export function markRejoining(files: FileSystem, dataDir: string, rejoining: RejoiningOptions): void {
   const { isCertain, isLearner, otherOfTwo } = rejoining;
   const text = isLearner ? LEARNER : otherOfTwo === undefined ? VOTER : `${OTHER_OF_TWO}${otherOfTwo.toString(16)}`;
@@ -30,7 +31,7 @@ export function markRolledBack(files: FileSystem, dataDir: string, term: number)
   writeFileAtomic(files, pathIn(dataDir), utf8Encode(`rolled back in term ${term}`));
 }
 
-/** Earlier releases wrote how many vote, not who the other one of two is: then this member votes for nobody. */
+/** Reads the mark. Earlier releases stored the number of voters, not the other voter's ID: that grants no vote. */
 export function rejoiningMark(files: FileSystem, dataDir: string): RejoiningOptions | undefined {
   const path = pathIn(dataDir);
   if (!files.exists(path)) return undefined;
@@ -46,8 +47,8 @@ export function rejoiningMark(files: FileSystem, dataDir: string): RejoiningOpti
 }
 
 /**
- * Durable when it returns. A mark that came back after a power loss would keep this member from voting although it has its log:
- * without an election that others win, for ever.
+ * Durable when it returns. A mark that reappeared after a power loss would stop this member from voting although it has
+ * its log. If the others cannot win an election without it, that would be permanent.
  */
 export function removeRejoiningMark(files: FileSystem, dataDir: string): void {
   const path = pathIn(dataDir);

@@ -1,17 +1,17 @@
-/** What a start makes in a data directory before it knows whether it may serve that: it goes again where the data are refused. */
+/** Tracks the files that a start creates before it has accepted the data directory, to remove them on a refusal. */
 import { join } from 'node:path';
 import type { FileSystem } from '../ports/file-system.ts';
 import { LOCK_FILE } from '../storage/directory-lock.ts';
 import { walExists } from '../storage/wal/open.ts';
 
-/** Files that are empty, or have nothing that another file does not have. */
+/** Database files that are empty, or hold only what another file also holds. */
 const MADE = /^quorate\.mdb/;
 
 export class StartTraces {
   readonly #files: FileSystem;
   readonly #walDir: string;
   readonly #databaseDir: string;
-  /** By directory, the outer ones first, that of the database last; undefined for one that was not there. */
+  /** Each directory's contents before the start, outermost first; undefined for a directory that did not exist. */
   readonly #before: ReadonlyMap<string, ReadonlySet<string> | undefined>;
 
   constructor(files: FileSystem, dirs: readonly string[], walDir: string) {
@@ -21,9 +21,9 @@ export class StartTraces {
     this.#before = new Map(dirs.map((dir) => [dir, files.exists(dir) ? new Set(files.list(dir)) : undefined]));
   }
 
-  /** Only while the log is as it was. The databases must be closed, the directory still locked. */
+  /** Call only while the log is unchanged, with the databases closed and the directory still locked. */
   remove(): void {
-    // Where there are no data, another process may wait for the lock and make some.
+    // Leave a directory without data alone: another process may be waiting for the lock to initialize it.
     const hadDatabase = (this.#before.get(this.#databaseDir)?.size ?? 0) > 0;
     if (!hadDatabase && !walExists({ fs: this.#files, dir: this.#walDir })) return;
     for (const [dir, names] of [...this.#before].reverse()) {

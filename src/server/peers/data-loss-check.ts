@@ -34,49 +34,49 @@ const TIMEOUT_MS_MAX = 8000;
 
 export class DataLossCheck {
   readonly #deps: DataLossCheckDeps;
-  /** The furthest log when enough of them answered first. */
+  /** The most up-to-date log among the responses, fixed when enough peers first responded. */
   #furthest: MemberProgress | undefined;
   #timeoutMs = TIMEOUT_MS_MIN;
-  /** What the peers responded in the last look(). */
+  /** The responses received in the last poll(). */
   responses: readonly KnownMembers[] = [];
-  /** The voters that did not respond in the last look(), or were behind. */
+  /** The voters that did not respond in the last poll(), or were behind. */
   awaited: readonly Member[] = [];
 
   constructor(deps: DataLossCheckDeps) {
     this.#deps = deps;
   }
 
-  /** Whether a member that has applied so much holds all that this one may have acknowledged. */
-  isMadeUpFor(appliedIndex: number): boolean {
+  /** Whether applying up to `appliedIndex` covers every entry that this member may have acknowledged. */
+  isCoveredBy(appliedIndex: number): boolean {
     return this.#furthest?.lastIndex !== undefined && appliedIndex >= this.#furthest.lastIndex;
   }
 
-  /** `others`: where they are, by id, as far as this member knows. */
-  async look(others: ReadonlyMap<bigint, readonly string[]>): Promise<Finding> {
-    const answers = new Map<bigint, KnownMembers>();
-    const isComplete = await inTime(this.#askAll(others, answers), this.#timeoutMs, this.#deps.clock);
+  /** Queries the peers once. `others` maps the IDs of the known peers to their URLs. */
+  async poll(others: ReadonlyMap<bigint, readonly string[]>): Promise<Finding> {
+    const responses = new Map<bigint, KnownMembers>();
+    const isComplete = await inTime(this.#queryAll(others, responses), this.#timeoutMs, this.#deps.clock);
     if (!isComplete) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS_MAX);
-    return this.#conclusion(answers);
+    return this.#conclusion(responses);
   }
 
-  async #askAll(others: ReadonlyMap<bigint, readonly string[]>, answers: Map<bigint, KnownMembers>): Promise<void> {
+  async #queryAll(others: ReadonlyMap<bigint, readonly string[]>, responses: Map<bigint, KnownMembers>): Promise<void> {
     const { memberId, calls, joined } = this.#deps;
-    const ask = async (id: bigint, urls: readonly string[]): Promise<void> => {
-      const answer = await calls.members(urls).catch(() => undefined);
-      const isOtherCluster = joined !== undefined && answer?.clusterId !== joined.clusterId;
-      if (answer !== undefined && !isOtherCluster) answers.set(id, answer);
+    const query = async (id: bigint, urls: readonly string[]): Promise<void> => {
+      const response = await calls.members(urls).catch(() => undefined);
+      const isOtherCluster = joined !== undefined && response?.clusterId !== joined.clusterId;
+      if (response !== undefined && !isOtherCluster) responses.set(id, response);
     };
-    await Promise.all([...others].map(([id, urls]) => ask(id, urls)));
-    // InitialCluster may have been replaced since.
-    const known = [...answers.values()].flatMap(({ members }) => members);
+    await Promise.all([...others].map(([id, urls]) => query(id, urls)));
+    // Also query members that only the peers know: the initial members may have been replaced.
+    const known = [...responses.values()].flatMap(({ members }) => members);
     const newer = new Map(known.map(({ id, peerURLs }) => [id, peerURLs]));
     for (const id of [memberId, ...others.keys()]) newer.delete(id);
-    await Promise.all([...newer].map(([id, urls]) => ask(id, urls)));
+    await Promise.all([...newer].map(([id, urls]) => query(id, urls)));
   }
 
-  #conclusion(answers: ReadonlyMap<bigint, KnownMembers>): Finding {
+  #conclusion(responses: ReadonlyMap<bigint, KnownMembers>): Finding {
     const { memberId, joined } = this.#deps;
-    const all = [...answers.values()];
+    const all = [...responses.values()];
     this.responses = all;
     if (all.length === 0 && joined === undefined) return NOBODY;
     const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
@@ -86,19 +86,23 @@ export class DataLossCheck {
     const lists = this.#voterLists(all);
     const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
     others.delete(memberId);
-    this.awaited = [...others.values()].filter(({ id }) => !answers.has(id));
-    if (!lists.every((voters) => areEnough(voters, ({ id }) => answers.has(id)))) return NOBODY;
+    this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
+    if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id)))) return NOBODY;
     this.#furthest ??= furthestOf(all);
-    const whole = new Set([...answers].filter(([, answer]) => isAsFar(answer, this.#furthest)).map(([id]) => id));
-    this.awaited = [...others.values()].filter(({ id }) => !whole.has(id));
-    return lists.every((voters) => isEven(voters) || areEnough(voters, ({ id }) => whole.has(id))) ? 'none' : whole;
+    const caughtUp = new Set(
+      [...responses].filter(([, response]) => isUpToDate(response, this.#furthest)).map(([id]) => id),
+    );
+    this.awaited = [...others.values()].filter(({ id }) => !caughtUp.has(id));
+    return lists.every((voters) => isEven(voters) || intersectsEveryQuorum(voters, ({ id }) => caughtUp.has(id)))
+      ? 'none'
+      : caughtUp;
   }
 
   /** Only the newest lists count: a voter that was removed would be waited for in vain. */
-  #voterLists(answers: readonly KnownMembers[]): readonly (readonly Member[])[] {
+  #voterLists(responses: readonly KnownMembers[]): readonly (readonly Member[])[] {
     const { memberId, joined } = this.#deps;
-    if (joined === undefined) return newest(answers).map(({ members }) => votersAmong(members));
-    const current = newest(answers.filter(({ members }) => members.some(({ id }) => id === memberId)));
+    if (joined === undefined) return newest(responses).map(({ members }) => votersAmong(members));
+    const current = newest(responses.filter(({ members }) => members.some(({ id }) => id === memberId)));
     const lists = current.length > 0 ? current.map(({ members }) => members) : [joined.members];
     // A learner counts as a voter: the peers that respond may have missed its promotion.
     return lists.map((members) => members.filter(({ id, isLearner }) => !isLearner || id === memberId));
@@ -115,25 +119,28 @@ async function inTime(work: Promise<void>, timeoutMs: number, clock: Clock): Pro
   return isComplete;
 }
 
-/** Whether there is no quorum without any of these. */
-function areEnough(voters: readonly Member[], are: (voter: Member) => boolean): boolean {
+/** Whether every quorum of `voters` contains a voter that `matches`. */
+function intersectsEveryQuorum(voters: readonly Member[], matches: (voter: Member) => boolean): boolean {
   const quorum = Math.floor(voters.length / 2) + 1;
-  return voters.filter(are).length > voters.length - quorum;
+  return voters.filter(matches).length > voters.length - quorum;
 }
 
-/** Where one of an even number forgets what it acknowledged, those that lack it are no quorum yet. */
+/** With an even number of voters, this member and the peers that lack a committed entry are never a quorum. */
 function isEven(voters: readonly Member[]): boolean {
   return voters.length % 2 === 0;
 }
 
-/** Of two logs the one with the later end has all that is committed, if the other one has it. */
-function furthestOf(answers: readonly KnownMembers[]): MemberProgress | undefined {
-  const told = answers.map(({ progress }) => progress).filter((progress) => progress?.lastIndex !== undefined);
-  return told.find((progress) => told.every((other) => isAsFar({ progress }, other)));
+/** The most up-to-date log (paper §5.4.1). It holds every committed entry that any of the other logs holds. */
+function furthestOf(responses: readonly KnownMembers[]): MemberProgress | undefined {
+  const reported = responses.map(({ progress }) => progress).filter((progress) => progress?.lastIndex !== undefined);
+  return reported.find((progress) => reported.every((other) => isUpToDate({ progress }, other)));
 }
 
-/** An etcd does not tell, and is believed to. */
-function isAsFar({ progress }: Pick<KnownMembers, 'progress'>, end: MemberProgress | undefined): boolean {
+/**
+ * Whether the peer's log is at least as up to date as `end`. etcd members do not report their last index; they are
+ * assumed to be up to date.
+ */
+function isUpToDate({ progress }: Pick<KnownMembers, 'progress'>, end: MemberProgress | undefined): boolean {
   if (progress?.lastIndex === undefined || end?.lastIndex === undefined) return true;
   return progress.logTerm > end.logTerm || (progress.logTerm === end.logTerm && progress.lastIndex >= end.lastIndex);
 }

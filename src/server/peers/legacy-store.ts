@@ -1,6 +1,6 @@
 /**
- * The members in the form of etcd's first store, which members up to 3.6 expect in a snapshot's message: from it they learn who
- * belongs to the cluster (etcd-behaviour §9.5).
+ * Encodes the membership as etcd's v2 store. etcd members up to 3.6 read the membership from it in a MsgSnap
+ * (etcd-behaviour §9.5).
  */
 import { utf8Encode } from '../../base/utf8.ts';
 import type { Cluster } from '../../membership/cluster.ts';

@@ -1,7 +1,7 @@
 /**
- * Brings members on from a snapshot that this leader has sent them. What is written while a snapshot is made, sent and taken soon
- * leaves the memory; the log's files with it are kept, within a limit (DurableLog.hold), and sent from there until Raft can go on
- * by itself.
+ * Catches a follower up from the WAL after this leader has sent it a snapshot. Entries written while the snapshot is
+ * created, sent and stored may leave memory before the follower needs them. The leader retains their WAL segments,
+ * within a limit (DurableLog.hold), and sends from disk until Raft can continue from memory.
  */
 import { MessageType, type Entry } from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -14,16 +14,19 @@ import type { RaftNode } from '../raft/raft-node.ts';
 
 /** One message carries entries of about this size. */
 const MESSAGE_BYTES = 1024 ** 2;
-/** Messages that are sent and not answered yet. */
-const UNANSWERED_MAX = 8;
-/** Between two looks whether there are answers, and whether files need not be kept any more. */
-const LOOK_MS = 5;
-const RELEASE_LOOK_MS = 1000;
-/** Without an answer for so long, Raft probes the member again; after so many times in a row, it gets another snapshot. */
-const PATIENCE_MS = 2000;
+/** Limit on unacknowledged messages. */
+const INFLIGHT_MAX = 8;
+/** Poll intervals: for acknowledgements, and for WAL segments that can be released. */
+const POLL_MS = 5;
+const RELEASE_POLL_MS = 1000;
+/**
+ * Without an acknowledgement for this long, the attempt ends and Raft probes the follower. After FUTILE_MAX consecutive
+ * attempts without progress, the follower gets another snapshot.
+ */
+const ACK_TIMEOUT_MS = 2000;
 const FUTILE_MAX = 5;
-/** So long after it has caught up, or after it was heard of last, a member is like any other. */
-const CARE_MS = 60_000;
+/** The WAL is retained for this long after the follower has caught up or was last active. */
+const RETENTION_MS = 60_000;
 
 export interface LogFeedDeps {
   readonly node: RaftNode;
@@ -35,123 +38,123 @@ export interface LogFeedDeps {
 }
 
 /** A member that was sent a snapshot. */
-interface Fed {
-  /** What it is known to have. */
+interface Follower {
+  /** The last position that the follower is known to hold. */
   has: LogPosition;
-  /** It has taken the snapshot. */
-  isTaken: boolean;
-  /** Entries are being sent to it from the disk. */
-  isFed: boolean;
-  /** How often in a row this brought it nothing. */
+  /** Whether the follower has accepted the snapshot. */
+  isAccepted: boolean;
+  /** Whether entries are being sent from disk. */
+  isSending: boolean;
+  /** Consecutive attempts that did not advance the follower's match index. */
   futile: number;
-  /** When it was last seen to be behind, and to answer. */
-  careMs: number;
+  /** When the follower was last seen both active and behind. */
+  behindAtMs: number;
 }
 
 export class LogFeed {
   readonly #deps: LogFeedDeps;
-  readonly #members = new Map<bigint, Fed>();
-  #cancelLook: (() => void) | undefined;
+  readonly #members = new Map<bigint, Follower>();
+  #cancelPoll: (() => void) | undefined;
 
   constructor(deps: LogFeedDeps) {
     this.#deps = deps;
   }
 
-  /** A snapshot of this place in the log is on its way to `id`: what follows it is kept. */
+  /** Call when a snapshot at position `has` is about to be sent to `id`. Retains the entries after it. */
   begin(id: bigint, has: LogPosition): void {
     const { clock } = this.#deps;
-    this.#members.set(id, { has, isTaken: false, isFed: false, futile: 0, careMs: clock.monotonicMs() });
+    this.#members.set(id, { has, isAccepted: false, isSending: false, futile: 0, behindAtMs: clock.monotonicMs() });
     this.#hold();
-    this.#cancelLook ??= clock.after(RELEASE_LOOK_MS, () => this.#look());
+    this.#cancelPoll ??= clock.after(RELEASE_POLL_MS, () => this.#poll());
   }
 
-  /** How sending the snapshot ended. */
-  ended(id: bigint, isTaken: boolean): void {
+  /** Reports whether the follower accepted the snapshot. */
+  ended(id: bigint, isAccepted: boolean): void {
     const member = this.#members.get(id);
     if (member === undefined) return;
-    member.isTaken = isTaken;
-    if (!isTaken) this.#forget(id);
+    member.isAccepted = isAccepted;
+    if (!isAccepted) this.#forget(id);
   }
 
-  /** Raft has nothing in memory that `id` could go on with. False where the disk does not help either: it needs a snapshot. */
+  /** Called when `id` needs entries that are not in memory. Returns false if it needs a snapshot instead. */
   feed(id: bigint): boolean {
     const { node } = this.#deps;
     const member = this.#members.get(id);
-    if (member?.isTaken !== true || !node.isLeader) return false;
-    // When that ends, it tells Raft to ask again.
-    if (member.isFed) return true;
+    if (member?.isAccepted !== true || !node.isLeader) return false;
+    // The running attempt returns the follower to Raft when it ends.
+    if (member.isSending) return true;
     const progress = this.#progressOf(id);
     if (member.futile >= FUTILE_MAX || (progress !== undefined && this.#hasAll(progress))) return false;
-    // The disk has nothing between the snapshot and what is in memory: the member does not have that snapshot, or not any more.
+    // Memory already holds everything after the snapshot, so the follower must lack the snapshot itself.
     if (member.has.index + 1 >= node.firstIndex) return false;
     void this.#run(id, member);
     return true;
   }
 
-  /** This member leads no more, or stops. */
+  /** Call when this member loses leadership or stops. */
   stop(): void {
-    this.#cancelLook?.();
-    this.#cancelLook = undefined;
+    this.#cancelPoll?.();
+    this.#cancelPoll = undefined;
     this.#members.clear();
     this.#hold();
   }
 
   /**
-   * Raft sends nothing to a member in state snapshot. So however this ends, a member that is still in that state is handed back:
-   * Raft probes it once it is heard of, and finds what it needs now.
+   * Raft sends no entries to a follower in state snapshot. However the attempt ends, a follower still in that state is
+   * therefore returned to Raft, which probes it after its next response.
    */
-  async #run(id: bigint, member: Fed): Promise<void> {
+  async #run(id: bigint, member: Follower): Promise<void> {
     const { logger, node } = this.#deps;
     const { term } = node;
     const fields = { id: id.toString(16), from: member.has.index };
     const match = this.#progressOf(id)?.match ?? 0;
     logger.info('sending a member the log from the disk', fields);
-    member.isFed = true;
+    member.isSending = true;
     try {
       await this.#send(id, member, () => node.isLeader && node.term === term && this.#members.get(id) === member);
     } catch (error) {
       logger.warn('a member needs another snapshot', { ...fields, error: String(error) });
       if (this.#members.get(id) === member) this.#forget(id);
     }
-    member.isFed = false;
+    member.isSending = false;
     const progress = this.#progressOf(id);
     member.futile = progress !== undefined && progress.match > match ? 0 : member.futile + 1;
-    // Where another snapshot is on its way meanwhile, Raft is told how that ends.
+    // If another snapshot is being sent by now, its outcome is reported to Raft instead.
     const isReplaced = this.#members.has(id) && this.#members.get(id) !== member;
     if (node.isLeader && !isReplaced && progress?.state === 'snapshot') node.reportSnapshot(id, false);
   }
 
-  /** Sends what follows `member.has`, until Raft can go on or the answers are not those to what was sent. */
-  async #send(id: bigint, member: Fed, isWanted: () => boolean): Promise<void> {
+  /** Sends the entries after `member.has`, until Raft can continue or the acknowledgements are late or unexpected. */
+  async #send(id: bigint, member: Follower, isWanted: () => boolean): Promise<void> {
     const { node, log, clock } = this.#deps;
     const reader = log.read(member.has.index);
-    /** Where each message ends that is not answered. */
-    const unanswered: LogPosition[] = [];
+    /** The last position of each unacknowledged message. */
+    const inflight: LogPosition[] = [];
     let last = member.has;
-    let answeredMs = clock.monotonicMs();
+    let acknowledgedMs = clock.monotonicMs();
     while (isWanted()) {
       const progress = this.#progressOf(id);
       if (progress?.state !== 'snapshot' || this.#hasAll(progress)) return;
       const { match } = progress;
-      while (unanswered[0] !== undefined && unanswered[0].index <= match) {
-        member.has = unanswered.shift() as LogPosition;
-        answeredMs = clock.monotonicMs();
+      while (inflight[0] !== undefined && inflight[0].index <= match) {
+        member.has = inflight.shift() as LogPosition;
+        acknowledgedMs = clock.monotonicMs();
       }
-      if (unanswered.length === 0) answeredMs = clock.monotonicMs();
-      // A member takes nothing from a message that begins before its commit index, and answers with that.
-      else if (match > member.has.index || clock.monotonicMs() - answeredMs > PATIENCE_MS) return;
-      const read = unanswered.length < UNANSWERED_MAX ? readNext(reader, last, node.firstIndex - 1) : [];
+      if (inflight.length === 0) acknowledgedMs = clock.monotonicMs();
+      // A follower ignores a MsgApp that begins before its commit index, and responds with that index.
+      else if (match > member.has.index || clock.monotonicMs() - acknowledgedMs > ACK_TIMEOUT_MS) return;
+      const read = inflight.length < INFLIGHT_MAX ? readNext(reader, last, node.firstIndex - 1) : [];
       const entries = read.filter(({ index }) => index > match);
       const known = read[read.length - entries.length - 1];
       if (known !== undefined) last = member.has = { index: known.index, term: known.term };
       if (entries.length > 0) {
         this.#sendEntries(id, last, entries);
         last = entries.at(-1) as Entry;
-        unanswered.push({ index: last.index, term: last.term });
+        inflight.push({ index: last.index, term: last.term });
       }
       await new Promise<void>((resolve) => {
-        if (unanswered.length < UNANSWERED_MAX && last.index < node.firstIndex - 1) clock.soon(resolve);
-        else clock.after(LOOK_MS, resolve);
+        if (inflight.length < INFLIGHT_MAX && last.index < node.firstIndex - 1) clock.soon(resolve);
+        else clock.after(POLL_MS, resolve);
       });
     }
   }
@@ -173,23 +176,24 @@ export class LogFeed {
     transport.send([message]);
   }
 
-  /** Lets go of what every member has by now. */
-  #look(): void {
+  /** Releases the WAL segments that no follower needs any more. */
+  #poll(): void {
     const { clock } = this.#deps;
-    this.#cancelLook = undefined;
+    this.#cancelPoll = undefined;
     const nowMs = clock.monotonicMs();
     for (const [id, member] of this.#members) {
-      if (!member.isTaken) continue;
+      if (!member.isAccepted) continue;
       const progress = this.#progressOf(id);
-      if (member.isFed || (progress?.recentActive === true && !this.#isUp(member, progress))) member.careMs = nowMs;
-      if (progress === undefined || nowMs - member.careMs > CARE_MS) this.#members.delete(id);
+      if (member.isSending || (progress?.recentActive === true && !this.#isReplicating(member, progress)))
+        member.behindAtMs = nowMs;
+      if (progress === undefined || nowMs - member.behindAtMs > RETENTION_MS) this.#members.delete(id);
     }
     this.#hold();
-    if (this.#members.size > 0) this.#cancelLook = clock.after(RELEASE_LOOK_MS, () => this.#look());
+    if (this.#members.size > 0) this.#cancelPoll = clock.after(RELEASE_POLL_MS, () => this.#poll());
   }
 
-  /** Whether Raft sends it from memory what it lacks. */
-  #isUp(member: Fed, { state, match }: ProgressStatus): boolean {
+  /** Whether Raft is replicating to the follower from memory. If so, advances `member.has`. */
+  #isReplicating(member: Follower, { state, match }: ProgressStatus): boolean {
     const term = this.#deps.node.termAt(match);
     if (state !== 'replicate' || term === undefined) return false;
     member.has = { index: match, term };

@@ -1,4 +1,4 @@
-/** The network of a member that is alone, where there is none. */
+/** A no-op peer network, for a member that runs without peers. */
 import { PeerCallError, type PeerCalls, type PeerNetwork, type PeerTransport } from './peer-transport.ts';
 
 const transport: PeerTransport = {
@@ -18,19 +18,19 @@ const transport: PeerTransport = {
   problemWith: () => undefined,
 };
 
-function nobody(): Promise<never> {
+function rejectCall(): Promise<never> {
   return Promise.reject(new PeerCallError('there are no other members'));
 }
 
 const calls: PeerCalls = {
-  members: nobody,
-  knowsMember: nobody,
-  versions: nobody,
-  hashKv: nobody,
-  promoteMember: nobody,
-  renewLease: nobody,
-  leaseTimeToLive: nobody,
-  isDowngradeEnabled: nobody,
+  members: rejectCall,
+  knowsMember: rejectCall,
+  versions: rejectCall,
+  hashKv: rejectCall,
+  promoteMember: rejectCall,
+  renewLease: rejectCall,
+  leaseTimeToLive: rejectCall,
+  isDowngradeEnabled: rejectCall,
   close: () => {},
 };
 

@@ -1,14 +1,15 @@
 /**
- * Whom a member listens to that holds nothing yet but what it began with. Raft compares logs, and those of all who begin a cluster
- * are the same, whatever lies behind them:
+ * Decides which peers' messages reach Raft while this member holds only its initial state. Raft compares logs, and all
+ * initial members have the same log whatever their data is. Two cases need a check (docs/raft.md):
  *
- * - One that was restored from a snapshot has data that another one lacks which was started with an empty directory, and the
- *   same flags. They would elect each other and go on with different data. So it listens to those that have the same data, until
- *   something is applied after them; from then on who lacks them is sent a snapshot.
- * - One that founds a cluster may have lost what it had in that cluster, while nobody was there to tell. So it asks all others
- *   first (data-loss-check.ts), and takes no part before it knows.
+ * - A restored member has data that a member started empty with the same flags lacks. They could elect each other and
+ *   diverge. The restored member therefore admits only peers with the same HashKV, until it applies its first new
+ *   entry. From then on a peer that lacks the data is sent a snapshot.
+ * - An initial member may have run before and lost its data, while no peer was reachable at startup to report that. It
+ *   therefore queries its peers (data-loss-check.ts). Until the result is certain, it admits only peers that hold
+ *   everything it may have acknowledged.
  *
- * The questions are those that etcd's members answer.
+ * Both checks use requests that etcd members also serve.
  */
 import { isEtcdError } from '../../base/etcd-error.ts';
 import type { Message } from '../../gen/raftpb.ts';
@@ -22,113 +23,113 @@ import type { PeerCalls } from './peer-transport.ts';
 
 export interface PeerAdmissionDeps {
   readonly memberId: bigint;
-  /** Where the others are, by id. */
+  /** The peer URLs of the other members, by ID. */
   readonly others: ReadonlyMap<bigint, readonly string[]>;
-  /** Where a member is that came later, and has sent something. */
+  /** The peer URLs of a member that is not in `others` but has contacted this one. */
   readonly laterUrls: (id: bigint) => readonly string[] | undefined;
-  /** Whether this member began with a snapshot, and not with an empty cluster. */
+  /** Whether this member started from a restored snapshot. */
   readonly isRestored: boolean;
-  /** Whether it has never heard of a leader: others that know its clients' URLs know them from an earlier life. */
+  /** Whether this member has never seen a leader. If so, a peer that lists its client URLs proves an earlier run. */
   readonly isUnheard: boolean;
   readonly appliedIndex: () => number;
-  /** Whether anything is applied beyond what it began with. */
+  /** Whether this member has applied an entry beyond its initial state. */
   readonly isOver: () => boolean;
   /** Hashes all of this member's data. */
   readonly hash: () => Promise<HashKv>;
   readonly calls: PeerCalls;
   readonly deliver: (message: Message) => void;
-  /** This member must not go on. */
+  /** Stops this member. */
   readonly onFatal: (error: Error) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-interface Other {
+interface PeerState {
   isAdmitted: boolean;
-  /** Until it is known whether they count; of those that are too many, the oldest go, as on a bad network. */
+  /** Messages held until the peer is admitted. On overflow the oldest are dropped, which Raft tolerates. */
   held: Message[];
-  asking: Promise<void> | undefined;
-  /** Not asked again before. */
+  comparison: Promise<void> | undefined;
+  /** The earliest time for the next HashKV request. */
   nextMs: number;
 }
 
 const HELD_MAX = 64;
 const LATER_MAX = 16;
 const BOOTSTRAPPED_HINT = 'empty its data directory, and start it with --initial-cluster-state=existing';
-const ASK_AGAIN_MS = 200;
-/** After an answer that is not likely to change soon. */
-const REFUSED_MS = 2000;
-/** Whoever is missing may be back soon, and everybody waits for it. */
-const UNCLEAR_MS = 500;
-/** Between two lines in the log. */
-const TELL_AGAIN_MS = 10_000;
+const COMPARE_RETRY_MS = 200;
+/** Retry delay after a data mismatch, which is unlikely to change soon. */
+const MISMATCH_RETRY_MS = 2000;
+/** Retry delay after an undecided data-loss check. It is short, because the cluster may be waiting for this member. */
+const UNDECIDED_RETRY_MS = 500;
+/** Minimum interval between two warnings. */
+const WARN_INTERVAL_MS = 10_000;
 
 export class PeerAdmission {
   readonly #deps: PeerAdmissionDeps;
-  readonly #others = new Map<bigint, Other>();
-  /** Members that came later, and where they are: those that this one knows of may all be gone. */
+  readonly #others = new Map<bigint, PeerState>();
+  /** Peer URLs of members that joined later. They are queried too, because the initial members may all be gone. */
   readonly #later = new Map<bigint, readonly string[]>();
   #hash: Promise<HashKv> | undefined;
   #isOver = false;
   /** Whether it is certain that this member has lost nothing. */
   #isNew: boolean;
   readonly #dataLossCheck: DataLossCheck;
-  /** Who may be listened to before that. */
-  #heard: ReadonlySet<bigint> = new Set();
-  #isLookingBack = false;
-  #nextLookMs = 0;
-  #nextTellingMs = 0;
+  /** The peers that may be admitted while `#isNew` is false. */
+  #trusted: ReadonlySet<bigint> = new Set();
+  #isChecking = false;
+  #nextCheckMs = 0;
+  #nextWarningMs = 0;
 
   constructor(deps: PeerAdmissionDeps) {
     this.#deps = deps;
     this.#dataLossCheck = new DataLossCheck(deps);
     this.#isNew = !deps.isUnheard;
     for (const id of deps.others.keys()) {
-      this.#others.set(id, { isAdmitted: false, held: [], asking: undefined, nextMs: 0 });
+      this.#others.set(id, { isAdmitted: false, held: [], comparison: undefined, nextMs: 0 });
     }
   }
 
-  /** A message from another member: delivered now, later, or not at all. */
+  /** Delivers, holds or drops a peer's message. */
   take(message: Message): void {
     if (!this.#isNew) {
       this.#noteLater(message.from);
-      if (this.#dataLossCheck.isMadeUpFor(this.#deps.appliedIndex())) this.#lookedBack('none');
-      else void this.#lookBack();
+      if (this.#dataLossCheck.isCoveredBy(this.#deps.appliedIndex())) this.#onFinding('none');
+      else void this.#checkDataLoss();
     }
-    const other = this.#strangerOf(message.from);
-    const isHeard = this.#mayHear(message.from);
+    const other = this.#unadmitted(message.from);
+    const isTrusted = this.#isTrusted(message.from);
     if (other === undefined) {
-      // Who came later repeats what it has to say.
-      if (isHeard) this.#deps.deliver(message);
+      // Messages of later members are not held: Raft retransmits.
+      if (isTrusted) this.#deps.deliver(message);
       return;
     }
     if (other.held.length === HELD_MAX) other.held.shift();
     other.held.push(message);
-    if (isHeard) this.#ask(message.from, other);
+    if (isTrusted) this.#compare(message.from, other);
   }
 
-  /** Without entries for those that could not use them. */
+  /** On a restored member, filters out the MsgApps to peers that are not known to hold the restored data. */
   sendable(messages: readonly Message[]): readonly Message[] {
     if (!this.#deps.isRestored || this.#hasEnded()) return messages;
-    return messages.filter(({ type, to }) => type !== MessageType.MsgApp || this.#strangerOf(to) === undefined);
+    return messages.filter(({ type, to }) => type !== MessageType.MsgApp || this.#unadmitted(to) === undefined);
   }
 
-  /** Whether a snapshot from this member may be taken in. */
+  /** Whether a snapshot from member `id` may be accepted. */
   async admits(id: bigint): Promise<boolean> {
-    if (!this.#isNew) await this.#lookBack();
-    if (!this.#mayHear(id)) return false;
-    const other = this.#strangerOf(id);
+    if (!this.#isNew) await this.#checkDataLoss();
+    if (!this.#isTrusted(id)) return false;
+    const other = this.#unadmitted(id);
     if (other === undefined) return true;
-    this.#ask(id, other);
-    await other.asking;
-    return this.#strangerOf(id) === undefined;
+    this.#compare(id, other);
+    await other.comparison;
+    return this.#unadmitted(id) === undefined;
   }
 
-  #mayHear(id: bigint): boolean {
-    return this.#isNew || this.#heard.has(id);
+  #isTrusted(id: bigint): boolean {
+    return this.#isNew || this.#trusted.has(id);
   }
 
-  #strangerOf(id: bigint): Other | undefined {
+  #unadmitted(id: bigint): PeerState | undefined {
     const other = this.#others.get(id);
     return other === undefined || other.isAdmitted || this.#hasEnded() ? undefined : other;
   }
@@ -144,71 +145,71 @@ export class PeerAdmission {
     if (urls !== undefined) this.#later.set(id, urls);
   }
 
-  async #lookBack(): Promise<void> {
+  async #checkDataLoss(): Promise<void> {
     const { clock } = this.#deps;
-    if (this.#isLookingBack || clock.monotonicMs() < this.#nextLookMs) return;
-    this.#isLookingBack = true;
-    const found = await this.#dataLossCheck.look(new Map([...this.#deps.others, ...this.#later]));
-    this.#isLookingBack = false;
-    this.#nextLookMs = clock.monotonicMs() + UNCLEAR_MS;
-    this.#lookedBack(found);
+    if (this.#isChecking || clock.monotonicMs() < this.#nextCheckMs) return;
+    this.#isChecking = true;
+    const finding = await this.#dataLossCheck.poll(new Map([...this.#deps.others, ...this.#later]));
+    this.#isChecking = false;
+    this.#nextCheckMs = clock.monotonicMs() + UNDECIDED_RETRY_MS;
+    this.#onFinding(finding);
   }
 
-  #lookedBack(found: Finding): void {
+  #onFinding(finding: Finding): void {
     const { memberId, onFatal } = this.#deps;
-    if (found === 'known') {
-      // What the others know may be of this life: it serves as soon as there is a leader.
-      if (this.#heard.size > 0) return;
+    if (finding === 'known') {
+      // The peers may have learned the client URLs from this run: the member publishes them once it hears a leader.
+      if (this.#trusted.size > 0) return;
       return onFatal(new Error(`member ${memberId.toString(16)} has already been bootstrapped: ${BOOTSTRAPPED_HINT}`));
     }
-    if (found === 'none') this.#isNew = true;
+    if (finding === 'none') this.#isNew = true;
     else {
-      this.#heard = found;
-      this.#tellThatItWaits();
+      this.#trusted = finding;
+      this.#warnWaiting();
     }
-    for (const [id, other] of this.#others) if (this.#mayHear(id)) this.#meet(id, other);
+    for (const [id, other] of this.#others) if (this.#isTrusted(id)) this.#admitOrCompare(id, other);
   }
 
-  #tellThatItWaits(): void {
+  #warnWaiting(): void {
     const { clock, logger } = this.#deps;
-    if (clock.monotonicMs() < this.#nextTellingMs) return;
-    this.#nextTellingMs = clock.monotonicMs() + TELL_AGAIN_MS;
+    if (clock.monotonicMs() < this.#nextWarningMs) return;
+    this.#nextWarningMs = clock.monotonicMs() + WARN_INTERVAL_MS;
     logger.warn('waits for more members to tell whether this one has lost its data: it does not take part before');
   }
 
-  #meet(id: bigint, other: Other): void {
+  #admitOrCompare(id: bigint, other: PeerState): void {
     if (!this.#deps.isRestored) this.#admit(other);
-    else if (other.held.length > 0) this.#ask(id, other);
+    else if (other.held.length > 0) this.#compare(id, other);
   }
 
-  #admit(other: Other): void {
+  #admit(other: PeerState): void {
     other.isAdmitted = true;
     for (const message of other.held.splice(0)) this.#deps.deliver(message);
   }
 
-  #ask(id: bigint, other: Other): void {
+  #compare(id: bigint, other: PeerState): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    if (other.asking !== undefined || nowMs < other.nextMs) return;
-    other.nextMs = nowMs + ASK_AGAIN_MS;
-    other.asking = this.#differenceTo(id).then(
-      (objection) => this.#answered(id, other, objection),
+    if (other.comparison !== undefined || nowMs < other.nextMs) return;
+    other.nextMs = nowMs + COMPARE_RETRY_MS;
+    other.comparison = this.#differenceTo(id).then(
+      (objection) => this.#onCompared(id, other, objection),
       () => {
-        // It does not answer yet, or not any more: its next message is another occasion.
-        other.asking = undefined;
+        // The peer is unreachable. Its next message triggers a retry.
+        other.comparison = undefined;
       },
     );
   }
 
-  #answered(id: bigint, other: Other, objection: string | undefined): void {
+  #onCompared(id: bigint, other: PeerState, objection: string | undefined): void {
     const { clock, logger } = this.#deps;
-    other.asking = undefined;
+    other.comparison = undefined;
     if (objection === undefined) return this.#admit(other);
     other.held = [];
-    other.nextMs = clock.monotonicMs() + REFUSED_MS;
-    logger.warn('does not listen to a member that lacks the restored data', { member: id.toString(16), objection });
+    other.nextMs = clock.monotonicMs() + MISMATCH_RETRY_MS;
+    logger.warn('rejecting a peer that lacks the restored data', { member: id.toString(16), objection });
   }
 
-  /** What speaks against listening to it; undefined if nothing does. */
+  /** Compares the peer's HashKV with this member's. Returns the reason to reject the peer, or undefined. */
   async #differenceTo(id: bigint): Promise<string | undefined> {
     const { hash: ownHash, calls, others } = this.#deps;
     this.#hash ??= ownHash();
@@ -216,10 +217,12 @@ export class PeerAdmission {
     try {
       const { header, ...hash } = await calls.hashKv(others.get(id) ?? [], own.hashRevision);
       const answer = { ...hash, revision: header?.revision ?? 0 };
-      return differing(own, [{ id, answer }]).length > 0 ? 'it has other data at the same revision' : undefined;
+      return differing(own, [{ id, answer }]).length > 0
+        ? 'the peer has different data at the same revision'
+        : undefined;
     } catch (error) {
-      if (isEtcdError(error, 'FutureRev')) return `it has not come to revision ${own.hashRevision}`;
-      // It has gone on since; whoever leads there tells what is missing here.
+      if (isEtcdError(error, 'FutureRev')) return `the peer has not reached revision ${own.hashRevision}`;
+      // The peer has moved past this revision. Its leader will send what this member lacks.
       if (isEtcdError(error, 'Compacted')) return undefined;
       throw error;
     }

@@ -1,4 +1,4 @@
-/** What this member does for the others: takes in Raft's messages, and answers what they ask. */
+/** The server side of the peer protocol: passes Raft messages to the node, and serves peers' requests. */
 import { etcdError } from '../../base/etcd-error.ts';
 import { MessageType, type Message, type SnapshotMetadata } from '../../gen/raftpb.ts';
 import type {
@@ -19,13 +19,13 @@ import type { HistoryGuard } from './history-guard.ts';
 import type { LeaseApi } from '../api/lease-api.ts';
 import type { MemberProgress, PeerHandler, PeerVersions } from './peer-transport.ts';
 
-/** How long a member that wants to join waits for an answer that is certain. */
-const QUORUM_PATIENCE_MS = 500;
+/** How long isDowngradeEnabled() waits for a linearizable read. */
+const QUORUM_TIMEOUT_MS = 500;
 
 export interface StoredSnapshot {
-  /** A start begins with it from now on; durable when it returns. */
+  /** Durably makes this the snapshot from which a restart resumes. */
   commit(): void;
-  /** It is of no use. */
+  /** Deletes the stored snapshot. */
   discard(): void;
 }
 
@@ -46,14 +46,14 @@ export interface PeerServiceDeps {
     | 'serverVersion'
     | 'store'
   >;
-  /** Looks at members before they are listened to, where that is necessary. */
+  /** Set if peers must be checked before their messages reach Raft. */
   readonly peerAdmission?: PeerAdmission | undefined;
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
   /** Called with the sender of each Raft message that the guard admits. */
   readonly onMessage: (from: bigint) => void;
   readonly cluster: ClusterApi;
   readonly leases: LeaseApi;
-  /** Of the images of databases that this member can open. */
+  /** The format of the database images that this member can open. */
   readonly imageForm?: string | undefined;
   /** Stores a snapshot; durable when it resolves. */
   readonly storeSnapshot: (
@@ -61,9 +61,9 @@ export interface PeerServiceDeps {
     database: AsyncIterable<Uint8Array>,
     isImage: boolean,
   ) => Promise<StoredSnapshot>;
-  /** The log begins at it, durably: the database has to follow. */
+  /** Called once the log durably begins at the snapshot. The callee must install its database. */
   readonly onSnapshotTaken: (metadata: SnapshotMetadata) => void;
-  /** This member is no part of the cluster any more. */
+  /** Called when a peer reports that this member was removed. */
   readonly onRemoved: () => void;
 }
 
@@ -76,7 +76,7 @@ export class PeerService implements PeerHandler {
   }
 
   process(message: Message): void {
-    // A snapshot comes with its database, or is of no use.
+    // A MsgSnap is valid only together with its database: see receiveSnapshot().
     if (message.type === MessageType.MsgSnap) return;
     const { server, peerAdmission, historyGuard, onMessage } = this.#deps;
     if (!historyGuard.admits(message)) return;
@@ -112,7 +112,7 @@ export class PeerService implements PeerHandler {
     if (!this.#deps.historyGuard.admits(message)) throw new Error('the sender may have a conflicting history');
     this.#checkTerm(message);
     if (node.holds(metadata.index, metadata.term)) {
-      // Raft tells the leader so.
+      // The log already covers the snapshot. Discard the database, and let Raft respond to the leader.
       for await (const _ of database);
       node.step(message);
       return;
@@ -125,17 +125,21 @@ export class PeerService implements PeerHandler {
       if ((await this.#deps.peerAdmission?.admits(message.from)) === false)
         throw new Error('it may be of another cluster');
       const store = (): Promise<StoredSnapshot> => this.#deps.storeSnapshot(metadata, database, isImage);
-      await this.#take(message, metadata, store);
+      await this.#storeAndMark(message, metadata, store);
     } finally {
       this.#isReceiving = false;
     }
   }
 
   /**
-   * The leader gets its answer when the log begins at the snapshot: it sends the next entry at once, and another snapshot if
-   * that is refused.
+   * Resolves only once the log begins at the snapshot. The leader sends the next entry as soon as it gets the response,
+   * and sends another snapshot if that entry is rejected.
    */
-  async #take(message: Message, metadata: SnapshotMetadata, store: () => Promise<StoredSnapshot>): Promise<void> {
+  async #storeAndMark(
+    message: Message,
+    metadata: SnapshotMetadata,
+    store: () => Promise<StoredSnapshot>,
+  ): Promise<void> {
     const { server, onSnapshotTaken } = this.#deps;
     const { node, logger } = server;
     const { index, term } = metadata;
@@ -143,7 +147,7 @@ export class PeerService implements PeerHandler {
     if (!node.mayFollow(message.term) || node.holds(index, term)) {
       stored.discard();
       this.#checkTerm(message);
-      // The entries came in meanwhile.
+      // The entries arrived while the snapshot was being stored.
       node.step(message);
       return;
     }
@@ -211,14 +215,14 @@ export class PeerService implements PeerHandler {
   }
 
   /**
-   * For members that want to join. Those of etcd 3.5 would look for a cluster that is still at the version above theirs; this
-   * one is at theirs as soon as the downgrade has begun, so that they find what they need without it. Where a quorum is missing,
-   * the one who asks may be the one who is needed for it: then what is applied here has to do.
+   * Asked by members that want to join. If the result is true, an etcd 3.5 member expects the cluster version to be one
+   * above its own. quorate lowers the cluster version as soon as a downgrade begins, and returns false from then on.
+   * Without a quorum the result comes from the applied state, because the joining member may be needed for the quorum.
    */
   async isDowngradeEnabled(): Promise<boolean> {
     const { core, clock, cluster } = this.#deps.server;
     await new Promise<void>((resolve) => {
-      const cancel = clock.after(QUORUM_PATIENCE_MS, resolve);
+      const cancel = clock.after(QUORUM_TIMEOUT_MS, resolve);
       Promise.resolve(core.linearizable())
         .catch(() => {})
         .finally(() => {

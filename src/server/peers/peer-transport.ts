@@ -1,11 +1,11 @@
 /**
- * How members reach each other, as the server uses it. One adapter: etcd's protocol over HTTP/1.1 (src/peer).
+ * The server's interface to its peers. src/peer implements it with etcd's protocol over HTTP/1.1.
  *
- * What the transport promises, and what not:
- * - A message is delivered at most once, or not at all. A loss that the transport notices is reported with
- *   reportUnreachable(); one it does not notice shows in Raft's own answers.
+ * Guarantees:
+ * - A message is delivered at most once. The transport reports the losses it notices with reportUnreachable(). Raft
+ *   detects the others from its responses.
  * - Messages of one kind (MsgApp, or all others) to one peer arrive in order as long as its streams stay up.
- * - Nothing waits: queues are bounded, and what does not fit is dropped and reported.
+ * - Sending never blocks. Queues are bounded, and a message that does not fit is dropped and reported.
  */
 import type { Message } from '../../gen/raftpb.ts';
 import type {
@@ -20,59 +20,60 @@ import type { MemberVersion } from '../../membership/versions.ts';
 
 export interface PeerTransport {
   /**
-   * Binds the listen URLs; rejects with an Error that names the URL where an address cannot be had. Connections wait until
+   * Binds the listen URLs. Rejects with an Error that names the URL that cannot be bound. Connections wait until
    * start().
    */
   listen(): Promise<void>;
-  /** Serves, and dials the peers added so far and from here on. */
+  /** Starts serving, and dials all current and future peers. */
   start(handler: PeerHandler): void;
-  /** Gives what is already queued a moment to leave, then frees all. No handler method is called after it resolved. */
+  /** Briefly lets queued messages drain, then frees all resources. No handler method is called after it resolves. */
   stop(): Promise<void>;
 
-  /** Takes up contact. A known id gets the new URLs. Never this member itself. */
+  /** Connects to a peer, or updates the URLs of a known one. `id` must not be this member. */
   addPeer(id: bigint, urls: readonly string[]): void;
-  /** Where this member itself is reached, as it tells the others: from the next dial on. */
+  /** Sets the URLs that this member advertises, from the next dial on. */
   updateSelf(urls: readonly string[]): void;
-  /** From the next dial on; connections that stand are kept. */
+  /** Takes effect with the next dial. Established connections are kept. */
   updatePeer(id: bigint, urls: readonly string[]): void;
-  /** What is queued is given a moment to leave. Unknown ids are ignored. */
+  /** Briefly lets queued messages drain. Unknown IDs are ignored. */
   removePeer(id: bigint): void;
   peers(): readonly bigint[];
 
   /**
-   * Sends each message to its `to`; never blocks. The messages must not be changed any more. May call reportUnreachable() and
-   * reportSnapshot() before it returns. Messages to nobody (0) and to unknown members are dropped silently.
+   * Sends each message to its `to` without blocking. The caller must not modify the messages afterwards. May call
+   * reportUnreachable() and reportSnapshot() synchronously. Messages to ID 0 or to unknown members are dropped
+   * silently.
    */
   send(messages: readonly Message[]): void;
   /**
-   * Sends a MsgSnap (metadata, and data if the receiver needs it) followed by the database. reportSnapshot() tells how that
-   * went. One at a time per peer: another one fails at once.
+   * Sends a MsgSnap (metadata, and data if the receiver needs it) followed by the database. The outcome is reported
+   * with reportSnapshot(). A second concurrent snapshot to the same peer fails immediately.
    */
   sendSnapshot(message: Message, source: OutgoingSnapshot): void;
 
-  /** The clock's monotonic time since when this peer is heard from without a break; undefined while it is not. */
+  /** The monotonic time since which the peer has been continuously active; undefined while it is inactive. */
   activeSince(id: bigint): number | undefined;
   roundTrip(id: bigint): RoundTrip | undefined;
   /** Why a connection to this peer is down, for the log; undefined if none is. */
   problemWith(id: bigint): string | undefined;
-  /** Where a member says that it is which this one has not heard of, and which has sent something. */
+  /** The URLs advertised by a member that is not a peer yet but has sent a request. */
   remoteUrls(id: bigint): readonly string[] | undefined;
 }
 
 /** A database file to send. */
 export interface OutgoingSnapshot {
-  /** It is no file of etcd's, but an image for members that open those of this form. */
+  /** True for an image of quorate's own database file; otherwise it is a bbolt file. */
   readonly isImage?: boolean | undefined;
   readonly sizeBytes: number;
-  /** Called at most once. Must yield sizeBytes bytes in all; each chunk is taken over. */
+  /** Called at most once. Must yield exactly `sizeBytes` bytes. The transport takes ownership of each chunk. */
   chunks(): AsyncIterable<Uint8Array>;
-  /** Called exactly once, when the chunks are not needed any more: whether the peer took the snapshot. */
+  /** Called exactly once, when the chunks are no longer needed. `ok`: the peer accepted the snapshot. */
   done(ok: boolean): void;
 }
 
 /** What probing a peer showed. */
 export interface RoundTrip {
-  /** Smoothed over some probes; undefined until one was answered. */
+  /** A moving average; undefined until a probe has succeeded. */
   readonly smoothedMs: number | undefined;
   readonly isHealthy: boolean;
   readonly probes: number;
@@ -81,44 +82,44 @@ export interface RoundTrip {
   readonly clockAheadMs: number;
 }
 
-/** What GET /version says. */
+/** The response to GET /version. */
 export interface PeerVersions extends MemberVersion {
   /** undefined as long as the cluster has not decided. */
   readonly cluster: string | undefined;
-  /** undefined where the member does not say (etcd up to 3.5), or does not know. */
+  /** undefined if the member does not report it (etcd up to 3.5) or does not know it. */
   readonly storage: string | undefined;
-  /** Of the images of databases that the member can open; undefined: it takes etcd's files only. */
+  /** The format of the database images that the member can open; undefined if it accepts only bbolt files. */
   readonly imageForm?: string | undefined;
 }
 
 /**
- * What the server does for its peers. Promises reject with an EtcdError where etcd has an answer for the case. A handler of
- * Raft's traffic must not throw: what it throws ends the process.
+ * The server's callbacks for peer traffic. Promises reject with an EtcdError where etcd defines one. The handlers for
+ * Raft traffic must not throw: an exception ends the process.
  */
 export interface PeerHandler {
   /** A message from another member, addressed to this one. */
   process(message: Message): void;
-  /** Whether this member's id was removed from the cluster: it is refused, and told so. */
+  /** Whether `id` was removed from the cluster. The transport refuses such a sender and reports the removal to it. */
   isRemoved(id: bigint): boolean;
   /** A message to `id` was lost, or its connection. */
   reportUnreachable(id: bigint): void;
-  /** A connection to `id` that stood has ended, and nobody listens at any of its addresses: its process has ended. */
+  /** An established connection to `id` ended and all its addresses refuse new ones, so its process has exited. */
   reportGone(id: bigint): void;
-  /** A member that is no peer here asked for a stream that is addressed to this member. remoteUrls() has its address. */
+  /** An unknown member requested a stream that is addressed to this member. remoteUrls() has its address. */
   reportUnknownPeer?(id: bigint): void;
   /** How sending a MsgSnap to `id` went. */
   reportSnapshot(id: bigint, ok: boolean): void;
   /**
-   * A snapshot from the leader: store the database, then hand the message to Raft. The iterator throws when the sender went
-   * away in between. Resolves when the sender may be told that it arrived. `isImage`: as OutgoingSnapshot has it.
+   * Stores a leader's snapshot and then passes the message to Raft. The iterator throws if the sender disconnects.
+   * Resolves when the transport may acknowledge the snapshot. For `isImage`, see OutgoingSnapshot.
    */
   receiveSnapshot(message: Message, database: AsyncIterable<Uint8Array>, isImage?: boolean): Promise<void>;
   /** A peer says that this member was removed from the cluster. May be called more than once. */
   removedFromCluster(): void;
 
-  /** For GET /members: what is applied here. */
+  /** For GET /members: the membership at the applied index. */
   members(): readonly Member[];
-  /** Goes with the members. */
+  /** Sent with the response to GET /members. */
   progress(): MemberProgress;
   versions(): PeerVersions;
   /** As leader; `authorization` is the caller's token. Returns all members. */
@@ -133,8 +134,8 @@ export interface PeerHandler {
 }
 
 /**
- * Requests to other members. Each goes to the first of `urls` that answers, in order. Rejects with the EtcdError that the
- * answer stands for, or with a PeerCallError when no URL gave an answer that could be understood.
+ * Requests to other members. Each call tries `urls` in order until one responds. It rejects with the EtcdError that the
+ * response encodes, or with a PeerCallError if no URL gave a valid response.
  */
 export interface PeerCalls {
   members(urls: readonly string[]): Promise<PeerMembers>;
@@ -157,28 +158,28 @@ export interface PeerCalls {
 export interface PeerMembers {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
-  /** Only members of this kind tell it, not etcd's. */
+  /** Reported by quorate members only. */
   readonly progress?: MemberProgress | undefined;
 }
 
 export interface MemberProgress {
-  /** Of the last entry in the log, applied or not. */
+  /** The term of the last durable entry, whether applied or not. */
   readonly logTerm: number;
-  /** Likewise; members of earlier releases do not tell. */
+  /** The index of that entry. Earlier releases do not report it. */
   readonly lastIndex?: number | undefined;
-  /** How new the list of members is. */
+  /** The index at which the member list is current. */
   readonly appliedIndex: number;
 }
 
-/** No member could be reached, or none gave an answer that could be understood. */
+/** No URL gave a valid response. */
 export class PeerCallError extends Error {
   override readonly name = 'PeerCallError';
 }
 
-/** How a member gets at its peers once it knows who it is. */
+/** Creates the peer transport and client once the member knows its identity. */
 export interface PeerNetwork {
   transport(self: PeerSelf): PeerTransport;
-  /** undefined: of a cluster that this member does not know yet. */
+  /** `clusterId` is undefined while this member does not know its cluster yet. */
   calls(clusterId: bigint | undefined): PeerCalls;
 }
 

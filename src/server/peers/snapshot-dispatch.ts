@@ -1,6 +1,6 @@
 /**
- * Makes the snapshots that Raft wants sent, and hands them to the transport. Members of this kind get the database's file as it is; those of
- * etcd, and those who keep theirs in another form, a copy in etcd's.
+ * Creates the snapshots that Raft requests, and passes them to the transport. A quorate member with the same database
+ * format gets an image of the database file. Any other member gets a copy in etcd's bbolt format.
  */
 import { EMPTY } from '../../base/bytes.ts';
 import type { Message, Snapshot, SnapshotMetadata } from '../../gen/raftpb.ts';
@@ -15,20 +15,20 @@ import type { DatabaseImage, DatabaseSnapshot, ImageSource, SnapshotSource } fro
 export interface SnapshotDispatchDeps {
   readonly snapshots: SnapshotSource;
   readonly images: ImageSource;
-  /** Position and members of what is applied now. */
+  /** The position and configuration at the applied index. */
   readonly metadata: () => SnapshotMetadata;
   readonly cluster: Cluster;
   readonly transport: PeerTransport;
   readonly calls: PeerCalls;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** For members that have taken a snapshot, and are behind again because that took its time. */
+  /** Catches up followers that fell behind again while they received a snapshot. */
   readonly feed: LogFeed;
   /** Called when the snapshot for this member could not be made, so that Raft tries again. */
   readonly failed: (id: bigint) => void;
 }
 
-interface Made {
+interface PreparedSnapshot {
   readonly snapshot: Snapshot;
   readonly database: DatabaseSnapshot | DatabaseImage;
   readonly isImage: boolean;
@@ -43,8 +43,8 @@ export class SnapshotDispatch {
   }
 
   /**
-   * Completes a MsgSnap and sends it. Not in this turn: what is applied and what the database holds belong together only
-   * when nothing is under way.
+   * Completes a MsgSnap and sends it. This is deferred to a later event-loop iteration, because the applied index and
+   * the database are consistent only while no apply is in progress.
    */
   send(message: Message): void {
     this.#deps.clock.soon(() => {
@@ -52,7 +52,7 @@ export class SnapshotDispatch {
     });
   }
 
-  /** Nobody reads the database any more when it returns. */
+  /** After this returns, no image reads the database. */
   stop(): void {
     this.#isStopped = true;
     this.#deps.images.stop();
@@ -66,9 +66,9 @@ export class SnapshotDispatch {
       if (this.#isStopped) return image?.database.close();
       const { snapshot, database, isImage } = image ?? (await this.#makeCopy(to));
       if (this.#isStopped) return database.close();
-      const done = (isTaken: boolean): void => {
+      const done = (isAccepted: boolean): void => {
         database.close();
-        feed.ended(to, isTaken);
+        feed.ended(to, isAccepted);
       };
       const { sizeBytes } = database;
       transport.sendSnapshot({ ...message, snapshot }, { isImage, sizeBytes, chunks: () => database.pieces(), done });
@@ -79,8 +79,8 @@ export class SnapshotDispatch {
     }
   }
 
-  /** undefined where the member would not take it, or the copy is the better way. */
-  async #makeImage(to: bigint): Promise<Made | undefined> {
+  /** Returns undefined if the member cannot open an image, or if a bbolt copy is preferable. */
+  async #makeImage(to: bigint): Promise<PreparedSnapshot | undefined> {
     const { images, cluster, calls, feed } = this.#deps;
     const urls = cluster.member(to)?.peerURLs ?? [];
     const versions = await calls.versions(urls).catch(() => undefined);
@@ -91,9 +91,9 @@ export class SnapshotDispatch {
     return { snapshot: { data: EMPTY, metadata: image.metadata }, database: image, isImage: true };
   }
 
-  async #makeCopy(to: bigint): Promise<Made> {
+  async #makeCopy(to: bigint): Promise<PreparedSnapshot> {
     const { snapshots, cluster, feed } = this.#deps;
-    // All three are of the moment before the pause.
+    // The metadata, the membership and the database are all captured before the first await, so they are consistent.
     const metadata = this.#deps.metadata();
     const data = encodeLegacyStore(cluster);
     feed.begin(to, metadata);

@@ -17,7 +17,7 @@ function joining(joined: PeerMembers, respond: (id: bigint) => Promise<PeerMembe
   const calls = { ...NO_PEERS.calls(undefined), members: ([url]: readonly string[]) => respond(BigInt(url ?? 0)) };
   const check = new DataLossCheck({ memberId: SELF, calls, clock, joined });
   const others = new Map(joined.members.filter(({ id }) => id !== SELF).map(({ id, peerURLs }) => [id, peerURLs]));
-  return () => check.look(others);
+  return () => check.poll(others);
 }
 
 test.each([
@@ -43,10 +43,10 @@ test('a member of another cluster at the same URL confirms nothing', async () =>
 test('a peer that always takes 1.5 s is heard in the end', async () => {
   const clock = new ManualClock();
   const list = listOf([1n]);
-  const look = joining(list, () => new Promise((resolve) => void clock.after(1500, () => resolve(list))), clock);
+  const poll = joining(list, () => new Promise((resolve) => void clock.after(1500, () => resolve(list))), clock);
   const findings = [];
   for (const waitMs of [500, 1000, 1500]) {
-    const finding = look();
+    const finding = poll();
     clock.advance(waitMs);
     findings.push(await finding);
   }
