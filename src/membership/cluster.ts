@@ -1,4 +1,4 @@
-/** Who belongs to the cluster, as the applied log says. */
+/** The cluster's membership and version at the applied index. */
 import { assert } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import { utf8Encode } from '../base/utf8.ts';
@@ -6,14 +6,14 @@ import { decodeMember, encodeMember, type Member } from './member.ts';
 import { decodeText } from './text.ts';
 import { NO_DOWNGRADE, type Downgrade } from './versions.ts';
 
-/** Where the cluster keeps itself: rows of the backend's tables of the same names. */
+/** The backend tables in which the membership is stored. */
 export interface ClusterTables {
   put(table: 'members' | 'membersRemoved' | 'cluster', key: Uint8Array, value: Uint8Array): void;
   delete(table: 'members', key: Uint8Array): void;
   rows(table: 'members' | 'membersRemoved' | 'cluster'): Iterable<{ key: Uint8Array; value: Uint8Array }>;
 }
 
-/** What a conf change asks for. Of a member to remove or to promote only the id counts. */
+/** The change that a ConfChange requests. For `remove` and `promote`, only `member.id` is used. */
 export interface MemberChange {
   readonly kind: 'add' | 'remove' | 'update' | 'promote';
   readonly member: Member;
@@ -42,7 +42,7 @@ export class Cluster {
     this.reload();
   }
 
-  /** Reads what the tables hold. */
+  /** Replaces the in-memory state with the contents of the tables. */
   reload(): void {
     const tables = this.#tables;
     this.#members.clear();
@@ -97,7 +97,7 @@ export class Cluster {
     return this.members().filter(({ isLearner }) => !isLearner);
   }
 
-  /** Whether a change of the members that came through the log can be carried out; throws what its proposer is told. */
+  /** Validates a committed membership change. Throws the error to return to its proposer. */
   checkChange(change: MemberChange, learnersMax: number): void {
     const { kind, member } = change;
     if (this.#removed.has(member.id)) throw etcdError('MemberNotFound');
@@ -139,7 +139,7 @@ export class Cluster {
     this.#change(id, { peerURLs });
   }
 
-  /** What a member says of itself once it runs: from then on it counts as started. */
+  /** Records the name and client URLs that a running member publishes. It then counts as started. */
   updateAttributes(id: bigint, name: string, clientURLs: readonly string[]): void {
     if (this.#removed.has(id)) return;
     this.#change(id, { name, clientURLs });

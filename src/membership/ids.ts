@@ -14,7 +14,7 @@ export function memberId(sha1: Sha1, peerURLs: readonly string[], token: string,
   return firstUint64(sha1(utf8Encode([...peerURLs].sort().join('') + token + time)));
 }
 
-/** The id of a cluster: likewise over the 8-byte ids of its first members, ascending. */
+/** The ID of a cluster: the first 8 bytes of the SHA-1 of its initial members' 8-byte IDs, in ascending order. */
 export function clusterId(sha1: Sha1, memberIds: readonly bigint[]): bigint {
   const sorted = [...memberIds].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
   return firstUint64(sha1(concatBytes(...sorted.map(uint64Bytes))));

@@ -37,7 +37,7 @@ export function decodeMember(bytes: Uint8Array): MemberContext {
   const parsed: unknown = JSON.parse(text);
   assert(typeof parsed === 'object' && parsed !== null, 'member JSON is not an object', { text });
   const fields = parsed as Record<string, unknown>;
-  // JSON.parse would round an id beyond 2^53; the id of a member is the first field and stands nowhere else as a number.
+  // JSON.parse would round an ID beyond 2^53, so it is read from the text. It is the only numeric "id" field.
   const id = /"id"\s*:\s*(\d+)/.exec(text)?.[1];
   return {
     id: BigInt(id ?? 0),
@@ -57,7 +57,7 @@ function goStrings(values: readonly string[]): string {
   return `[${values.map(goString).join(',')}]`;
 }
 
-/** Go's encoder escapes what HTML gives a meaning to. */
+/** Escapes HTML-sensitive characters, as Go's JSON encoder does. */
 function goString(value: string): string {
   return JSON.stringify(value).replace(
     /[<>&\u2028\u2029]/g,

@@ -1,7 +1,7 @@
 /** The peer URLs that a membership change may name. */
 import { etcdError } from '../base/etcd-error.ts';
 
-/** scheme://host:port and nothing behind it; unix sockets name a path in its place. */
+/** scheme://host:port without a path, or a unix socket's scheme://path. */
 const PEER_URL = /^(?:https?:\/\/(?:\[[0-9a-fA-F:.%]+\]|[^\s/:?#@[\]]+):\d{1,5}|unixs?:\/\/[^\s?#]+)$/;
 
 /** Sorted, as they are stored. Throws MemberBadURLs. */

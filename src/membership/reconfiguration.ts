@@ -1,12 +1,12 @@
 /**
- * What --strict-reconfig-check refuses: changes after which the members that run could not decide any more (etcd-behaviour
- * §2.9). A member counts as started once it has a name, and as active while this member hears from it.
+ * --strict-reconfig-check: refuses membership changes after which the running members would lack a quorum
+ * (etcd-behaviour §2.9). A member counts as started once it has a name, and as active while this member hears from it.
  */
 import { etcdError } from '../base/etcd-error.ts';
 import type { Cluster } from './cluster.ts';
 import type { Member } from './member.ts';
 
-/** Voters that have been heard from for long enough; the asking member always counts. */
+/** Whether a voter has been connected for long enough. The local member always counts as active. */
 export type IsActive = (id: bigint) => boolean;
 
 function quorum(voters: number): number {
@@ -24,12 +24,12 @@ export function checkAddition(cluster: Cluster, isLearner: boolean, isActive: Is
   const isSole = running === 1 && voters.length === 1;
   if (isSole) return;
   if (!isLearner && running < quorum(voters.length + 1)) throw etcdError('MemberNotEnoughStarted');
-  // The newcomer is not there yet, and may never come.
+  // The new member does not count: it is not running yet, and may never start.
   const active = voters.filter(({ id }) => isActive(id)).length;
   if (active < quorum(voters.length + 1)) throw etcdError('Unhealthy');
 }
 
-/** `isConnected`: heard from at all. Throws MemberNotEnoughStarted or Unhealthy. */
+/** `isConnected`: the member is connected, however briefly. Throws MemberNotEnoughStarted or Unhealthy. */
 export function checkRemoval(
   cluster: Cluster,
   id: bigint,
@@ -39,7 +39,7 @@ export function checkRemoval(
   const voters = cluster.voters();
   const rest = voters.filter((member) => member.id !== id);
   if (started(rest) < quorum(rest.length)) throw etcdError('MemberNotEnoughStarted');
-  // A member that is down does not take part in the quorum of those that run.
+  // Removing a member that is down cannot cost the quorum.
   if (!isConnected(id)) return;
   const active = voters.filter((member) => isActive(member.id)).length;
   if (active - 1 < quorum(voters.length - 1)) throw etcdError('Unhealthy');

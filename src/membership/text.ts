@@ -1,7 +1,7 @@
 import { must } from '../base/assert.ts';
 import { utf8Decode } from '../base/utf8.ts';
 
-/** Text that this cluster wrote itself: it is UTF-8, or the database is damaged. */
+/** Decodes text that the cluster stored itself. Invalid UTF-8 means that the database is corrupt. */
 export function decodeText(bytes: Uint8Array): string {
   return must(utf8Decode(bytes), 'text in the database is not UTF-8');
 }

@@ -1,13 +1,13 @@
-/** The version of the cluster, which follows those of its members, and what depends on it (etcd-behaviour §9.5). */
+/** The cluster version, which follows the members' versions, and the rules that depend on it (etcd-behaviour §9.5). */
 
-/** What a cluster has as long as not all members have answered. */
+/** The cluster version until all members have reported theirs. */
 export const INITIAL_CLUSTER_VERSION = '3.0.0';
-/** The first schema that says in the database which one it is. */
+/** The first version that records its storage version in the database. */
 const SCHEMA_WITH_VERSION = '3.6.0';
-/** No cluster can be told to go below this version: members of etcd 3.5 would end themselves. */
+/** The lowest downgrade target. etcd 3.5 members would exit at a lower cluster version. */
 const LOWEST_TARGET = '3.5.0';
 
-/** The wish to go back to an earlier minor version. */
+/** A requested downgrade to an earlier minor version. */
 export interface Downgrade {
   readonly isEnabled: boolean;
   /** `X.Y.0`; empty unless enabled. */
@@ -16,43 +16,42 @@ export interface Downgrade {
 
 export const NO_DOWNGRADE: Downgrade = { isEnabled: false, targetVersion: '' };
 
-/** Major and minor version as one number; 0 for what is no version, so that nothing is built on it. */
+/** The major and minor version as one comparable number; 0 for an invalid version, which enables no feature. */
 export function minorOf(version: string): number {
   const [, major, minor] = /^(\d{1,4})\.(\d{1,4})\./.exec(version) ?? [];
   return Number(major ?? 0) * 10_000 + Number(minor ?? 0);
 }
 
-/** `X.Y.0` of a release, also one before it (`3.7.0-rc.1`); undefined for what is no version. */
+/** `X.Y.0` of a release or pre-release (`3.7.0-rc.1`); undefined for an invalid version. */
 export function minorRelease(version: string): string | undefined {
   const minor = minorOf(version);
   return minor === 0 ? undefined : `${Math.floor(minor / 10_000)}.${minor % 10_000}.0`;
 }
 
-/** `X.Y.0` of `X.Y` or `X.Y.Z`; undefined for what is no version. */
+/** `X.Y.0` of `X.Y` or `X.Y.Z`; undefined for an invalid version. */
 export function parseTarget(text: string): string | undefined {
   const [, major, minor] = /^(\d{1,4})\.(\d{1,4})(?:\.\d{1,9})?$/.exec(text) ?? [];
   return major === undefined ? undefined : `${Number(major)}.${Number(minor)}.0`;
 }
 
-/** As etcd writes it where there is no patch version: `X.Y`. */
+/** Formats a version as `X.Y`, as etcd does when it omits the patch version. */
 export function shortVersion(version: string): string {
   return version.split('.').slice(0, 2).join('.');
 }
 
-/** One can go back by one minor version. */
+/** Whether `target` is exactly one minor version below `version`, the only downgrade allowed. */
 export function isDowngradeFrom(version: string, target: string): boolean {
   return minorOf(target) > 0 && minorOf(version) === minorOf(target) + 1;
 }
 
-/** Whether a downgrade to this version can be wanted at all. */
 export function isSupportedTarget(target: string): boolean {
   return minorOf(target) >= minorOf(LOWEST_TARGET);
 }
 
 /**
- * The version that a member tells the others. An etcd is downgraded by another binary in its place; this server can serve a cluster
- * of any supported version, so while a downgrade is wanted it stands for the version that the cluster has. Members of etcd find that
- * way that everybody is where they have to be, and end the downgrade.
+ * The version that this member advertises. etcd is downgraded by replacing its binary, but quorate can serve any
+ * supported cluster version. During a downgrade it therefore advertises the cluster version. etcd members then see that
+ * all members have reached the target, and end the downgrade.
  */
 export function standsFor(serverVersion: string, clusterVersion: string | undefined, { isEnabled }: Downgrade): string {
   return isEnabled && clusterVersion !== undefined && minorOf(clusterVersion) < minorOf(serverVersion)
@@ -60,27 +59,27 @@ export function standsFor(serverVersion: string, clusterVersion: string | undefi
     : serverVersion;
 }
 
-/** What a member says of its own version. */
+/** The version that a member reports. */
 export interface MemberVersion {
   readonly server: string;
-  /** The newest version that it could stand for; undefined where it can only be what it says. */
+  /** The highest version that the member supports; undefined if it supports only `server`. */
   readonly newest?: string | undefined;
 }
 
-/** Whether all members have the version that the cluster was to go back to. Of members that do not answer nothing is known. */
+/** Whether all members report the downgrade's target version. False if any member did not respond. */
 export function isReached(target: string, members: readonly (MemberVersion | undefined)[]): boolean {
   return members.every((member) => member !== undefined && minorRelease(member.server) === target);
 }
 
-/** Whether the cluster would rise again at once if nobody wanted it to stay below. */
+/** Whether the cluster version would rise above `target` again as soon as the downgrade ended. */
 export function wouldRise(target: string, members: readonly (MemberVersion | undefined)[]): boolean {
   return members.every((member) => minorOf(member?.newest ?? member?.server ?? '') > minorOf(target));
 }
 
 /**
- * What the leader should make the version of the cluster; undefined where it is to stay. `lowest`: of the members' versions,
- * undefined unless all of them are known. Up with the members; down at once when a downgrade is wanted, so that members of the
- * target's version find a cluster that they can be part of.
+ * The cluster version that the leader should propose; undefined for no change. `lowest` is the lowest member version,
+ * or undefined unless all are known. The version rises with the members. It drops as soon as a downgrade is enabled, so
+ * that members of the target version can join.
  */
 export function nextClusterVersion(
   current: string | undefined,
@@ -98,12 +97,12 @@ export function nextClusterVersion(
   return minorOf(members) > minorOf(current) ? members : undefined;
 }
 
-/** Up to 3.5 a member forgets what is left of its leases when it starts, unless it is told otherwise. */
+/** Whether lease checkpoints are persisted by default. Up to 3.5, a restart resets a lease's remaining TTL. */
 export function persistsCheckpoints(clusterVersion: string | undefined): boolean {
   return clusterVersion !== undefined && minorOf(clusterVersion) >= minorOf(SCHEMA_WITH_VERSION);
 }
 
-/** Why a member must not take part in a cluster; undefined where it may. */
+/** The error message if this server is older than the cluster version; otherwise undefined. */
 export function tooOldFor(clusterVersion: string | undefined, serverVersion: string): string | undefined {
   if (clusterVersion === undefined || minorOf(serverVersion) >= minorOf(clusterVersion)) return undefined;
   const versions = `${serverVersion} < ${shortVersion(clusterVersion)}`;
@@ -111,9 +110,9 @@ export function tooOldFor(clusterVersion: string | undefined, serverVersion: str
 }
 
 /**
- * Whether a member may join: some other one must say of its cluster what this one can deal with, and none the contrary. Versions
- * of those that did not answer, or do not know, are undefined. A downgrade that is wanted does not matter, as it does for an etcd:
- * this server goes along with it.
+ * Whether this member may join: at least one peer reports a cluster version, and this server supports every reported
+ * one. Peers that reported none are undefined. Unlike etcd, quorate ignores a downgrade in progress, because it adapts
+ * to the cluster version.
  */
 export function canJoin(clusterVersions: readonly (string | undefined)[], serverVersion: string): boolean {
   const lowest = minorOf(INITIAL_CLUSTER_VERSION);
@@ -122,12 +121,12 @@ export function canJoin(clusterVersions: readonly (string | undefined)[], server
   return known.length > 0 && known.every((version) => version >= lowest && version <= highest);
 }
 
-/** The version of the database's schema, which follows the cluster's; undefined as long as that is not decided. */
+/** The storage version, which follows the cluster version; undefined until that is decided. */
 export function storageVersionOf(clusterVersion: string | undefined): string | undefined {
   return clusterVersion === INITIAL_CLUSTER_VERSION ? undefined : clusterVersion;
 }
 
-/** What the database says of its schema: nothing up to 3.5. */
+/** The storage version to record in the database; undefined up to 3.5, which records none. */
 export function storedStorageVersion(clusterVersion: string | undefined): string | undefined {
   const version = storageVersionOf(clusterVersion);
   return version === undefined || minorOf(version) < minorOf(SCHEMA_WITH_VERSION) ? undefined : version;
