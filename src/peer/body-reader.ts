@@ -1,11 +1,11 @@
-/** Reads the body of a request piece by piece, with a limit on how long the sender may keep silent. */
+/** Reads a request body incrementally, with an idle timeout. */
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../ports/clock.ts';
 import { ChunkBuffer } from './codec/chunk-buffer.ts';
 
 const never = (): boolean => false;
 
-/** The body ended before what it announced. */
+/** The body ended before its announced length. */
 export class BodyEndedError extends Error {
   override readonly name = 'BodyEndedError';
 
@@ -28,7 +28,7 @@ export class BodyReader {
     this.#chunks = (request as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]();
   }
 
-  /** Eight bytes, big endian. Throws BodyEndedError, or what broke the connection. */
+  /** Eight bytes, big endian. Throws BodyEndedError or the connection's error. */
   async uint64(): Promise<number> {
     for (;;) {
       const value = this.#buffer.uint64();
@@ -45,24 +45,24 @@ export class BodyReader {
     }
   }
 
-  /** All that is left, as it comes. Throws if the sender goes away before the end. */
+  /** Streams the rest of the body. Throws if the sender disconnects before the end. */
   async *rest(): AsyncGenerator<Uint8Array> {
     yield* this.#buffer.drain();
-    const silence = new Silence(this.#clock, this.#stallMs, () => this.#stalled());
+    const idleTimeout = new IdleTimeout(this.#clock, this.#stallMs, () => this.#stalled());
     try {
       for (;;) {
-        silence.begin();
+        idleTimeout.begin();
         const { done, value } = await this.#chunks.next();
-        silence.end();
+        idleTimeout.end();
         if (done === true) return;
         yield value;
       }
     } finally {
-      silence.stop();
+      idleTimeout.stop();
     }
   }
 
-  /** The whole body; undefined if it is longer than `bytesMax`, or `isTooMuch` says so of its bytes so far. */
+  /** The complete body; undefined if it exceeds `bytesMax`, or if `isTooMuch` rejects the size read so far. */
   async all(bytesMax: number, isTooMuch: (bytes: number) => boolean = never): Promise<Uint8Array | undefined> {
     for (let chunk = await this.#next(); chunk !== undefined; chunk = await this.#next()) {
       this.#buffer.push(chunk);
@@ -92,12 +92,12 @@ export class BodyReader {
   }
 }
 
-/** Notices when a wait takes too long. A timer of its own for each of a hundred thousand waits would cost more than what is waited for. */
-class Silence {
+/** An idle timeout that shares one timer among many waits. A timer per chunk would cost more than reading the chunk. */
+class IdleTimeout {
   readonly #clock: Clock;
   readonly #ms: number;
   readonly #tooLong: () => void;
-  /** undefined: nobody waits. */
+  /** The start of the current wait; undefined between waits. */
   #sinceMs: number | undefined;
   #cancel: () => void;
 
@@ -105,7 +105,7 @@ class Silence {
     this.#clock = clock;
     this.#ms = ms;
     this.#tooLong = tooLong;
-    this.#cancel = clock.after(ms, () => this.#look());
+    this.#cancel = clock.after(ms, () => this.#check());
   }
 
   begin(): void {
@@ -120,10 +120,10 @@ class Silence {
     this.#cancel();
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = this.#clock.monotonicMs();
     const leftMs = this.#ms - (nowMs - (this.#sinceMs ?? nowMs));
     if (leftMs <= 0) this.#tooLong();
-    else this.#cancel = this.#clock.after(leftMs, () => this.#look());
+    else this.#cancel = this.#clock.after(leftMs, () => this.#check());
   }
 }

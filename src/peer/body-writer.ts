@@ -1,17 +1,18 @@
 import type { ServerResponse } from 'node:http';
 
-/** Up to this size, a copy costs less than a write in several pieces. */
+/** Up to this size, one copy is cheaper than several writes. */
 const FRAMED_BYTES_MAX = 4000;
 const CR = 0x0d;
 const LF = 0x0a;
 
 /**
- * Writes the next part of a response whose headers are sent. A short part is framed here and leaves at once. Node would hand it to the socket
- * in four pieces, and only on the next tick, so a follower would wait for its entries while the leader applies earlier ones.
+ * Writes the next part of a response whose headers are sent. A short part is framed here and written at once. Node
+ * would split it into four socket writes and defer them to the next tick, so a follower would wait for its entries
+ * while the leader applies earlier ones.
  */
 export function writeBodyPart(response: ServerResponse, bytes: Uint8Array, done: (error?: Error | null) => void): void {
   const { socket } = response;
-  // While the response is corked it holds earlier parts, which this one must not pass.
+  // A corked response buffers earlier parts, which this one must not overtake.
   const isDirect = response.chunkedEncoding && !response.writableCorked && socket?.writable === true;
   if (isDirect && bytes.length > 0 && bytes.length <= FRAMED_BYTES_MAX) socket.write(chunkOf(bytes), done);
   else response.write(bytes, done);

@@ -14,7 +14,7 @@ export interface DialerOptions {
   readonly timing: PeerTiming;
   readonly tls?: PeerTls | undefined;
   readonly names?: NameLookup | undefined;
-  /** The address of this machine that connections come from. By default the system chooses. */
+  /** The source address of outgoing connections. By default the system chooses. */
   readonly localAddress?: string | undefined;
 }
 
@@ -22,9 +22,9 @@ export interface RequestOptions {
   readonly method: 'GET' | 'POST';
   readonly path: string;
   readonly headers: OutgoingHttpHeaders;
-  /** Connections to use again; without, the request gets one of its own. */
+  /** The connection pool. Without one, the request opens its own connection. */
   readonly connections?: Connections | undefined;
-  /** Does no harm when it arrives twice: it is sent again if a kept connection turns out to be closed. */
+  /** The request is idempotent, so it is retried if a pooled connection turns out to be closed. */
   readonly isRepeatable?: boolean;
 }
 
@@ -36,7 +36,7 @@ export class Connections {
   constructor(max: number) {
     const options = { keepAlive: true, maxSockets: max, maxFreeSockets: max };
     this.http = new http.Agent(options);
-    // A resumed session would go on with certificates that may have been replaced.
+    // A resumed TLS session would keep using certificates that may have been replaced.
     this.https = new https.Agent({ ...options, maxCachedSessions: 0 });
   }
 
@@ -52,12 +52,12 @@ export interface PeerResponse {
   readonly body: Buffer;
 }
 
-/** A connection that was kept open had been closed by the peer: the request may or may not have reached it. */
+/** The peer had closed a pooled connection. The request may or may not have reached it. */
 class StaleConnectionError extends Error {
   override readonly name = 'StaleConnectionError';
 }
 
-/** The longest answer that is read as a whole: a list of members, a hash, an error text. */
+/** Limit on a buffered response, such as a member list, a hash or an error text. */
 const RESPONSE_BYTES_MAX = 4 << 20;
 
 export class Dialer {
@@ -65,7 +65,7 @@ export class Dialer {
   readonly #timing: PeerTiming;
   readonly #tls: PeerTls | undefined;
   readonly #names: NameLookup;
-  /** With its family, lest a name be looked up to an address that cannot be reached from it. */
+  /** The source address and its family, so that names resolve only to addresses that are reachable from it. */
   readonly #origin: { readonly localAddress?: string; readonly family?: number };
 
   constructor(options: DialerOptions) {
@@ -77,7 +77,7 @@ export class Dialer {
     this.#origin = localAddress === undefined ? {} : { localAddress, family: isIP(localAddress) };
   }
 
-  /** A request whose connection is given up if it does not stand in time. The caller handles 'error' and ends it. */
+  /** Opens a request with a connect timeout. The caller must handle 'error' and end the request. */
   request(address: PeerAddress, options: RequestOptions): ClientRequest {
     const { method, path, headers, connections } = options;
     const common = { ...target(address, this.#origin), method, path, headers, lookup: this.#names.lookup };
@@ -99,8 +99,8 @@ export class Dialer {
   }
 
   /**
-   * Sends `body` and reads the whole answer. Rejects if the connection fails, the answer takes longer than `responseMs` to
-   * come and end, or `signal` ends it.
+   * Sends `body` and reads the complete response. Rejects if the connection fails, if the exchange takes longer than
+   * the dial timeout plus `responseMs`, or if `signal` is aborted.
    */
   async exchange(
     address: PeerAddress,
@@ -137,14 +137,14 @@ export class Dialer {
         cancel();
         signal?.removeEventListener('abort', abort);
       };
-      let isAnswered = false;
+      let hasResponse = false;
       request.on('error', (error) => {
-        const isStale = request.reusedSocket && !isAnswered && 'code' in error && error.code === 'ECONNRESET';
+        const isStale = request.reusedSocket && !hasResponse && 'code' in error && error.code === 'ECONNRESET';
         reject(isStale ? new StaleConnectionError('the peer had closed the connection', { cause: error }) : error);
       });
       request.on('close', release);
       request.on('response', (response) => {
-        isAnswered = true;
+        hasResponse = true;
         readResponse(response).then(resolve, (error: unknown) => {
           request.destroy();
           reject(asError(error));
@@ -155,7 +155,7 @@ export class Dialer {
   }
 }
 
-/** Rejects if the answer is cut off or too long. */
+/** Rejects if the response is truncated or too long. */
 export async function readResponse(response: IncomingMessage): Promise<PeerResponse> {
   const chunks: Buffer[] = [];
   let length = 0;

@@ -1,4 +1,4 @@
-/** Texts by which members tell each other what went wrong (etcd-behaviour §5.4). */
+/** The error texts of the peer protocol, which members match on (etcd-behaviour §5.4). */
 
 export const MEMBER_NOT_FOUND = 'membership: ID not found';
 export const NOT_A_LEARNER = 'membership: can only promote a learner member';

@@ -1,36 +1,36 @@
-/** The headers by which members know each other, and whether they may talk (etcd-behaviour §9.1). */
+/** The headers that identify a member, and the version and cluster checks on them (etcd-behaviour §9.1). */
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import type { MemberProgress } from '../server/peers/peer-transport.ts';
 
 /** The oldest cluster this protocol works in. */
 export const MIN_CLUSTER_VERSION = '3.0.0';
-/** What a member is that does not say. */
+/** The version assumed if the header is missing. */
 const UNSTATED_VERSION = '2.0.0';
 
-/** Answers that both sides know by their text. */
+/** Error texts that etcd members match on. */
 export const INCOMPATIBLE_VERSION = 'incompatible version';
 export const CLUSTER_ID_MISMATCH = 'cluster ID mismatch';
 
-/** With the answer to GET /members: how far who answers has come. etcd's members do not send it. */
+/** Sent with the response to GET /members: the last log term and the applied index. etcd members do not send it. */
 const PROGRESS_HEADER = 'x-quorate-progress';
-/** Likewise: the index of the last entry in its log. Members of earlier releases take nothing more in the other header. */
+/** The last log index. It has its own header, because earlier releases accept no further field in PROGRESS_HEADER. */
 const LAST_INDEX_HEADER = 'x-quorate-last-index';
 
 /**
- * Whether the sender has shown a certificate that makes it a member. LMDB trusts what is in its file, so that an image of a database is taken
- * from nobody else.
+ * Whether the sender presented a trusted peer certificate. LMDB does not validate its file, so database images are
+ * accepted only from such senders.
  */
 export function isMember({ socket }: IncomingMessage): boolean {
   return 'authorized' in socket && socket.authorized === true;
 }
 
-/** Who this member is. */
+/** This member's identity in the peer protocol. */
 export interface PeerIdentity {
   readonly id: bigint;
   readonly clusterId: bigint;
-  /** This server's, like 3.7.4: the release of etcd whose protocol it speaks. */
+  /** The etcd release whose protocol this server speaks, such as 3.7.4. */
   readonly serverVersion: string;
-  /** This member's own URLs: a peer that does not know it yet can answer there. */
+  /** This member's peer URLs, so that a member that does not know it yet can respond. */
   urls: readonly string[];
 }
 
@@ -55,7 +55,7 @@ export function requestHeaders(self: PeerIdentity): OutgoingHttpHeaders {
   };
 }
 
-/** Why a request from another member cannot be answered; undefined if it can. */
+/** The reason to refuse a peer's request; undefined if its version and cluster ID are acceptable. */
 export function refusal(self: PeerIdentity, headers: IncomingHttpHeaders): string | undefined {
   const theirs = versionOf(headers['x-server-version']);
   const theirMinimum = versionOf(headers['x-min-cluster-version']);
@@ -86,7 +86,7 @@ export function headerText(value: string | string[] | undefined): string | undef
   return Array.isArray(value) ? value[0] : value;
 }
 
-/** Major and minor version as one number; NaN, which compares with nothing, for what is no version. */
+/** The major and minor version as one number. NaN for an invalid version, so that every comparison fails. */
 function versionOf(header: string | string[] | undefined): number {
   const [, major, minor] = /^(\d{1,4})\.(\d{1,4})\.\d+/.exec(headerText(header) || UNSTATED_VERSION) ?? [];
   return Number(major) * 10_000 + Number(minor);

@@ -34,29 +34,29 @@ import { DEFAULT_TIMING } from './timing.ts';
 
 export interface PeerCallsOptions {
   readonly clock: Clock;
-  /** undefined while this member does not know its cluster: members then answer as they would to anybody. */
+  /** undefined while this member does not know its cluster. Peers then skip the cluster ID check. */
   readonly clusterId?: bigint | undefined;
   readonly tls?: PeerTls | undefined;
   readonly names?: NameLookup | undefined;
   readonly localAddress?: string | undefined;
   readonly dialMs?: number | undefined;
-  /** For an answer that needs no more than a look. */
+  /** Timeout for requests that are served from memory. */
   readonly responseMs?: number | undefined;
-  /** For a hash over the whole store, or a change that has to be committed. */
+  /** Timeout for hashing the entire store, or for a change that must be committed. */
   readonly longResponseMs?: number | undefined;
 }
 
 const CONNECTIONS_PER_MEMBER_MAX = 8;
 
-/** What a call asks of one member. */
+/** One request, and how to parse its response. */
 interface Call<T> {
   readonly method: 'GET' | 'POST';
   readonly path: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: Uint8Array;
   readonly responseMs?: number;
-  /** Makes sense of an answer. An EtcdError it throws is the outcome; after another error the next URL is tried. */
-  readonly read: (answer: PeerResponse) => T;
+  /** Parses a response. An EtcdError that it throws ends the call; after any other error the next URL is tried. */
+  readonly read: (response: PeerResponse) => T;
 }
 
 export class HttpPeerCalls implements PeerCalls {
@@ -78,11 +78,11 @@ export class HttpPeerCalls implements PeerCalls {
     return this.#call(urls, {
       method: 'GET',
       path: '/members',
-      read: (answer) => {
-        const clusterId = parseHexId(headerText(answer.headers['x-etcd-cluster-id']) ?? '');
+      read: (response) => {
+        const clusterId = parseHexId(headerText(response.headers['x-etcd-cluster-id']) ?? '');
         if (clusterId === undefined) throw new Error('the answer names no cluster');
-        const progress = parseProgress(answer.headers);
-        return { clusterId, members: parseMembers(bodyOf(answer)), progress };
+        const progress = parseProgress(response.headers);
+        return { clusterId, members: parseMembers(bodyOf(response)), progress };
       },
     });
   }
@@ -97,17 +97,17 @@ export class HttpPeerCalls implements PeerCalls {
       method: 'GET',
       path: `/raft/stream/message/${hexId(id)}`,
       headers: { ...requestHeaders(sender), 'X-Raft-To': hexId(0n) },
-      read: (answer) => {
-        const text = textOf(answer);
-        if (answer.status === 410 || text === TO_MISMATCH) return true;
+      read: (response) => {
+        const text = textOf(response);
+        if (response.status === 410 || text === TO_MISMATCH) return true;
         if (text === SENDER_NOT_FOUND) return false;
-        throw new Error(`it answered ${answer.status} ${text}`);
+        throw new Error(`it answered ${response.status} ${text}`);
       },
     });
   }
 
   versions(urls: readonly string[]): Promise<PeerVersions> {
-    return this.#call(urls, { method: 'GET', path: '/version', read: (answer) => parseVersions(bodyOf(answer)) });
+    return this.#call(urls, { method: 'GET', path: '/version', read: (response) => parseVersions(bodyOf(response)) });
   }
 
   hashKv(urls: readonly string[], revision: number): Promise<HashKVResponse> {
@@ -118,14 +118,14 @@ export class HttpPeerCalls implements PeerCalls {
       headers: clusterId === undefined ? {} : { 'X-Etcd-Cluster-ID': hexId(clusterId) },
       body: utf8Encode(`{"revision":${revision}}`),
       responseMs: this.#longResponseMs,
-      read: (answer) => {
-        const text = textOf(answer);
+      read: (response) => {
+        const text = textOf(response);
         for (const name of ['FutureRev', 'Compacted', 'ClusterIDMismatch'] as const) {
           const error = etcdError(name);
-          // Members leave out the prefix that clients know.
-          if (answer.status !== 200 && error.message.endsWith(text) && text !== '') throw error;
+          // Peers omit the "etcdserver: " prefix.
+          if (response.status !== 200 && error.message.endsWith(text) && text !== '') throw error;
         }
-        return parseHashKv(bodyOf(answer));
+        return parseHashKv(bodyOf(response));
       },
     });
   }
@@ -136,13 +136,13 @@ export class HttpPeerCalls implements PeerCalls {
       path: `/members/promote/${id}`,
       headers: authorization === undefined ? {} : { Authorization: authorization },
       responseMs: this.#longResponseMs,
-      read: (answer) => {
-        const text = textOf(answer);
-        if (answer.status === 404 && text.includes(MEMBER_NOT_FOUND)) throw etcdError('MemberNotFound');
-        if (answer.status === 408) throw etcdError('Timeout');
-        if (answer.status === 412 && text.includes(LEARNER_NOT_READY)) throw etcdError('LearnerNotReady');
-        if (answer.status === 412 && text.includes(NOT_A_LEARNER)) throw etcdError('MemberNotLearner');
-        return parseMembers(bodyOf(answer));
+      read: (response) => {
+        const text = textOf(response);
+        if (response.status === 404 && text.includes(MEMBER_NOT_FOUND)) throw etcdError('MemberNotFound');
+        if (response.status === 408) throw etcdError('Timeout');
+        if (response.status === 412 && text.includes(LEARNER_NOT_READY)) throw etcdError('LearnerNotReady');
+        if (response.status === 412 && text.includes(NOT_A_LEARNER)) throw etcdError('MemberNotLearner');
+        return parseMembers(bodyOf(response));
       },
     });
   }
@@ -153,11 +153,11 @@ export class HttpPeerCalls implements PeerCalls {
       path: '/leases',
       headers: { 'Content-Type': 'application/protobuf' },
       body: encodeLeaseKeepAliveRequest({ ID: id }),
-      read: (answer) => {
-        checkLease(answer);
-        const response = decodeLeaseKeepAliveResponse(okBody(answer));
-        if (response.ID !== id) throw new Error('the answer is about another lease');
-        return response.TTL;
+      read: (response) => {
+        checkLease(response);
+        const renewed = decodeLeaseKeepAliveResponse(okBody(response));
+        if (renewed.ID !== id) throw new Error('the answer is about another lease');
+        return renewed.TTL;
       },
     });
   }
@@ -168,9 +168,9 @@ export class HttpPeerCalls implements PeerCalls {
       path: '/leases/internal',
       headers: { 'Content-Type': 'application/protobuf' },
       body: encodeLeaseInternalRequest({ leaseTimeToLiveRequest: request }),
-      read: (answer) => {
-        checkLease(answer);
-        const { leaseTimeToLiveResponse } = decodeLeaseInternalResponse(okBody(answer));
+      read: (response) => {
+        checkLease(response);
+        const { leaseTimeToLiveResponse } = decodeLeaseInternalResponse(okBody(response));
         if (leaseTimeToLiveResponse?.ID !== request.ID) throw new Error('the answer is about another lease');
         return leaseTimeToLiveResponse;
       },
@@ -181,8 +181,8 @@ export class HttpPeerCalls implements PeerCalls {
     return this.#call(urls, {
       method: 'GET',
       path: '/downgrade/enabled',
-      read: (answer) => {
-        const text = bodyOf(answer).trim();
+      read: (response) => {
+        const text = bodyOf(response).trim();
         if (text !== 'true' && text !== 'false') throw new Error(`the answer is neither true nor false: ${text}`);
         return text === 'true';
       },
@@ -211,7 +211,7 @@ export class HttpPeerCalls implements PeerCalls {
     throw new PeerCallError(`no member answered ${call.method} ${call.path}: ${failures.join('; ')}`);
   }
 
-  /** None of the calls does harm when it is made twice. */
+  /** All calls are safe to repeat. */
   #exchange<T>(address: PeerAddress, call: Call<T>): Promise<PeerResponse> {
     const { method, path, headers = {}, body = EMPTY, responseMs = this.#responseMs } = call;
     const options = { method, path, headers, connections: this.#connections, isRepeatable: true };
@@ -219,21 +219,21 @@ export class HttpPeerCalls implements PeerCalls {
   }
 }
 
-function checkLease(answer: PeerResponse): void {
-  if (answer.status === 404 && textOf(answer).includes(LEASE_NOT_FOUND)) throw etcdError('LeaseNotFound');
-  if (answer.status === 408 && textOf(answer).includes(APPLY_TIMEOUT)) throw etcdError('Timeout');
+function checkLease(response: PeerResponse): void {
+  if (response.status === 404 && textOf(response).includes(LEASE_NOT_FOUND)) throw etcdError('LeaseNotFound');
+  if (response.status === 408 && textOf(response).includes(APPLY_TIMEOUT)) throw etcdError('Timeout');
 }
 
-function okBody(answer: PeerResponse): Uint8Array {
-  if (answer.status !== 200) throw new Error(`it answered ${answer.status} ${textOf(answer)}`);
-  return answer.body;
+function okBody(response: PeerResponse): Uint8Array {
+  if (response.status !== 200) throw new Error(`it answered ${response.status} ${textOf(response)}`);
+  return response.body;
 }
 
-function bodyOf(answer: PeerResponse): string {
-  okBody(answer);
-  return answer.body.toString('utf8');
+function bodyOf(response: PeerResponse): string {
+  okBody(response);
+  return response.body.toString('utf8');
 }
 
-function textOf(answer: PeerResponse): string {
-  return answer.body.toString('utf8', 0, 300).trim();
+function textOf(response: PeerResponse): string {
+  return response.body.toString('utf8', 0, 300).trim();
 }

@@ -36,7 +36,7 @@ export interface PeerTransportOptions {
   readonly localAddress?: string | undefined;
 }
 
-/** A peer that was added before start() knows the handler. */
+/** A peer that was added before start(). */
 interface Waiting {
   readonly id: bigint;
   readonly urls: readonly string[];
@@ -52,7 +52,7 @@ export class HttpPeerTransport implements PeerTransport, PeerDirectory {
   readonly #self: PeerIdentity;
   readonly #server: PeerServer;
   readonly #peers = new Map<bigint, Peer>();
-  /** Members that this one has not heard of yet, but that asked for something: answers reach them by post. Oldest first. */
+  /** Members that are not peers yet but have sent a request, oldest first. Messages reach them through a pipeline. */
   readonly #remotes = new Map<bigint, Remote>();
   #waiting: Waiting[] = [];
   #context: PeerContext | undefined;
@@ -83,7 +83,7 @@ export class HttpPeerTransport implements PeerTransport, PeerDirectory {
     const dialer = new Dialer({ clock, timing, tls, names, localAddress });
     const context = { self, dialer, clock, logger, metrics, timing, limits, handler, isStopped: () => this.#isStopped };
     this.#context = context;
-    // A member is one of its own peers there, as in etcd.
+    // A member counts itself as a known peer, as in etcd.
     metrics.knownPeers.with(hexId(self.id), hexId(self.id)).set(1);
     const raft = new RaftEndpoints(context, this);
     const members = new MemberEndpoints(context);
@@ -199,7 +199,7 @@ export class HttpPeerTransport implements PeerTransport, PeerDirectory {
     this.#remotes.set(id, { pipeline: new Pipeline(context, id, new UrlPicker(urls)), urls });
   }
 
-  /** Best effort: such a member will ask again. */
+  /** Best effort: the remote member will retry. */
   #sendToRemote(message: Message): void {
     const remote = this.#remotes.get(message.to)?.pipeline;
     if (remote !== undefined && !remote.push(message)) this.#context?.handler.reportUnreachable(message.to);

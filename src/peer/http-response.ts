@@ -1,7 +1,7 @@
-/** Answers of the peer port, in the form that etcd's HTTP library gives them. */
+/** Writes responses on the peer port in the format of etcd's HTTP library. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
-/** A request is answered with this instead. */
+/** Thrown by a route to respond with this status and message. */
 export class HttpFailure extends Error {
   override readonly name = 'HttpFailure';
   readonly status: number;
@@ -16,10 +16,10 @@ export class HttpFailure extends Error {
 export function respondError(response: ServerResponse, status: number, text: string): void {
   response.setHeader('Content-Type', 'text/plain; charset=utf-8');
   response.setHeader('X-Content-Type-Options', 'nosniff');
-  answer(response, status, `${text}\n`);
+  respond(response, status, `${text}\n`);
 }
 
-export function answer(response: ServerResponse, status: number, body: string | Uint8Array): void {
+export function respond(response: ServerResponse, status: number, body: string | Uint8Array): void {
   response.statusCode = status;
   response.setHeader('Content-Length', Buffer.byteLength(body));
   response.end(body);
@@ -27,15 +27,15 @@ export function answer(response: ServerResponse, status: number, body: string | 
 
 export function respondJson(response: ServerResponse, status: number, body: string | Uint8Array): void {
   response.setHeader('Content-Type', 'application/json');
-  answer(response, status, body);
+  respond(response, status, body);
 }
 
-/** The refusal of a member that was removed: the sender reads it as the end of its membership. */
+/** Refuses a removed member, which takes this response as notice of its removal. */
 export function respondRemovedSender(response: ServerResponse): void {
   respondJson(response, 403, '{"message":"cannot process message from removed member"}\n');
 }
 
-/** False, and the request answered, unless it has this method. */
+/** Whether the request has this method. If not, responds with 405. */
 export function hasMethod(request: IncomingMessage, response: ServerResponse, method: 'GET' | 'POST'): boolean {
   if (request.method === method) return true;
   response.setHeader('Allow', method);

@@ -1,11 +1,11 @@
-/** What members ask each other besides Raft: members, versions, hashes, leases (etcd-behaviour §5.4). */
+/** The peer endpoints other than Raft: members, versions, hashes and leases (etcd-behaviour §5.4). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { EtcdError, isEtcdError } from '../base/etcd-error.ts';
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from '../gen/leasepb.ts';
 import { decodeLeaseKeepAliveRequest, encodeLeaseKeepAliveResponse } from '../gen/rpc.ts';
 import { BodyReader } from './body-reader.ts';
 import { CLUSTER_ID_MISMATCH, headerText, hexId, isMember, progressHeaders } from './headers.ts';
-import { HttpFailure, answer, respondJson, hasMethod } from './http-response.ts';
+import { HttpFailure, respond, respondJson, hasMethod } from './http-response.ts';
 import { hashKvJson, membersJson, parseRevision, versionsJson } from './member-json.ts';
 import type { PeerContext } from './peer-context.ts';
 import { APPLY_TIMEOUT, LEASE_NOT_FOUND, LEARNER_NOT_READY, MEMBER_NOT_FOUND, NOT_A_LEARNER } from './error-texts.ts';
@@ -22,7 +22,7 @@ export class MemberEndpoints {
     this.#context = context;
   }
 
-  /** False if nothing of the kind is there. */
+  /** Returns false if `path` is not one of these endpoints. */
   async serve(path: string, request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     if (path === '/members') this.#members(request, response);
     else if (path === '/members/hashkv') await this.#hashKv(request, response);
@@ -54,7 +54,7 @@ export class MemberEndpoints {
     this.#nameCluster(response);
     const enabled = await this.#context.handler.isDowngradeEnabled();
     response.setHeader('Content-Type', 'text/plain');
-    answer(response, 200, String(enabled));
+    respond(response, 200, String(enabled));
   }
 
   async #promote(id: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -98,7 +98,7 @@ export class MemberEndpoints {
     const { handler } = this.#context;
     const renewed = await this.#lease(() => handler.renewLease(lease));
     response.setHeader('Content-Type', 'application/protobuf');
-    answer(response, 200, encodeLeaseKeepAliveResponse(renewed));
+    respond(response, 200, encodeLeaseKeepAliveResponse(renewed));
   }
 
   async #leaseTimeToLive(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -108,10 +108,10 @@ export class MemberEndpoints {
     const { handler } = this.#context;
     const found = await this.#lease(() => handler.leaseTimeToLive(leaseTimeToLiveRequest));
     response.setHeader('Content-Type', 'application/protobuf');
-    answer(response, 200, encodeLeaseInternalResponse({ leaseTimeToLiveResponse: found }));
+    respond(response, 200, encodeLeaseInternalResponse({ leaseTimeToLiveResponse: found }));
   }
 
-  /** Turns the errors that members know into their answers. */
+  /** Maps lease errors to the responses that etcd members expect. */
   async #lease<T>(call: () => Promise<T>): Promise<T> {
     try {
       return await call();

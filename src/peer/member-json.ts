@@ -4,7 +4,7 @@ import type { HashKVResponse, ResponseHeader } from '../gen/rpc.ts';
 import { decodeMember, encodeMember, type Member } from '../membership/member.ts';
 import type { PeerVersions } from '../server/peers/peer-transport.ts';
 
-/** In text, this cannot occur inside a string: there the quotes are escaped. */
+/** Cannot match inside a JSON string, where quotes are escaped. */
 const ID_FIELD = /"(id|cluster_id|member_id)"\s*:\s*(\d+)/g;
 
 export function membersJson(members: readonly Member[]): string {
@@ -12,7 +12,7 @@ export function membersJson(members: readonly Member[]): string {
   return `[${items.join(',')}]\n`;
 }
 
-/** Throws SyntaxError if it is no list of members. */
+/** Throws SyntaxError if `text` is not a member list. */
 export function parseMembers(text: string): Member[] {
   const parsed = parseWithIds(text);
   if (!Array.isArray(parsed)) throw new SyntaxError('not a list of members');
@@ -32,7 +32,7 @@ export function versionsJson({ server, newest, cluster, storage, imageForm }: Pe
   });
 }
 
-/** Throws SyntaxError if it is no version. */
+/** Throws SyntaxError if `text` is not a version response. */
 export function parseVersions(text: string): PeerVersions {
   const { etcdserver, etcdcluster, storage, newest, imageForm } = fieldsOf(JSON.parse(text));
   if (typeof etcdserver !== 'string') throw new SyntaxError('no server version');
@@ -55,7 +55,7 @@ export function hashKvJson({ header, hash, compactRevision, hashRevision }: Hash
   return `{${fields.join(',')}}`;
 }
 
-/** Throws SyntaxError if it is no hash. */
+/** Throws SyntaxError if `text` is not a HashKV response. */
 export function parseHashKv(text: string): HashKVResponse {
   const fields = fieldsOf(parseWithIds(text));
   const header = fields['header'] === undefined ? undefined : fieldsOf(fields['header']);

@@ -1,7 +1,7 @@
 /**
- * Names are resolved anew at each dial: a pod that comes back has another address. The system's resolver runs in the thread
- * pool that also syncs the log, and blocks for seconds when the name servers are gone; so few lookups run at a time, and dials
- * to the same name share one.
+ * Resolves host names at every dial, because a restarted pod has a new address. The system resolver runs in the thread
+ * pool that also syncs the WAL, and blocks for seconds if the name servers are down. Concurrent lookups are therefore
+ * limited, and dials to the same name share one.
  */
 import dns from 'node:dns';
 import type { LookupFunction } from 'node:net';
@@ -22,7 +22,7 @@ interface Lookup {
 
 export class NameLookup {
   readonly #resolve: Resolve;
-  /** By name and options; running or waiting. No more than there are peers' URLs, as dials to one name share it. */
+  /** Running and queued lookups, by name and options. Bounded by the number of peer URLs. */
   readonly #lookups = new Map<string, Lookup>();
   readonly #waiting: Lookup[] = [];
   #running = 0;
@@ -31,7 +31,7 @@ export class NameLookup {
     this.#resolve = resolve;
   }
 
-  /** To be given to net.connect and its like. */
+  /** The `lookup` option for net.connect() and similar functions. */
   readonly lookup: LookupFunction = (hostname, options, callback) => {
     const key = `${hostname} ${String(options.family)} ${String(options.all)} ${String(options.hints)}`;
     const known = this.#lookups.get(key);

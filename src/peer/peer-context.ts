@@ -13,11 +13,11 @@ export interface PeerLimits {
   /** How large the messages that wait on one channel to one peer may be, roughly. */
   readonly streamBytesMax: number;
   readonly pipelineMessagesMax: number;
-  /** Posts to one peer at a time. */
+  /** Concurrent pipeline requests to one peer. */
   readonly pipelineConnections: number;
-  /** Members that are not peers (yet), but can be answered. */
+  /** Limit on remembered members that have sent a request but are not peers yet. */
   readonly remotesMax: number;
-  /** How large all messages that are being posted to this member may be together. */
+  /** Limit on the total size of the pipeline messages being received. */
   readonly postedBytesMax: number;
   /** Snapshots being received at a time. */
   readonly snapshotsReceivedMax: number;
@@ -42,6 +42,6 @@ export interface PeerContext {
   readonly timing: PeerTiming;
   readonly limits: PeerLimits;
   readonly handler: PeerHandler;
-  /** Once stopped, nothing more is handed to the handler. */
+  /** Once true, the handler must not be called. */
   isStopped(): boolean;
 }

@@ -1,4 +1,4 @@
-/** What the transport counts, by the member it talks to. The names belong to src/observability (etcd-behaviour §7.1). */
+/** The transport's metrics, labelled by peer. src/observability defines their names (etcd-behaviour §7.1). */
 import type { Counter, Gauge, Histogram } from '../ports/metrics.ts';
 
 /** One instrument per combination of label values. */
@@ -15,7 +15,7 @@ export interface SnapshotMetrics {
 
 export interface PeerMetrics {
   readonly peerSentBytes: Labelled<Counter>;
-  /** `0` stands for the pipeline's senders. */
+  /** Senders that are not peers share the label `0`. */
   readonly peerReceivedBytes: Labelled<Counter>;
   readonly peerSentFailures: Labelled<Counter>;
   readonly peerReceivedFailures: Labelled<Counter>;

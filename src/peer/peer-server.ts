@@ -13,11 +13,11 @@ import { HttpFailure, respondError } from './http-response.ts';
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
 import type { PeerTls } from './peer-tls.ts';
 
-/** Serves a request; false if its path is none of its own. */
+/** Serves a request. Resolves with false if the path belongs to another route. */
 export type PeerRoute = (path: string, request: IncomingMessage, response: ServerResponse) => Promise<boolean>;
 
 const CONNECTIONS_MAX = 4096;
-/** Beyond, for those with TLS that are not through with their handshake. */
+/** Additional connections allowed for TLS handshakes in progress. */
 const HANDSHAKES_MAX = 4096;
 const IDLE_MS = 300_000;
 /** From the first byte of a request to the end of its headers. */
@@ -37,12 +37,12 @@ export class PeerServer {
   readonly #servers: Server[] = [];
   readonly #http: http.Server;
   readonly #sockets = new Set<Socket>();
-  /** Those of them that have asked for nothing yet, oldest first; with TLS, from the end of their handshake on. */
+  /** Connections that have not sent a request yet, oldest first. A TLS connection is added after its handshake. */
   readonly #idle = new Set<Socket>();
-  readonly #turns = new RequestQueue();
+  readonly #requests = new RequestQueue();
   #isClosing = false;
   readonly #socketFiles: string[] = [];
-  /** Resolves when there is something to serve: requests that come earlier wait. */
+  /** Resolves when serve() is called. Earlier requests wait for it. */
   readonly #routes: Promise<readonly PeerRoute[]>;
   /** Sets #routes; a second call has no effect. */
   readonly serve: (routes: readonly PeerRoute[]) => void;
@@ -59,8 +59,8 @@ export class PeerServer {
         void this.#serve(request, response);
       },
     );
-    // Node enforces headersTimeout only for a server that listens. This one gets its connections from elsewhere, so it is
-    // told that it does.
+    // Node enforces headersTimeout only after 'listening'. This server gets its connections from separate listeners, so
+    // the event is emitted manually.
     this.#http.emit('listening');
   }
 
@@ -70,7 +70,7 @@ export class PeerServer {
     return addresses.flatMap((address) => (address !== null && typeof address === 'object' ? [address.port] : []));
   }
 
-  /** Rejects, with nothing bound, if a URL is wrong or its address cannot be had. */
+  /** Rejects, leaving nothing bound, if a URL is invalid or cannot be bound. */
   async listen(): Promise<void> {
     try {
       for (const url of this.#options.urls) await this.#listen(url);
@@ -80,7 +80,7 @@ export class PeerServer {
     }
   }
 
-  /** Takes no more connections, and ends those that stand after `lingerMs`. */
+  /** Stops accepting connections, and destroys the remaining ones after `lingerMs`. */
   async close(lingerMs: number): Promise<void> {
     this.#isClosing = true;
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
@@ -111,10 +111,11 @@ export class PeerServer {
   async #bind(server: Server, address: PeerAddress): Promise<void> {
     const { urls, reusePort = false } = this.#options;
     const all = urls.map(parsePeerAddress).filter((other) => other !== undefined && 'host' in other);
-    const place = 'path' in address ? address : { port: address.port, host: await listenHost(address, all), reusePort };
+    const target =
+      'path' in address ? address : { port: address.port, host: await listenHost(address, all), reusePort };
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
-      server.listen(place, resolve);
+      server.listen(target, resolve);
     });
   }
 
@@ -125,7 +126,7 @@ export class PeerServer {
       ? must(tls, `TLS for ${address.url}`).createServer({ onSecure: onConnection })
       : net.createServer({ noDelay: true, allowHalfOpen: true }, onConnection);
     server.maxConnections = CONNECTIONS_MAX + HANDSHAKES_MAX;
-    // With TLS, the connection below it: also while its handshake goes on.
+    // With TLS this is the underlying socket, so handshakes in progress are tracked too.
     server.on('connection', (socket: Socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -134,7 +135,7 @@ export class PeerServer {
   }
 
   #accept(socket: Socket): void {
-    // A handshake may end after the listener did.
+    // A handshake may complete after the listener has closed.
     if (this.#isClosing) {
       socket.destroy();
       return;
@@ -142,20 +143,20 @@ export class PeerServer {
     socket.on('error', () => socket.destroy());
     this.#idle.add(socket);
     socket.once('close', () => this.#idle.delete(socket));
-    // Members say at once what they want.
+    // Real members send a request at once, so the oldest silent connection is the one to evict.
     const [oldest] = this.#idle;
     if (this.#sockets.size > CONNECTIONS_MAX) oldest?.destroy();
     this.#http.emit('connection', socket);
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    // What breaks a connection shows where its body is read or its stream is written.
+    // Connection errors surface where the body is read or the stream is written.
     request.on('error', () => {});
     response.on('error', () => {});
     const { socket } = request;
     if (socket.destroyed) return;
     this.#idle.delete(socket);
-    const before = this.#turns.enter(socket, new Promise((resolve) => response.on('close', resolve)));
+    const before = this.#requests.enter(socket, new Promise((resolve) => response.on('close', resolve)));
     if (before === false) {
       socket.destroy();
       return;
@@ -169,7 +170,7 @@ export class PeerServer {
       respondError(response, 404, '404 page not found');
     } catch (error) {
       this.#fail(error, path, response);
-      // A state that cannot be: nobody may go on from there. Not handled by anyone, it ends the process.
+      // A violated invariant must end the process. Rethrowing makes it an unhandled rejection, which does.
       if (error instanceof AssertionError) throw error;
     }
     finish(request, response);
@@ -186,7 +187,7 @@ export class PeerServer {
   }
 }
 
-/** An answer given before the request was read to its end ends the connection: the rest is not worth waiting for. */
+/** Closes the connection if the response ended before the request was fully read, instead of draining the body. */
 function finish(request: IncomingMessage, response: ServerResponse): void {
   if (!response.writableEnded) return;
   if (request.complete) request.resume();

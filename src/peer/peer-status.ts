@@ -1,8 +1,8 @@
-/** Whether a peer is heard from, and since when. */
+/** Tracks whether a peer is active, and since when. */
 import type { PeerContext } from './peer-context.ts';
 import { hexId } from './headers.ts';
 
-/** What shows that a peer lives: its streams, whose silence is noticed, or that it took a post. */
+/** Evidence that a peer is alive: an open stream, which times out if silent, or a successful pipeline request. */
 export type SignOfLife = 'msgapp' | 'message' | 'pipeline';
 
 export class PeerStatus {
@@ -12,7 +12,7 @@ export class PeerStatus {
   #since: number | undefined;
   /** Why the message stream is down; undefined while it is up. Heartbeats and votes arrive on that stream. */
   #problem: string | undefined = 'connecting';
-  /** A peer that stays away is logged once, not at each attempt. */
+  /** Whether the outage has been logged, so that it is logged once and not on every retry. */
   #isReported = false;
 
   constructor(context: PeerContext, id: bigint) {
@@ -21,7 +21,7 @@ export class PeerStatus {
     this.#gauge().set(0);
   }
 
-  /** The clock's monotonic time; undefined while nothing is heard. */
+  /** The monotonic time at which the peer became active; undefined while it is inactive. */
   get activeSince(): number | undefined {
     return this.#since;
   }
@@ -40,11 +40,11 @@ export class PeerStatus {
     this.#context.logger.info('peer became active', { 'peer-id': this.#id });
   }
 
-  /** `isSilent` is false when the peer answered, if only to refuse a stream: posts may still reach it. */
+  /** `isSilent` is false if the peer responded but refused the stream. The pipeline may still reach it. */
   lost(sign: SignOfLife, reason: string, isSilent = true): void {
     if (sign === 'message') this.#problem = reason;
     this.#signs.delete(sign);
-    // A post that once worked says nothing about a peer that has fallen silent since.
+    // An earlier successful pipeline request is no evidence once the peer has fallen silent.
     if (isSilent) this.#signs.delete('pipeline');
     if (this.#signs.size > 0) return;
     if (!this.#isReported) {
@@ -57,7 +57,7 @@ export class PeerStatus {
     this.#context.metrics.disconnectedPeers.with(this.#local, this.#id).inc();
   }
 
-  /** The peer is no peer any more. */
+  /** Call when the peer is removed. */
   close(): void {
     this.#since = undefined;
     this.#signs.clear();

@@ -1,12 +1,12 @@
-/** What TLS between members needs; renewed certificates are used without anybody here knowing. */
+/** The TLS interface of the peer transport. The implementation reloads renewed certificates transparently. */
 import type { Server } from 'node:net';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 
 export interface PeerTls {
-  /** A server that is still to be told to listen. It shakes hands, and admits only whom it should. */
+  /** Creates a server that is not listening yet. It performs the handshake and rejects unauthorized clients. */
   createServer(options: { readonly onSecure: (socket: TLSSocket) => void }): Server;
-  /** For one dial: certificate to show, and whom to trust. */
+  /** The client certificate and trusted CAs for one dial. */
   dialOptions(): ConnectionOptions;
-  /** Told of each dial that failed; the next may go better. */
+  /** Called for each failed dial, so that the next one can adapt. */
   dialFailed?(error: Error, target: { readonly host: string; readonly port: number }): void;
 }

@@ -30,8 +30,8 @@ export class Peer {
     this.#context = context;
     this.#urls = new UrlPicker(urls);
     this.#status = new PeerStatus(context, id);
-    const parts = { context, peer: id, urls: this.#urls, status: this.#status };
-    this.#readers = [new StreamReader({ ...parts, kind: 'msgapp' }), new StreamReader({ ...parts, kind: 'message' })];
+    const deps = { context, peer: id, urls: this.#urls, status: this.#status };
+    this.#readers = [new StreamReader({ ...deps, kind: 'msgapp' }), new StreamReader({ ...deps, kind: 'message' })];
     this.#writers = {
       msgapp: new StreamWriter(context, id, 'msgapp'),
       message: new StreamWriter(context, id, 'message'),
@@ -79,7 +79,7 @@ export class Peer {
     this.#writers[kind].attach(response);
   }
 
-  /** Queues a message; it may leave only with flush(). */
+  /** Queues a message. It may not be sent until flush(). */
   push(message: Message): void {
     if (this.#channelFor(message).push(message)) {
       this.#isOverloaded = false;
@@ -102,7 +102,7 @@ export class Peer {
     this.#snapshots.send(message, source);
   }
 
-  /** Its own stream, else the message stream, else the pipeline; a snapshot must not hold up a stream. */
+  /** Prefers the message's own stream, then the message stream, then the pipeline. A MsgSnap must not block a stream. */
   #channelFor(message: Message): StreamWriter | Pipeline {
     if (message.type === MessageType.MsgSnap) return this.#pipeline;
     const own = this.#writers[streamOf(message)];

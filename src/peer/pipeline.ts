@@ -1,6 +1,6 @@
 /**
- * Messages as single posts, for when the streams are down and for members whose streams are not up yet: a few at a time, in no
- * particular order (etcd-behaviour §9.2).
+ * Sends each message as its own POST while the streams are down or not yet up. A few requests run concurrently, so
+ * messages may be reordered (etcd-behaviour §9.2).
  */
 import { messageOf } from '../base/thrown.ts';
 import { encodeMessage, MessageType, type Message } from '../gen/raftpb.ts';
@@ -15,7 +15,7 @@ export class Pipeline {
   readonly #context: PeerContext;
   readonly #peer: bigint;
   readonly #urls: UrlPicker;
-  /** undefined for a member that is no peer (yet). */
+  /** undefined for a member that is not a peer yet. */
   readonly #status: PeerStatus | undefined;
   readonly #queue: SendQueue;
   readonly #connections: Connections;
@@ -57,7 +57,7 @@ export class Pipeline {
     this.#posting--;
   }
 
-  /** Resolves with what went wrong. */
+  /** Resolves with the failure reason, or with undefined on success. */
   async #post(message: Message): Promise<string | undefined> {
     const context = this.#context;
     const address = this.#urls.pick();
@@ -71,14 +71,14 @@ export class Pipeline {
     const body = encodeMessage(message);
     try {
       const { timing, dialer } = context;
-      const answer = await dialer.exchange(address, options, body, timing.responseMs, this.#abort.signal);
-      if (answer.status === 204) {
+      const response = await dialer.exchange(address, options, body, timing.responseMs, this.#abort.signal);
+      if (response.status === 204) {
         context.metrics.peerSentBytes.with(hexId(this.#peer)).inc(body.length);
         return undefined;
       }
       this.#urls.failed(address);
-      if (saysRemoved(answer) && !this.#abort.signal.aborted) context.handler.removedFromCluster();
-      return describe(answer);
+      if (saysRemoved(response) && !this.#abort.signal.aborted) context.handler.removedFromCluster();
+      return describe(response);
     } catch (error) {
       this.#urls.failed(address);
       return messageOf(error);
@@ -94,7 +94,7 @@ export class Pipeline {
   }
 }
 
-/** 403 has other reasons too, so its text counts. */
+/** Whether the response reports this member's removal. A 403 has other causes too, so its text is checked. */
 export function saysRemoved({ status, body }: PeerResponse): boolean {
   return status === 410 || (status === 403 && body.includes('removed member'));
 }

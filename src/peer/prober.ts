@@ -1,4 +1,4 @@
-/** Measures the round trip to a peer, and how far its clock is off, every few seconds (etcd-behaviour §5.4 /raft/probing). */
+/** Periodically measures the round-trip time and clock offset to a peer (etcd-behaviour §5.4 /raft/probing). */
 import { messageOf } from '../base/thrown.ts';
 import { EMPTY } from '../base/bytes.ts';
 import type { RoundTrip } from '../server/peers/peer-transport.ts';
@@ -9,7 +9,7 @@ import type { UrlPicker } from './url-picker.ts';
 
 /** Weight of a new sample in the smoothed round trip. */
 const SAMPLE_WEIGHT = 1 / 8;
-/** Beyond, leases and auth tokens of the two members would visibly disagree. */
+/** Above this offset, the two members visibly disagree on the expiry of leases and auth tokens. */
 const CLOCK_DIFFERENCE_WARN_MS = 1000;
 
 export class Prober {
@@ -69,17 +69,17 @@ export class Prober {
       };
       const startedMs = clock.monotonicMs();
       const startedWallMs = clock.wallMs();
-      const answer = await dialer.exchange(address, request, EMPTY, timing.responseMs, this.#abort.signal);
-      if (answer.status !== 200) throw new Error(`the peer answered ${answer.status}`);
-      const health: unknown = JSON.parse(answer.body.toString('utf8'));
-      this.#answered(health, startedWallMs, clock.monotonicMs() - startedMs);
+      const response = await dialer.exchange(address, request, EMPTY, timing.responseMs, this.#abort.signal);
+      if (response.status !== 200) throw new Error(`the peer answered ${response.status}`);
+      const health: unknown = JSON.parse(response.body.toString('utf8'));
+      this.#onResponse(health, startedWallMs, clock.monotonicMs() - startedMs);
     } catch (error) {
       this.#failed(error);
     }
     if (!this.#abort.signal.aborted) this.start();
   }
 
-  #answered(health: unknown, startedWallMs: number, roundTripMs: number): void {
+  #onResponse(health: unknown, startedWallMs: number, roundTripMs: number): void {
     const { logger, metrics } = this.#context;
     const { OK, Now } = health as { OK?: unknown; Now?: unknown };
     if (OK !== true) throw new Error('the peer says that it is not well');

@@ -1,4 +1,4 @@
-/** What peers send Raft's messages to: streams, single posts, snapshots, probes (etcd-behaviour §9.1, §9.2). */
+/** The endpoints for Raft traffic: streams, pipeline requests, snapshots and probes (etcd-behaviour §9.1, §9.2). */
 import { messageOf } from '../base/thrown.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MessageType, decodeMessage, type Message } from '../gen/raftpb.ts';
@@ -8,32 +8,32 @@ import { checked } from './codec/checksum.ts';
 import { MESSAGE_BYTES_MAX } from './codec/stream-codec.ts';
 import { SENDER_NOT_FOUND, TO_MISMATCH } from './error-texts.ts';
 import { headerText, hexId, isMember, parseHexId, refusal } from './headers.ts';
-import { HttpFailure, answer, respondError, respondRemovedSender, hasMethod } from './http-response.ts';
+import { HttpFailure, respond, respondError, respondRemovedSender, hasMethod } from './http-response.ts';
 import type { PeerContext } from './peer-context.ts';
 import type { StreamKind } from './stream-reader.ts';
 
-/** Who the endpoints know. */
+/** The transport's peers, as the endpoints need them. */
 export interface PeerDirectory {
   isPeer(id: bigint): boolean;
   /** The peer reads what is written to `response` from now on. */
   attach(id: bigint, kind: StreamKind, response: ServerResponse): void;
-  /** A member of this cluster that this one has not heard of yet says where it can be answered. */
+  /** Records the URLs of a member of this cluster that is not a peer yet, so that it can get responses. */
   addRemote(id: bigint, urls: readonly string[]): void;
 }
 
-/** Without the database, which follows it: who the members are, and little more. */
+/** Limit on the MsgSnap itself, which holds little more than the membership. The database follows it. */
 const SNAPSHOT_MESSAGE_BYTES_MAX = 4 << 20;
 
 const STREAM_PATH = '/raft/stream/';
 export const SNAPSHOT_PATH = '/raft/snapshot';
-/** An etcd does not know it, so that none gets a database that it could not open. */
+/** etcd does not serve this path, so an etcd member never receives a database that it cannot open. */
 export const IMAGE_PATH = '/quorate/snapshot';
 
 export class RaftEndpoints {
   readonly #context: PeerContext;
   readonly #directory: PeerDirectory;
   #receiving = 0;
-  /** The size of the messages that are being posted. */
+  /** Total size of the pipeline messages being received. */
   #postedBytes = 0;
   readonly #refused: LimitedLogger;
 
@@ -43,7 +43,7 @@ export class RaftEndpoints {
     this.#refused = new LimitedLogger(context.logger, () => context.clock.monotonicMs());
   }
 
-  /** Answers a request that is part of Raft; false if nothing of the kind is there. */
+  /** Serves a Raft endpoint. Returns false if `path` is not one. */
   async serve(path: string, request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     if (path.startsWith(STREAM_PATH)) this.#stream(path.slice(STREAM_PATH.length), request, response);
     else if (path === '/raft') await this.#post(request, response);
@@ -89,10 +89,10 @@ export class RaftEndpoints {
     metrics.peerReceivedBytes.with(this.#labelFor(message.from)).inc(body.length);
     if (this.#context.isStopped() || !this.#isForUs(request, message, response)) return;
     handler.process(message);
-    answer(response, 204, '');
+    respond(response, 204, '');
   }
 
-  /** The whole of a message. Many of them that come slowly must not fill the memory. */
+  /** Reads a pipeline message against a shared memory budget, so that many slow senders cannot exhaust memory. */
   async #posted(body: BodyReader): Promise<Uint8Array> {
     let ownBytes = 0;
     const isTooMuch = (bytes: number): boolean => {
@@ -101,15 +101,15 @@ export class RaftEndpoints {
       return this.#postedBytes > this.#context.limits.postedBytesMax;
     };
     try {
-      const whole = await body.all(MESSAGE_BYTES_MAX, isTooMuch);
-      if (whole === undefined) throw new HttpFailure(503, 'too many messages are being received');
-      return whole;
+      const message = await body.all(MESSAGE_BYTES_MAX, isTooMuch);
+      if (message === undefined) throw new HttpFailure(503, 'too many messages are being received');
+      return message;
     } finally {
       this.#postedBytes -= ownBytes;
     }
   }
 
-  /** For metrics: anybody can claim to be anybody, and every label takes memory for good. */
+  /** Unknown IDs share one metric label: a sender can claim any ID, and each label takes memory permanently. */
   #labelFor(id: bigint): string {
     return this.#directory.isPeer(id) ? hexId(id) : '0';
   }
@@ -150,7 +150,7 @@ export class RaftEndpoints {
       await handler.receiveSnapshot(message, isImage ? checked(database) : database, isImage);
       successes.with(from).inc();
       duration.with(from).observe((clock.monotonicMs() - startedMs) / 1000);
-      answer(response, 204, '');
+      respond(response, 204, '');
     } catch (error) {
       failures.with(from).inc();
       const text = messageOf(error);
@@ -161,14 +161,14 @@ export class RaftEndpoints {
     }
   }
 
-  /** Any method will do. */
+  /** Accepts any HTTP method. */
   #probe(response: ServerResponse): void {
     const now = new Date(this.#context.clock.wallMs()).toISOString();
     response.setHeader('Content-Type', 'text/plain; charset=utf-8');
-    answer(response, 200, `{"OK":true,"Now":"${now}"}\n`);
+    respond(response, 200, `{"OK":true,"Now":"${now}"}\n`);
   }
 
-  /** False, and the request answered, if the sender speaks another version or belongs to another cluster. */
+  /** Responds with 412 and returns false if the sender has an incompatible version or another cluster ID. */
   #admit(request: IncomingMessage, response: ServerResponse): boolean {
     const { self } = this.#context;
     response.setHeader('X-Etcd-Cluster-ID', hexId(self.clusterId));
@@ -184,17 +184,17 @@ export class RaftEndpoints {
     return false;
   }
 
-  /** False, and the request answered, if the message must not reach Raft. */
+  /** Responds and returns false if the message must not reach Raft. */
   #isForUs(request: IncomingMessage, message: Message, response: ServerResponse): boolean {
     const { self, handler } = this.#context;
-    // Not always whom the message is from: a member passes on what another one asks the leader.
+    // The sender may differ from message.from: a member forwards other members' requests to the leader.
     const sender = parseHexId(headerText(request.headers['x-server-from']) ?? '') ?? message.from;
     if (handler.isRemoved(sender)) {
       respondRemovedSender(response);
       return false;
     }
     if (handler.isRemoved(message.from)) {
-      answer(response, 204, '');
+      respond(response, 204, '');
       return false;
     }
     if (message.to !== self.id) {

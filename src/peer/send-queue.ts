@@ -18,7 +18,7 @@ export class SendQueue {
     return this.#messages.size;
   }
 
-  /** False, and nothing queued, if there is no room. An empty queue takes a message of any size. */
+  /** Returns false if the queue is full. An empty queue accepts a message of any size. */
   push(message: Message): boolean {
     const bytes = this.#bytes + messageSize(message);
     const isFull = this.#messages.size >= this.#countMax || (bytes > this.#bytesMax && this.#messages.size > 0);
@@ -34,7 +34,7 @@ export class SendQueue {
     return message;
   }
 
-  /** The next messages up to about `bytesMax`, and one at least; none if there are none. */
+  /** Removes about `bytesMax` of messages, and at least one unless the queue is empty. */
   take(bytesMax: number): { messages: Message[]; bytes: number } {
     const messages: Message[] = [];
     let bytes = 0;

@@ -1,4 +1,4 @@
-/** Sends a snapshot: one post with the message, then the database, streamed as fast as the peer takes it (etcd-behaviour §9.2). */
+/** Sends a snapshot as one POST: the MsgSnap, then the database, streamed with backpressure (etcd-behaviour §9.2). */
 import { messageOf } from '../base/thrown.ts';
 import type { ClientRequest } from 'node:http';
 import type { Message } from '../gen/raftpb.ts';
@@ -66,7 +66,7 @@ export class SnapshotSender {
     this.#finish(source, failure);
   }
 
-  /** Resolves with what went wrong. */
+  /** Resolves with the failure reason, or with undefined on success. */
   async #transfer(message: Message, source: OutgoingSnapshot, signal: AbortSignal): Promise<string | undefined> {
     const { clock, logger, metrics } = this.#context;
     const id = hexId(this.#peer);
@@ -108,30 +108,30 @@ export class SnapshotSender {
     });
     const abort = (): void => void request.destroy(new Error('stopped'));
     signal.addEventListener('abort', abort);
-    const answer = answerTo(request);
+    const response = responseTo(request);
     const writing = this.#write(request, head.finish(), body);
     try {
-      // An early answer or a broken connection ends the sending too; both show in `answer`.
-      await Promise.race([writing, answer.catch(() => {})]);
-      return await this.#outcome(request, answer);
+      // An early response or a broken connection also ends the upload. Both settle `response`.
+      await Promise.race([writing, response.catch(() => {})]);
+      return await this.#outcome(request, response);
     } catch (error) {
       this.#urls.failed(address);
       return messageOf(error);
     } finally {
       signal.removeEventListener('abort', abort);
       request.destroy();
-      // The source may be closed only when nobody reads it any more.
+      // The source may be closed only after the writer has stopped reading it.
       await writing.catch(() => {});
     }
   }
 
-  async #outcome(request: ClientRequest, answer: Promise<PeerResponse>): Promise<string | undefined> {
+  async #outcome(request: ClientRequest, response: Promise<PeerResponse>): Promise<string | undefined> {
     const { clock, timing, handler } = this.#context;
     const cancel = clock.after(timing.snapshotResponseMs, () => {
       request.destroy(new Error(`no answer after ${timing.snapshotResponseMs} ms`));
     });
     try {
-      const got = await answer;
+      const got = await response;
       if (got.status === 204) return undefined;
       if (saysRemoved(got) && !this.#isStopped) handler.removedFromCluster();
       return describe(got);
@@ -141,20 +141,20 @@ export class SnapshotSender {
   }
 
   async #write(request: ClientRequest, head: Uint8Array, { bytes, chunks }: Body): Promise<void> {
-    await this.#writePiece(request, head);
+    await this.#writeChunk(request, head);
     let left = bytes;
     for await (const chunk of chunks()) {
       if (request.destroyed) return;
       left -= chunk.length;
       if (left < 0) break;
-      await this.#writePiece(request, chunk);
+      await this.#writeChunk(request, chunk);
     }
-    if (left !== 0) throw new Error(`the database has not the size that was announced: off by ${left} bytes`);
+    if (left !== 0) throw new Error(`the database does not have the announced size: off by ${left} bytes`);
     request.end();
   }
 
-  /** Resolves when the connection takes more. */
-  async #writePiece(request: ClientRequest, bytes: Uint8Array): Promise<void> {
+  /** Resolves when the connection can accept more data. */
+  async #writeChunk(request: ClientRequest, bytes: Uint8Array): Promise<void> {
     const { clock, metrics, timing } = this.#context;
     metrics.peerSentBytes.with(hexId(this.#peer)).inc(bytes.length);
     if (request.write(bytes) || request.destroyed) return;
@@ -186,8 +186,8 @@ export class SnapshotSender {
   }
 }
 
-/** Rejects if the connection fails before the answer is complete. */
-function answerTo(request: ClientRequest): Promise<PeerResponse> {
+/** Rejects if the connection fails before the response is complete. */
+function responseTo(request: ClientRequest): Promise<PeerResponse> {
   return new Promise((resolve, reject) => {
     request.on('error', reject);
     request.on('response', (response) => {

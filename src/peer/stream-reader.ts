@@ -11,10 +11,10 @@ import type { PeerContext } from './peer-context.ts';
 import type { PeerStatus } from './peer-status.ts';
 import type { UrlPicker } from './url-picker.ts';
 
-/** What a dial ends with when no process listens at the address. */
-const NOBODY_THERE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOENT']);
-/** The system closes the sockets of a process that ends one after the other. A dial that still reaches its listener ends with one of these. */
-const CUT_OFF: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE']);
+/** Dial errors that mean that no process listens at the address. */
+const REFUSED_CODES: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOENT']);
+/** Dial errors from an exiting process. The kernel closes its sockets one by one, so a dial may still reach the listener. */
+const RESET_CODES: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE']);
 
 export type StreamKind = 'msgapp' | 'message';
 
@@ -31,11 +31,11 @@ export class StreamReader {
   #request: ClientRequest | undefined;
   #cancelRedial: (() => void) | undefined;
   #isStopped = false;
-  /** Dials that have to be refused before the peer counts as gone; undefined unless a stream that stood has just ended. */
+  /** Refused dials remaining until the peer counts as gone; undefined unless an established stream has just ended. */
   #refusalsUntilGone: number | undefined;
-  /** A dial was cut off since the stream ended. What does so again is no process that ends, but a proxy, for example. */
-  #wasCutOff = false;
-  /** Since when the stream stands; undefined while it does not. */
+  /** Whether a dial was reset since the stream ended. A second reset points to a proxy, not to an exiting process. */
+  #wasReset = false;
+  /** When the stream was established; undefined while it is down. */
   #upSinceMs: number | undefined;
 
   constructor(deps: StreamReaderDeps) {
@@ -78,8 +78,8 @@ export class StreamReader {
     request.on('response', (incoming) => {
       response = incoming;
       this.#refusalsUntilGone = undefined;
-      this.#wasCutOff = false;
-      // What breaks a running stream shows here, not on the request.
+      this.#wasReset = false;
+      // Errors of an established stream are emitted on the response, not on the request.
       incoming.on('error', (error) => {
         reason = error.message;
       });
@@ -116,7 +116,7 @@ export class StreamReader {
     });
   }
 
-  /** A message that went astray must not reach Raft. */
+  /** A message that is addressed to another member must not reach Raft. */
   #deliver(message: Message): void {
     const { context, peer } = this.#deps;
     if (this.#isStopped) return;
@@ -131,12 +131,12 @@ export class StreamReader {
     }
   }
 
-  /** After a stream that stood, dials that are refused at every address say more than one that is lost on the way. */
+  /** Reports the peer as gone if an established stream ended and every address then refused a dial. */
   #noteFailedDial(code: string): void {
     if (this.#refusalsUntilGone === undefined || this.#isStopped) return;
-    if (NOBODY_THERE.has(code)) this.#refusalsUntilGone--;
-    else if (CUT_OFF.has(code) && !this.#wasCutOff) {
-      this.#wasCutOff = true;
+    if (REFUSED_CODES.has(code)) this.#refusalsUntilGone--;
+    else if (RESET_CODES.has(code) && !this.#wasReset) {
+      this.#wasReset = true;
       this.#refusalsUntilGone = this.#deps.urls.count;
     } else this.#refusalsUntilGone = undefined;
     if (this.#refusalsUntilGone !== 0) return;
@@ -144,7 +144,7 @@ export class StreamReader {
     this.#deps.context.handler.reportGone(this.#deps.peer);
   }
 
-  /** Resolves with why, when the request is over. */
+  /** Reads a refusal and resolves with its reason. */
   async #refused(response: IncomingMessage): Promise<string> {
     const { statusCode: status } = response;
     if (status === 410) this.#deps.context.handler.removedFromCluster();
@@ -162,10 +162,10 @@ export class StreamReader {
     if (this.#isStopped) return;
     status.lost(kind, reason, isSilent);
     const { redialMs } = context.timing;
-    const stoodMs = this.#upSinceMs === undefined ? 0 : context.clock.monotonicMs() - this.#upSinceMs;
+    const uptimeMs = this.#upSinceMs === undefined ? 0 : context.clock.monotonicMs() - this.#upSinceMs;
     if (this.#upSinceMs !== undefined) this.#refusalsUntilGone = this.#deps.urls.count;
     this.#upSinceMs = undefined;
-    // At once after a stream that stood for a while: whether somebody is there should be known soon.
-    this.#cancelRedial = context.clock.after(stoodMs >= redialMs ? 0 : redialMs, () => this.#dial());
+    // Redial at once after a stream that had been up for a while, to learn quickly whether the peer is alive.
+    this.#cancelRedial = context.clock.after(uptimeMs >= redialMs ? 0 : redialMs, () => this.#dial());
   }
 }

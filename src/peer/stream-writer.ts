@@ -1,6 +1,6 @@
 /**
- * One stream that this member writes and a peer reads, over whichever connection the peer dialed last (etcd-behaviour §9.2).
- * Messages queue while the connection is busy; all that came meanwhile leaves in one piece.
+ * One stream that this member writes and a peer reads, over the connection that the peer dialed last (etcd-behaviour
+ * §9.2). Messages queue while the connection is busy, and are then written in batches.
  */
 import type { ServerResponse } from 'node:http';
 import { MessageType, type Message } from '../gen/raftpb.ts';
@@ -15,9 +15,9 @@ import type { PeerContext } from './peer-context.ts';
 import { SendQueue } from './send-queue.ts';
 import type { StreamKind } from './stream-reader.ts';
 
-/** Messages are written in pieces of this size; a larger message is a piece of its own. */
-const PIECE_BYTES = 256 << 10;
-/** Given to the connection and not yet taken by the kernel; beyond, messages wait in the queue. */
+/** Size of one write. A larger message is written on its own. */
+const BATCH_BYTES = 256 << 10;
+/** Limit on the bytes written but not yet accepted by the kernel. Above it, messages wait in the queue. */
 const UNWRITTEN_BYTES_MAX = 1 << 20;
 
 /** One connection, from the peer's dial to its end. */
@@ -25,7 +25,7 @@ interface Connection {
   readonly response: ServerResponse;
   readonly encoder: StreamEncoder;
   unwrittenBytes: number;
-  /** When the oldest write that is not done yet was made; undefined if there is none. */
+  /** When the pending writes last made progress; undefined if none is pending. */
   stalledSince: number | undefined;
   cancelHeartbeat: () => void;
 }
@@ -45,7 +45,7 @@ export class StreamWriter {
     this.#queue = new SendQueue(context.limits.streamMessagesMax, context.limits.streamBytesMax);
   }
 
-  /** Whether a connection stands, so that messages may be given to it. */
+  /** Whether the stream is connected, so that push() may be called. */
   get isUp(): boolean {
     return this.#connection !== undefined;
   }
@@ -54,7 +54,7 @@ export class StreamWriter {
     return this.#queue.size;
   }
 
-  /** The peer dialed: what is written goes to this response now. A connection from before ends. */
+  /** Switches to the connection that the peer has just dialed, and closes the previous one. */
   attach(response: ServerResponse): void {
     this.#detach('the peer dialed again');
     const encoder = this.#kind === 'msgapp' ? new MsgAppEncoder() : new MessageEncoder();
@@ -69,28 +69,28 @@ export class StreamWriter {
     this.#context.logger.info('stream to peer established', { 'peer-id': hexId(this.#peer), stream: this.#kind });
   }
 
-  /** False if the queue is full. The message leaves with flush(). */
+  /** Queues a message for flush(). Returns false if the queue is full. */
   push(message: Message): boolean {
     return this.#queue.push(message);
   }
 
-  /** Writes what waits, as far as the connection takes it. */
+  /** Writes queued messages up to the backpressure limit. */
   flush(): void {
     const connection = this.#connection;
     if (connection === undefined) return;
     while (this.#queue.size > 0 && connection.unwrittenBytes < UNWRITTEN_BYTES_MAX) {
-      const { messages, bytes } = this.#queue.take(PIECE_BYTES);
+      const { messages, bytes } = this.#queue.take(BATCH_BYTES);
       const out = new FrameBuffer(bytes);
       for (const message of messages) connection.encoder.encode(message, out);
       this.#write(connection, out.finish());
     }
   }
 
-  /** Ends the connection once what is queued has left, or after a moment. */
+  /** Closes the connection once the queue has drained, or after `lingerMs`. */
   stop(): void {
     const connection = this.#connection;
     if (connection === undefined) return;
-    // Whatever the connection holds already, this is the last chance.
+    // This is the last flush, so the bytes already in flight do not count against the limit.
     connection.unwrittenBytes = 0;
     this.flush();
     this.#connection = undefined;
@@ -132,7 +132,7 @@ export class StreamWriter {
     });
   }
 
-  /** What waits belongs to the connection: a later one must not be sent what is out of date. */
+  /** Closes the connection and drops the queue, so that a later connection does not get stale messages. */
   #detach(reason: string): void {
     const connection = this.#connection;
     if (connection === undefined) return;

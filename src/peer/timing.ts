@@ -1,24 +1,24 @@
-/** How long things may take between members. All in ms. */
+/** Timeouts and intervals of the peer transport, in milliseconds. */
 
 export interface PeerTiming {
-  /** Until a connection stands; a lost peer must not hold up a dial for longer than an election. */
+  /** Connect timeout. A lost peer must not block a dial for longer than an election. */
   readonly dialMs: number;
-  /** A stream on which nothing came for so long is given up (raft-read-timeout). */
+  /** Idle timeout of an incoming stream (raft-read-timeout). */
   readonly readMs: number;
-  /** A write that did not leave for so long gives its connection up (raft-write-timeout). */
+  /** A connection is closed if a write makes no progress for this long (raft-write-timeout). */
   readonly writeMs: number;
-  /** Between link heartbeats: a third of the shortest read timeout a peer can have, whatever the own one is. */
+  /** Link heartbeat interval: a third of the shortest read timeout that a peer can have, regardless of `readMs`. */
   readonly heartbeatMs: number;
   /** Between two dials of a stream. */
   readonly redialMs: number;
   readonly probeMs: number;
-  /** From the end of a request to its answer. */
+  /** Timeout for the response to a request. */
   readonly responseMs: number;
-  /** A snapshot of which nothing moved for so long is given up, by either side; the receiver may be busy with its disk. */
+  /** Idle timeout of a snapshot transfer, on both sides. It is long, because the receiver may be waiting for its disk. */
   readonly snapshotStallMs: number;
   /** As responseMs, for a snapshot: the receiver has to sync it. */
   readonly snapshotResponseMs: number;
-  /** For what is queued to leave when a peer is removed or the transport stops. */
+  /** Time for queued messages to drain when a peer is removed or the transport stops. */
   readonly lingerMs: number;
 }
 

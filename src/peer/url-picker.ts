@@ -1,4 +1,4 @@
-/** The URLs of one peer, and which of them to use now: the same until it fails. */
+/** Picks one of a peer's URLs, and keeps it until it fails. */
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
 
 export class UrlPicker {
@@ -9,7 +9,7 @@ export class UrlPicker {
     this.update(urls);
   }
 
-  /** What is no peer URL is left out. */
+  /** Invalid URLs are ignored. */
   update(urls: readonly string[]): void {
     this.#addresses = urls.map(parsePeerAddress).filter((address) => address !== undefined);
     this.#at = 0;
@@ -24,7 +24,7 @@ export class UrlPicker {
     return this.#addresses[this.#at];
   }
 
-  /** Goes on to the next one, unless another user of this picker has done so already. */
+  /** Advances to the next URL, unless another caller has already done so. */
   failed(address: PeerAddress): void {
     if (this.#addresses[this.#at] === address) this.#at = (this.#at + 1) % this.#addresses.length;
   }

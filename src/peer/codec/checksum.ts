@@ -1,4 +1,4 @@
-/** An image of a database on its way between members has a checksum behind it: LMDB trusts what it maps into memory. */
+/** Appends and verifies the CRC-32 of a database image in transit. LMDB does not validate the file that it maps. */
 import { crc32 } from 'node:zlib';
 import { concatBytes, getUint32BE, putUint32BE } from '../../base/bytes.ts';
 
@@ -15,10 +15,10 @@ export async function* withChecksum(chunks: AsyncIterable<Uint8Array>): AsyncGen
   yield checksum;
 }
 
-/** What withChecksum() was given. Throws at the end where that is not what it got. */
+/** Strips the checksum that withChecksum() appended. Throws at the end of the stream if it does not match. */
 export async function* checked(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let crc = 0;
-  /** The newest of it: the checksum may be its end. */
+  /** The latest bytes are held back, because they may end in the checksum. */
   let held: Uint8Array = new Uint8Array(0);
   for await (const chunk of chunks) {
     if (chunk.length < CHECKSUM_BYTES) {

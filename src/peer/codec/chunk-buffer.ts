@@ -1,13 +1,13 @@
-/** Bytes as they came from a socket, taken out in the pieces a protocol is made of. Holds no more than was pushed. */
+/** Buffers the chunks received from a socket, and reads protocol fields from them. Memory use is bounded by the input. */
 import { EMPTY, concatBytes } from '../../base/bytes.ts';
 import { Slab } from '../../base/slab.ts';
 
-/** A sender of tiny pieces must not make one object of each byte: small chunks are put together. */
+/** Small chunks are merged, so that a sender cannot cause one allocation per byte. */
 const SMALL_BYTES = 512;
 const JOINED_BYTES_MAX = 4096;
 
-/** What is taken out are mostly the entries of a log, which are dropped in the order in which they came. */
-const PIECES = new Slab(64 * 1024, 4 * 1024);
+/** Most values read are log entries, which are freed in arrival order and so suit a slab. */
+const SLAB = new Slab(64 * 1024, 4 * 1024);
 
 export class ChunkBuffer {
   /** No chunk is empty. */
@@ -52,7 +52,7 @@ export class ChunkBuffer {
   bytes(count: number): Uint8Array | undefined {
     if (count > this.#length) return undefined;
     if (count === 0) return EMPTY;
-    const out = PIECES.take(count);
+    const out = SLAB.take(count);
     for (let filled = 0; filled < count;) {
       const first = this.#chunks[0] as Uint8Array;
       const part = first.subarray(this.#at, this.#at + count - filled);
@@ -63,7 +63,7 @@ export class ChunkBuffer {
     return out;
   }
 
-  /** Takes all that is there, as it came. */
+  /** Removes and returns all buffered chunks. */
   drain(): Uint8Array[] {
     const [first, ...rest] = this.#chunks;
     if (first === undefined) return [];

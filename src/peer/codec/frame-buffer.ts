@@ -1,4 +1,4 @@
-/** Where frames are put one behind the other, to be written to a socket in one piece. */
+/** Collects consecutive frames for a single socket write. */
 import { putUint64BE } from '../../base/bytes.ts';
 import { Slab } from '../../base/slab.ts';
 
@@ -9,7 +9,7 @@ export class FrameBuffer {
   #bytes: Uint8Array;
   #length = 0;
 
-  /** `capacity` spares growing when it is right; it is no limit. */
+  /** `capacity` is a size hint, not a limit. */
   constructor(capacity: number) {
     this.#bytes = BUFFERS.take(Math.max(capacity, CAPACITY_BYTES_MIN));
   }
@@ -38,7 +38,7 @@ export class FrameBuffer {
     this.#length += 8 + bytes.length;
   }
 
-  /** What was put in, without a copy: the buffer must not be used any more. */
+  /** Returns the contents without copying. The buffer must not be used afterwards. */
   finish(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }

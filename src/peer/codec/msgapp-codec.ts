@@ -1,13 +1,13 @@
 /**
- * The msgapp stream, version 2 (etcd-behaviour §9.2). Appends that go on where the one before ended leave out what the
- * reader can work out itself: only entries and commit index are written.
+ * The msgapp stream, version 2 (etcd-behaviour §9.2). An append that continues the previous one carries only its
+ * entries and commit index; the reader derives the rest. Frames by type byte:
  *
- *     0                                                            the link lives
- *     1  count  { size, entry } * count  commit                    an append that goes on
- *     2  size, message                                             any message
+ * - 0: a link heartbeat
+ * - 1: a continuing append: count, count * (size, entry), commit
+ * - 2: any message: size, message
  *
- * All numbers but the type byte have eight bytes, big endian. Writer and reader both keep the term and the last index of the
- * stream; a whole message (2) sets both, entries (1) move the index on.
+ * All numbers except the type byte are eight bytes, big endian. Writer and reader both track the stream's term and last
+ * index. A type 2 frame sets both, and a type 1 frame advances the index.
  */
 import { EMPTY } from '../../base/bytes.ts';
 import { sharedWriter } from '../../base/wire.ts';
@@ -29,7 +29,7 @@ const FrameType = { Heartbeat: 0, Entries: 1, Message: 2 } as const;
 /** A member packs up to 1 MiB of entries into an append, and none is smaller than six bytes. */
 export const ENTRIES_PER_FRAME_MAX = 1 << 20;
 
-/** What writer and reader know of the stream so far. */
+/** The stream position that writer and reader both track. */
 class Tracked {
   term = 0;
   index = 0;
@@ -45,13 +45,13 @@ class Tracked {
   }
 }
 
-/** Only MsgApp may be given to it. */
+/** Accepts only MsgApp. */
 export class MsgAppEncoder implements StreamEncoder {
   readonly #tracked = new Tracked();
 
   encode(message: Message, out: FrameBuffer): void {
     if (this.#tracked.isContinuedBy(message)) this.#putEntries(message, out);
-    else this.#putWhole(message, out);
+    else this.#putFullMessage(message, out);
   }
 
   encodeHeartbeat(out: FrameBuffer): void {
@@ -70,7 +70,7 @@ export class MsgAppEncoder implements StreamEncoder {
     this.#tracked.index += message.entries.length;
   }
 
-  #putWhole(message: Message, out: FrameBuffer): void {
+  #putFullMessage(message: Message, out: FrameBuffer): void {
     out.byte(FrameType.Message);
     putMessage(message, out);
     this.#tracked.reset(message);
@@ -96,7 +96,7 @@ export class MsgAppDecoder implements StreamDecoder {
   #size: number | undefined;
   #append: Append = { count: 0, entries: [], bytes: 0 };
 
-  /** The stream does not say who writes (`from`) and who reads (`to`). */
+  /** `from` and `to` identify the writer and the reader, which continuing appends omit. */
   constructor(from: bigint, to: bigint, bytesMax = MESSAGE_BYTES_MAX) {
     this.#from = from;
     this.#to = to;
