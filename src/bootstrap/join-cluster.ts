@@ -74,7 +74,7 @@ async function isConfirmedNew(
   let warnAtMs = clock.monotonicMs() + FIRST_WARNING_MS;
   for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
     const finding = await check.poll(urls);
-    if (typeof finding === 'string') return finding === 'none';
+    if (finding.kind !== 'undecided') return finding.kind === 'new';
     const lists = check.responses.map((response) => response.members);
     if (lists.length > 0 && !lists.flat().some(({ id }) => id === self.id)) return undefined;
     if (clock.monotonicMs() >= warnAtMs) {

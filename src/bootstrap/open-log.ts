@@ -208,7 +208,8 @@ async function writeFirst(log: DurableLog, first: Bootstrap): Promise<OpenedLog>
 async function refuseSecondBootstrap({ self, members }: Bootstrap, calls: PeerCalls, clock: Clock): Promise<void> {
   const others = new Map(members.filter(({ id }) => id !== self.id).map(({ id, peerURLs }) => [id, peerURLs]));
   if (others.size === 0) return;
-  if ((await new DataLossCheck({ memberId: self.id, calls, clock }).poll(others)) !== 'known') return;
+  const finding = await new DataLossCheck({ memberId: self.id, calls, clock }).poll(others);
+  if (finding.kind !== 'has-run') return;
   throw new Error(`member ${self.id.toString(16)} has already been bootstrapped`);
 }
 

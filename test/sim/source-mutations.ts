@@ -185,8 +185,8 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     },
     {
       file: 'src/server/peers/data-loss-check.ts',
-      before: "return 'known';",
-      after: "return 'none';",
+      before: "return { kind: 'has-run' };",
+      after: "return { kind: 'new' };",
     },
   ),
   mutation('a member that lost its log votes at once', {

@@ -15,10 +15,15 @@ import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
 import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
 
-/** A set: it is not clear yet, and these may be listened to. They hold what this member may have acknowledged. */
-export type Finding = 'none' | 'known' | ReadonlySet<bigint>;
+export type Finding =
+  /** Enough peers have confirmed that this member never ran. */
+  | { readonly kind: 'new' }
+  /** A peer lists this member's client URLs, so it has run. */
+  | { readonly kind: 'has-run' }
+  /** Poll again. The `trusted` peers hold all that this member may have acknowledged, so it may follow them meanwhile. */
+  | { readonly kind: 'undecided'; readonly trusted: ReadonlySet<bigint> };
 
-const NOBODY: ReadonlySet<bigint> = new Set();
+const TOO_FEW_RESPONSES: Finding = { kind: 'undecided', trusted: new Set() };
 
 export interface DataLossCheckDeps {
   readonly memberId: bigint;
@@ -78,24 +83,26 @@ export class DataLossCheck {
     const { memberId, joined } = this.#deps;
     const all = [...responses.values()];
     this.responses = all;
-    if (all.length === 0 && joined === undefined) return NOBODY;
+    if (all.length === 0 && joined === undefined) return TOO_FEW_RESPONSES;
     const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
-    if (served.some(({ id }) => id === memberId)) return 'known';
+    if (served.some(({ id }) => id === memberId)) return { kind: 'has-run' };
     const hasBeenLed = all.some(({ progress }) => (progress?.logTerm ?? 0) > BOOTSTRAP_TERM);
-    if (!hasBeenLed && served.length === 0 && joined === undefined) return 'none';
+    if (!hasBeenLed && served.length === 0 && joined === undefined) return { kind: 'new' };
     const lists = this.#voterLists(all);
     const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
     others.delete(memberId);
     this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
-    if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id)))) return NOBODY;
+    if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id))))
+      return TOO_FEW_RESPONSES;
     this.#furthest ??= furthestOf(all);
     const caughtUp = new Set(
       [...responses].filter(([, response]) => isUpToDate(response, this.#furthest)).map(([id]) => id),
     );
     this.awaited = [...others.values()].filter(({ id }) => !caughtUp.has(id));
-    return lists.every((voters) => isEven(voters) || intersectsEveryQuorum(voters, ({ id }) => caughtUp.has(id)))
-      ? 'none'
-      : caughtUp;
+    const isNew = lists.every(
+      (voters) => isEven(voters) || intersectsEveryQuorum(voters, ({ id }) => caughtUp.has(id)),
+    );
+    return isNew ? { kind: 'new' } : { kind: 'undecided', trusted: caughtUp };
   }
 
   /** Only the newest lists count: a voter that was removed would be waited for in vain. */

@@ -93,7 +93,7 @@ export class PeerAdmission {
   take(message: Message): void {
     if (!this.#isNew) {
       this.#noteLater(message.from);
-      if (this.#dataLossCheck.isCoveredBy(this.#deps.appliedIndex())) this.#onFinding('none');
+      if (this.#dataLossCheck.isCoveredBy(this.#deps.appliedIndex())) this.#onFinding({ kind: 'new' });
       else void this.#checkDataLoss();
     }
     const other = this.#unadmitted(message.from);
@@ -157,14 +157,14 @@ export class PeerAdmission {
 
   #onFinding(finding: Finding): void {
     const { memberId, onFatal } = this.#deps;
-    if (finding === 'known') {
+    if (finding.kind === 'has-run') {
       // The peers may have learned the client URLs from this run: the member publishes them once it hears a leader.
       if (this.#trusted.size > 0) return;
       return onFatal(new Error(`member ${memberId.toString(16)} has already been bootstrapped: ${BOOTSTRAPPED_HINT}`));
     }
-    if (finding === 'none') this.#isNew = true;
+    if (finding.kind === 'new') this.#isNew = true;
     else {
-      this.#trusted = finding;
+      this.#trusted = finding.trusted;
       this.#warnWaiting();
     }
     for (const [id, other] of this.#others) if (this.#isTrusted(id)) this.#admitOrCompare(id, other);

@@ -6,6 +6,7 @@ import type { PeerMembers } from '../../../src/server/peers/peer-transport.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const SELF = 9n;
+const UNDECIDED = { kind: 'undecided', trusted: new Set() };
 
 function listOf(others: readonly bigint[], isLearner = false): PeerMembers {
   const member = (id: bigint) => ({ id, name: '', peerURLs: [`${id}`], clientURLs: id === SELF ? [] : ['c'] });
@@ -30,14 +31,14 @@ test.each([
     const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
     const withUp = (up: number) =>
       joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
-    expect(await withUp(needed - 1)()).toEqual(new Set());
-    expect(await withUp(needed)()).toBe('none');
+    expect(await withUp(needed - 1)()).toEqual(UNDECIDED);
+    expect(await withUp(needed)()).toEqual({ kind: 'new' });
   }
 });
 
 test('a member of another cluster at the same URL confirms nothing', async () => {
   const list = listOf([1n]);
-  expect(await joining(list, () => Promise.resolve({ ...list, clusterId: 8n }))()).toEqual(new Set());
+  expect(await joining(list, () => Promise.resolve({ ...list, clusterId: 8n }))()).toEqual(UNDECIDED);
 });
 
 test('a peer that always takes 1.5 s is heard in the end', async () => {
@@ -50,5 +51,5 @@ test('a peer that always takes 1.5 s is heard in the end', async () => {
     clock.advance(waitMs);
     findings.push(await finding);
   }
-  expect(findings).toEqual([new Set(), new Set(), 'none']);
+  expect(findings).toEqual([UNDECIDED, UNDECIDED, { kind: 'new' }]);
 });
