@@ -79,7 +79,7 @@ export class Progress {
       }
       this.flowPaused = this.inflights.full;
     } else {
-      // An empty probe needs no pause: it is sent only in reaction to a response, which already limits its rate.
+      // An empty probe needs no pause: heartbeat responses already pace it.
       if (entryCount > 0) this.flowPaused = true;
     }
     this.sentCommit = commit;

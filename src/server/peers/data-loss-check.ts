@@ -16,7 +16,7 @@ import { type KnownMembers, newest, votersAmong } from './known-members.ts';
 import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';
 
 export type Finding =
-  /** Enough peers have confirmed that this member never ran. */
+  /** Enough peers have confirmed that this member never ran, or the cluster itself is new. */
   | { readonly kind: 'new' }
   /** A peer lists this member's client URLs, so it has run. */
   | { readonly kind: 'has-run' }

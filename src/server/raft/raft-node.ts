@@ -275,7 +275,8 @@ export class RaftNode {
    * Queues a proposal. All proposals of one event-loop iteration are appended together.
    *
    * With `ownTerm`, the proposal is appended only while this member is the leader of that term, and otherwise fails
-   * with NotLeader. It is never forwarded, so a deposed leader cannot commit a decision that it based on stale state.
+   * with NotLeader. It is never forwarded. If it commits, it precedes every entry of a later term, so what the
+   * leader knew in its own term still holds for it.
    */
   propose(id: bigint, data: Uint8Array, ownTerm?: number): void {
     this.#queued.push({ id, data, ownTerm });

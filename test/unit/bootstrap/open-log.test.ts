@@ -62,7 +62,7 @@ function lossIn({ rejoining }: MemberState): object | undefined {
   return rejoining && { ...rejoining, onCertain: undefined };
 }
 
-describe('founding a cluster', () => {
+describe('bootstrapping a cluster', () => {
   test('begins the log with its members, committed, the same on each of them', async () => {
     const states = await Promise.all(
       ['a', 'b'].map(async (name) => {

@@ -81,8 +81,8 @@ function founder(answers: Record<number, Answer>, logTerm?: number, applied: Rec
   return { state, asked };
 }
 
-describe('one that founds a cluster', () => {
-  test('does not wait for founders that are still to be started', async () => {
+describe('an initial member', () => {
+  test('does not wait for initial members that are still to be started', async () => {
     expect(await founder({ 2: list() }).asked(2)).toBe(1);
   });
 
@@ -98,7 +98,7 @@ describe('one that founds a cluster', () => {
     expect(await founder({ 2: list(2, 3), 3: list(2, 3) }).asked(2)).toBe(1);
   });
 
-  test('is not taken in by one that lags: it waits for who knows its earlier life, and ends', async () => {
+  test('is not taken in by one that lags: it waits for a peer that knows its earlier run, and ends', async () => {
     const { state, asked } = founder({ 2: list(3) });
     expect(await asked(2)).toBe(0);
     state.answers[3] = list(1, 2, 3);
@@ -134,7 +134,7 @@ describe('one that founds a cluster', () => {
     expect(await asked(3)).toBeGreaterThan(1);
   });
 
-  test('asks those that took the places of other founders, and listens to none of them before', async () => {
+  test('asks those that took the places of other initial members, and listens to none of them before', async () => {
     const members = [listed(1, false), listed(2, true), listed(4, true)];
     const { state, asked } = founder({ 2: members });
     expect([await asked(2), await asked(4)]).toEqual([0, 0]);
@@ -142,7 +142,7 @@ describe('one that founds a cluster', () => {
     expect(await asked(2)).toBeGreaterThan(0);
   });
 
-  test('does not wait for a founder that was removed, though one that lags does not know of that', async () => {
+  test('does not wait for an initial member that was removed, though one that lags does not know of that', async () => {
     const removed3 = [listed(1, false), listed(2, true), { ...listed(4, false), isLearner: true }];
     const lagging = [...list(2, 3), { ...listed(4, false), isLearner: true }];
     const answers = { 2: removed3, 4: lagging };
@@ -151,7 +151,7 @@ describe('one that founds a cluster', () => {
     expect(await founder(answers, 2, { 2: 8, 4: 10 }).asked(2)).toBe(0);
   });
 
-  test('hears of its earlier life from those that came later, where no other founder is left', async () => {
+  test('hears of its earlier run from those that came later, where no other initial member is left', async () => {
     const { state, asked } = founder({ 4: [listed(1, true), listed(4, true)] });
     expect([await asked(4), state.fatal.length]).toEqual([0, 1]);
   });

@@ -87,7 +87,7 @@ describe('a snapshot', () => {
     expect(state.steps).toEqual(['counts 10', 'log at 10', 'taken 10']);
   });
 
-  test('that Raft refuses is not taken over', async () => {
+  test('that Raft refuses is not installed', async () => {
     const { state, service } = world();
     state.marking = Promise.resolve(false);
     await expect(service.receiveSnapshot(snapshotMessage(10, 5), database())).rejects.toThrow('refused');

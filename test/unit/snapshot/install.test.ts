@@ -206,7 +206,7 @@ describe('a snapshot for a running member', () => {
     await process.member.stop();
   });
 
-  test('one that comes while another is taken over takes its place', async () => {
+  test('one that comes while another is installed takes its place', async () => {
     const directory = await memberBehind(1);
     const process = await Process.start(directory);
     await process.receive(10);
@@ -218,7 +218,7 @@ describe('a snapshot for a running member', () => {
     await process.member.stop();
   });
 
-  test('one that a release before 0.2 has stored, under its name for it, is taken over at the next start', async () => {
+  test('one that a release before 0.2 has stored, under its name for it, is installed at the next start', async () => {
     const directory = await memberBehind(1);
     const { files } = directory;
     const { metadata, database } = leaderSnapshot({ index: 10, term: TERM, confState: NEW });
