@@ -105,6 +105,8 @@ function conflictKind(
   if (local.isEmpty && end.revision > 1) return 'empty';
   const reachesDisk = end.revision >= local.revision;
   if (relation === 'unknown' && end.index > local.lastIndex && reachesDisk) return 'continued';
+  // A generation that ends where the disk does is the member's own, even if the WAL has since been purged of its marks.
+  if (relation === 'unknown' && !hasOwn && end.revision <= local.revisionMax) return undefined;
   // Without an own generation, only the revision says which history came later.
   return beginsRestored(start) && (hasOwn || reachesDisk) ? 'continued' : undefined;
 }

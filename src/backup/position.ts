@@ -82,11 +82,13 @@ export class PositionFinder {
 
   async #ownOf(generations: readonly Generation[]): Promise<Generation | undefined> {
     const { keyId, member, clock } = this.#deps;
-    for (const generation of generations.filter(({ name }) => name.key === keyId).reverse()) {
+    for (const generation of generations.toReversed()) {
       const end = lastRestorePoint(generation);
       // After a long pause the log may not reach back to the mark.
       const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
-      if (end !== undefined && (isKnown || (await hasMoment(member, end, clock)))) return generation;
+      if (end === undefined || !(isKnown || (await hasMoment(member, end, clock)))) continue;
+      // Only the newest own generation may grow: lineage.ts does not look at earlier ones.
+      return generation.name.key === keyId ? generation : undefined;
     }
     return undefined;
   }

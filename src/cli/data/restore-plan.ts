@@ -67,6 +67,10 @@ function findIfHeld(generations: readonly Generation[], target: Target): Chain |
 
 /** Detects log objects that are newer than `chain` but unreachable: they follow a gap, or their generation has no snapshot. */
 function missingNewest(generations: readonly Generation[], target: Target, chain: Chain): Shortfall | undefined {
+  if (chain.cut !== undefined && chain.end.index < chain.cut.limitIndex) {
+    const text = `generation ${chain.generation.text} has a gap after revision ${chain.end.revision}, which may have held writes before that time`;
+    return { cause: 'missing', text };
+  }
   if (target.revision !== undefined || target.timeMs !== undefined) return undefined;
   const written = generations
     .filter(({ text }) => text.startsWith(target.generation ?? ''))

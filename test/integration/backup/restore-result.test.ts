@@ -101,6 +101,14 @@ test('warns of a gap before the newest log object', async () => {
   });
 });
 
+test('warns of a gap that the requested time lies in', async () => {
+  const { timeMs } = await restore({});
+  await whileAltered([(await member.objects('log')).at(-2)], rm, async () => {
+    const { warnings } = await restore({ timeMs: timeMs - 1 });
+    expect(warnings).toEqual([expect.stringContaining('has a gap after revision')]);
+  });
+});
+
 test('reports the time of the state that it reached, not the requested one', async () => {
   const store = await openObjectStore(member.place.url);
   const [generation] = await listBackup({ store, signal: new AbortController().signal });

@@ -157,6 +157,19 @@ test('starts after a key rotation, and beside the generation of an unrelated clu
   expect(await member.value()).toBe('real');
 });
 
+test('refuses a stale volume after encryption was turned on and off again', async () => {
+  const member = await SoleMember.start(cleanups);
+  const keyFile = join(member.place.dir, 'key');
+  await writeFile(keyFile, randomBytes(32).toString('hex'));
+  await member.putAndStop('plain');
+  await member.server.restart([`--backup-key-file=${keyFile}`]);
+  await member.putAndStop('encrypted');
+  await member.server.restart();
+  const rollBack = await writeOldThenNew(member, false);
+  await rollBack();
+  expect(await member.refusal()).toMatch(AHEAD);
+});
+
 test('refuses a volume that was bootstrapped empty without the flags', async () => {
   const member = await SoleMember.start(cleanups);
   await member.putAndStop('real');

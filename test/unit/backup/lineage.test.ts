@@ -66,6 +66,12 @@ test.each<[string, Generation[][], string | undefined]>([
   expect(await conflictWith(generations)).toBe(expected);
 });
 
+test("a restored member's own generation is no conflict once the WAL has been purged of its marks", async () => {
+  const disk = { firstIndex: 1, lastIndex: 20, revision: RAISED + 910, hasMark: () => Promise.resolve(undefined) };
+  expect(await conflictWith([restored], {}, disk)).toBeUndefined();
+  expect(await conflictWith([restored], {}, { ...disk, revision: RAISED + 909 })).toBe('continued 2');
+});
+
 test('a superseded generation counts again once it grows', async () => {
   const name = restored[0]?.text ?? '';
   expect(await conflictWith([own, restored], { superseded: { [name]: 20 } })).toBeUndefined();
