@@ -1,4 +1,4 @@
-/** The alarms that are set: per member and type, kept in the backend's table `alarm`. */
+/** The active alarms, by member and type. They are stored in the backend's table `alarm`. */
 import { AlarmType, decodeAlarmMember, encodeAlarmMember, type AlarmMember } from '../gen/rpc.ts';
 import { EMPTY } from '../base/bytes.ts';
 
@@ -26,7 +26,7 @@ export class Alarms {
     }
   }
 
-  /** All, or with a type other than NONE those of that type. */
+  /** The alarms of this type, or all alarms for NONE. */
   list(type: number): AlarmMember[] {
     return [...this.#active.values()].filter((alarm) => type === AlarmType.NONE || alarm.alarm === type);
   }

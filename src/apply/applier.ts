@@ -1,6 +1,6 @@
 /**
- * Carries out committed log entries, in log order, on the store, the leases, the alarms and the membership. Deterministic:
- * members that apply the same entries end in the same state, whatever their clocks say.
+ * Applies committed log entries, in log order, to the store, the leases, the alarms and the membership. Deterministic:
+ * members that apply the same entries reach the same state, whatever their clocks say.
  */
 import { must } from '../base/assert.ts';
 import { EMPTY } from '../base/bytes.ts';
@@ -42,23 +42,25 @@ export interface ApplierDeps {
   readonly alarms: Alarms;
   readonly cluster: Cluster;
   readonly auth: AuthDeps;
-  /** Whether the database may still grow by so many bytes. A member's own matter: the entry is applied either way. */
+  /**
+   * Whether the quota lets the database grow by `costBytes`. Members may disagree, so the entry is applied either way.
+   */
   readonly hasRoom: (costBytes: number) => boolean;
   /** All events of one revision, in order, once per revision. */
   readonly onEvents: (revision: number, events: readonly MvccEvent[]) => void;
-  /** In the place of onEvents, for a revision with so many that they have to be read from history. */
+  /** Replaces onEvents for a revision with so many events that watchers must read them from history. */
   readonly onLargeRevision: (revision: number, first: Uint8Array, last: Uint8Array) => void;
-  /** Whether watchers still need what a compaction would take from them: it waits. Without, none ever does. */
+  /** Whether watchers still need history that a compaction would remove. If so, the compaction waits. Default: never. */
   readonly isHistoryOwed?: (() => boolean) | undefined;
-  /** Writes of more keys are carried out in slices; without, LARGE_WRITE_KEYS. */
+  /** Writes that touch more keys are applied in slices. Default: LARGE_WRITE_KEYS. */
   readonly largeWriteKeys?: number | undefined;
   readonly onCompaction: (revision: number) => void;
   readonly onAlarmsChanged: () => void;
-  /** The version of the cluster, or what it is to become, was set. */
+  /** The cluster version or the downgrade target was set. */
   readonly onVersionChanged: () => void;
 }
 
-/** The answer to each kind of command; its header has only the revision. */
+/** The response type of each kind of command. Its header holds only the revision. */
 export interface Responses extends AuthResponses {
   range: RangeResponseInit;
   put: PutResponseInit;
@@ -73,16 +75,18 @@ export interface Responses extends AuthResponses {
 export type AnyResponse = Responses[keyof Responses];
 
 export interface ApplyResult {
-  /** undefined for commands that answer nothing. */
+  /** undefined for commands without a response. */
   readonly response: AnyResponse | undefined;
   readonly error: EtcdError | undefined;
-  /** The write was carried out, but the quota is used up: raise the alarm, then answer with `error`. */
+  /**
+   * The write was applied, but the quota is exhausted. The caller raises the NOSPACE alarm, then responds with `error`.
+   */
   readonly raisesNoSpace: boolean;
 }
 
 /** An entry that takes several slices. */
 export interface EntryJob extends Job<ApplyResult> {
-  /** Whether there is nothing to do for now; whoever changes that has applying go on. */
+  /** Whether the job cannot proceed for now. The code that unblocks it must resume the apply loop. */
   readonly isBlocked?: () => boolean;
 }
 
@@ -96,12 +100,12 @@ export class Applier {
   }
 
   /**
-   * Applies the command of the entry at `index`. `nowMs` is this member's monotonic clock: it only times leases and tokens.
-   * Throws only on a bug.
+   * Applies the command of the entry at `index`. `nowMs` is this member's monotonic clock, used only for the expiry of
+   * leases and tokens. Throws only on a bug.
    *
-   * A large write comes back as a job. Its last step makes all of it visible, and belongs into one step with whatever else tells
-   * that the entry is applied; closed before that, it leaves no trace. Nothing may be applied meanwhile. So does a compaction that has
-   * to wait.
+   * A large write, or a compaction that has to wait, is returned as a job. No other entry may be applied until the job
+   * ends. Its last step makes the whole write visible, so the caller must mark the entry as applied in the same
+   * synchronous step. A job that is closed earlier changes nothing.
    */
   apply(command: Command, nowMs: number, index: number, origin: EntryOrigin | undefined): ApplyResult | EntryJob {
     try {
@@ -123,7 +127,7 @@ export class Applier {
     return { response, error: etcdError('NoSpace'), raisesNoSpace: !this.#deps.alarms.isActive(AlarmType.NOSPACE) };
   }
 
-  /** undefined for what is done within one step. */
+  /** undefined if the command is small enough to apply in one step. */
   #largeWork(command: Command): LargeWork | undefined {
     const { store, lessor } = this.#deps;
     if (!isLargeWrite(store, command, this.#deps.largeWriteKeys ?? LARGE_WRITE_KEYS)) return undefined;
@@ -168,7 +172,7 @@ export class Applier {
     try {
       const pieces = yield* run(txn);
       yield* txn.finish();
-      // From here on nothing may yield: what follows is seen as a whole.
+      // No yield from here on: readers must see the following changes atomically.
       isPublished = true;
       txn.publish();
       onPublish?.();
@@ -243,7 +247,7 @@ export class Applier {
     }
   }
 
-  /** Runs `work` in a write txn. Where it throws, it must have thrown before its first write. */
+  /** Runs `work` in a write txn. There is no rollback, so `work` may throw only before its first write. */
   #write<T>(work: (txn: WriteTxn) => T): T {
     const txn = this.#deps.store.begin();
     try {
@@ -265,7 +269,7 @@ export class Applier {
     return { header: { revision: this.#deps.store.currentRev }, ID: request.ID, TTL };
   }
 
-  /** The attached keys go in one revision, in key order. */
+  /** Deletes the attached keys in one revision, in key order. */
   #revoke(request: LeaseRevokeRequest): LeaseRevokeResponseInit {
     const { store, lessor } = this.#deps;
     const keys = lessor.revoke(request.ID);
@@ -298,14 +302,14 @@ export class Applier {
   }
 }
 
-/** A write in slices. `run` returns the answer but for its header. */
+/** A write that is applied in slices. `run` returns the encoded response without its header. */
 interface LargeWork {
   readonly run: (txn: StagedTxn) => Work<readonly Uint8Array[]>;
-  /** What changes with the write outside of the store. */
+  /** Changes state outside the store, atomically with the write. */
   readonly onPublish?: () => void;
 }
 
-/** Throws again what is no answer. */
+/** Turns an EtcdError into a result. Rethrows any other error. */
 function refusalOf(error: unknown): ApplyResult {
   if (error instanceof EtcdError) return { response: undefined, error, raisesNoSpace: false };
   throw error;

@@ -1,4 +1,4 @@
-/** Log entries of the Auth service: carried out on the users and roles, and on the tokens that logins made. */
+/** Applies log entries of the Auth service to the users, the roles and the tokens issued at login. */
 import { NOBODY, type AuthInfo } from '../auth/auth-info.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import { simpleToken, type SimpleTokens } from '../auth/simple-tokens.ts';
@@ -42,7 +42,7 @@ export type AuthRequest<K extends AuthKind> = NonNullable<InternalRaftRequest[K]
 
 export type AuthCommand = { [K in AuthKind]: { readonly kind: K; readonly request: AuthRequest<K> } }[AuthKind];
 
-/** Those not named answer with nothing but a header. */
+/** Kinds that are not listed here respond with only a header. */
 export interface AuthResponses extends Record<AuthKind, AuthEnableResponseInit> {
   authStatus: AuthStatusResponseInit;
   authenticate: AuthenticateResponseInit;
@@ -67,13 +67,13 @@ export function isAuthCommand(command: { readonly kind: string }): command is Au
 export interface AuthDeps {
   readonly store: AuthStore;
   readonly tokens: SimpleTokens;
-  /** The bcrypt hash in an entry: decodes base64. */
+  /** Decodes the base64 bcrypt hash in an entry. */
   readonly hashOf: (base64: string) => Uint8Array;
-  /** bcrypt, at once: for entries of members before 3.5, which put passwords into the log as they are. */
+  /** Runs bcrypt synchronously. For entries from etcd before 3.5, which puts plaintext passwords into the log. */
   readonly hashNow: (password: string) => Uint8Array;
 }
 
-/** Where an entry comes from, as far as carrying it out depends on that. */
+/** The user on whose behalf an entry was proposed, and the auth revision at that time. */
 export interface EntryOrigin {
   readonly username: string;
   readonly authRevision: number;
@@ -83,21 +83,21 @@ export function authInfoOf(origin: EntryOrigin | undefined): AuthInfo {
   return origin === undefined ? NOBODY : { username: origin.username, revision: origin.authRevision };
 }
 
-/** Throws UserEmpty, UserNotFound or PermissionDenied. Who asks about himself, or about a role of his, need not be root. */
-export function authorizeAuth(store: AuthStore, who: AuthInfo, command: AuthCommand): void {
+/** Throws UserEmpty, UserNotFound or PermissionDenied. Users need not be root to read their own record or roles. */
+export function authorizeAuth(store: AuthStore, user: AuthInfo, command: AuthCommand): void {
   switch (command.kind) {
     case 'authenticate':
     // Clients have to learn whether they need to log in.
     case 'authStatus':
       return;
     case 'authUserGet':
-      if (who.username === '' || who.username !== command.request.name) store.checkAdmin(who);
+      if (user.username === '' || user.username !== command.request.name) store.checkAdmin(user);
       return;
     case 'authRoleGet':
-      if (!store.hasRole(who.username, command.request.role)) store.checkAdmin(who);
+      if (!store.hasRole(user.username, command.request.role)) store.checkAdmin(user);
       return;
     default:
-      store.checkAdmin(who);
+      store.checkAdmin(user);
   }
 }
 
@@ -129,7 +129,7 @@ export function applyAuth(
   }
 }
 
-/** The password was checked by the member that proposed this. The token is empty where none goes through the log. */
+/** The proposing member has already checked the password. Returns an empty token if the entry carries no simple token. */
 function authenticate(
   { store, tokens }: AuthDeps,
   { name, simpleToken: prefix }: InternalAuthenticateRequest,

@@ -1,6 +1,6 @@
 /**
- * Whether a user may do what a request asks for (etcd-behaviour §2.12): for entries when they are applied, and for reads when
- * they are answered. Each function throws UserEmpty, AuthOldRevision or PermissionDenied.
+ * Checks a user's permissions for a request (etcd-behaviour §2.12): for log entries when they are applied, and for
+ * reads when they are served. Each function throws UserEmpty, AuthOldRevision or PermissionDenied.
  */
 import { ROOT, type AuthInfo } from '../auth/auth-info.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
@@ -13,60 +13,60 @@ import type { Command } from './command.ts';
 /** The keys attached to leases. */
 export interface LeaseKeys {
   keysOf(lease: bigint): readonly Uint8Array[];
-  /** The first and the last of them in order; undefined where there are none. */
+  /** The smallest and the largest attached key; undefined if there is none. */
   spanOf(lease: bigint): { readonly first: Uint8Array; readonly last: Uint8Array } | undefined;
 }
 
 /**
- * Throws if the user may not do this. Commands that are not named here are checked before they are proposed: members of
- * every version apply them whoever asked.
+ * Throws if the user lacks permission. Commands that are not listed here are checked before they are proposed, because
+ * members of every version apply them regardless of the user.
  */
-export function authorize(auth: AuthStore, keys: LeaseKeys, who: AuthInfo, command: Command): void {
+export function authorize(auth: AuthStore, keys: LeaseKeys, user: AuthInfo, command: Command): void {
   switch (command.kind) {
     case 'range':
-      return authorizeRange(auth, who, command.request);
+      return authorizeRange(auth, user, command.request);
     case 'put':
-      return authorizePut(auth, keys, who, command.request);
+      return authorizePut(auth, keys, user, command.request);
     case 'deleteRange':
-      return authorizeDelete(auth, who, command.request);
+      return authorizeDelete(auth, user, command.request);
     case 'txn':
-      return authorizeTxn(auth, keys, who, command.request);
+      return authorizeTxn(auth, keys, user, command.request);
     case 'leaseRevoke':
-      return authorizeLeaseWrite(auth, keys, who, command.request.ID);
+      return authorizeLeaseWrite(auth, keys, user, command.request.ID);
     default:
-      if (isAuthCommand(command)) authorizeAuth(auth, who, command);
+      if (isAuthCommand(command)) authorizeAuth(auth, user, command);
   }
 }
 
-export function authorizeRange(auth: AuthStore, who: AuthInfo, { key, rangeEnd }: RangeRequest): void {
-  auth.checkRead(who, key, rangeEnd);
+export function authorizeRange(auth: AuthStore, user: AuthInfo, { key, rangeEnd }: RangeRequest): void {
+  auth.checkRead(user, key, rangeEnd);
 }
 
-/** Both branches, whichever will be taken. */
-export function authorizeTxn(auth: AuthStore, keys: LeaseKeys, who: AuthInfo, request: TxnRequest): void {
-  for (const { key, rangeEnd } of request.compare) auth.checkRead(who, key, rangeEnd);
-  for (const op of request.success) authorizeOp(auth, keys, who, op);
-  for (const op of request.failure) authorizeOp(auth, keys, who, op);
+/** Checks both branches, whichever is taken. */
+export function authorizeTxn(auth: AuthStore, keys: LeaseKeys, user: AuthInfo, request: TxnRequest): void {
+  for (const { key, rangeEnd } of request.compare) auth.checkRead(user, key, rangeEnd);
+  for (const op of request.success) authorizeOp(auth, keys, user, op);
+  for (const op of request.failure) authorizeOp(auth, keys, user, op);
 }
 
-/** Whoever ends or prolongs a lease decides over the keys that are attached to it. */
-export function authorizeLeaseWrite(auth: AuthStore, keys: LeaseKeys, who: AuthInfo, id: bigint): void {
-  if (!isRoot(auth, who)) checkKeys(keys, id, (key, rangeEnd) => auth.checkWrite(who, key, rangeEnd));
+/** Revoking or renewing a lease affects its keys, so it requires write permission for all of them. */
+export function authorizeLeaseWrite(auth: AuthStore, keys: LeaseKeys, user: AuthInfo, id: bigint): void {
+  if (!isRoot(auth, user)) checkKeys(keys, id, (key, rangeEnd) => auth.checkWrite(user, key, rangeEnd));
 }
 
-export function authorizeLeaseRead(auth: AuthStore, keys: LeaseKeys, who: AuthInfo, id: bigint): void {
-  if (!isRoot(auth, who)) checkKeys(keys, id, (key, rangeEnd) => auth.checkRead(who, key, rangeEnd));
+export function authorizeLeaseRead(auth: AuthStore, keys: LeaseKeys, user: AuthInfo, id: bigint): void {
+  if (!isRoot(auth, user)) checkKeys(keys, id, (key, rangeEnd) => auth.checkRead(user, key, rangeEnd));
 }
 
 /**
- * With leases etcd lets root do everything, even where users or roles have changed since it was asked. A member that refused that would
- * keep keys that the others delete.
+ * etcd lets root do anything with leases, even if users or roles have changed since the request was proposed. A member
+ * that rejected such a request would keep keys that the other members delete.
  */
 function isRoot(auth: AuthStore, { username }: AuthInfo): boolean {
   return auth.hasRole(username, ROOT);
 }
 
-/** Who may do it to all that lies between the first and the last key need not be checked for each: a lease may have very many. */
+/** A lease may have very many keys. Permission for the whole span from the first to the last saves a check per key. */
 function checkKeys(keys: LeaseKeys, lease: bigint, check: (key: Uint8Array, rangeEnd: Uint8Array) => void): void {
   const span = keys.spanOf(lease);
   if (span === undefined) return;
@@ -78,21 +78,21 @@ function checkKeys(keys: LeaseKeys, lease: bigint, check: (key: Uint8Array, rang
   }
 }
 
-function authorizeOp(auth: AuthStore, keys: LeaseKeys, who: AuthInfo, op: RequestOp): void {
-  if (op.requestRange !== undefined) authorizeRange(auth, who, op.requestRange);
-  if (op.requestPut !== undefined) authorizePut(auth, keys, who, op.requestPut);
-  if (op.requestDeleteRange !== undefined) authorizeDelete(auth, who, op.requestDeleteRange);
-  if (op.requestTxn !== undefined) authorizeTxn(auth, keys, who, op.requestTxn);
+function authorizeOp(auth: AuthStore, keys: LeaseKeys, user: AuthInfo, op: RequestOp): void {
+  if (op.requestRange !== undefined) authorizeRange(auth, user, op.requestRange);
+  if (op.requestPut !== undefined) authorizePut(auth, keys, user, op.requestPut);
+  if (op.requestDeleteRange !== undefined) authorizeDelete(auth, user, op.requestDeleteRange);
+  if (op.requestTxn !== undefined) authorizeTxn(auth, keys, user, op.requestTxn);
 }
 
-/** Attaching a key to a lease shares the fate of the keys that are attached already. */
-function authorizePut(auth: AuthStore, keys: LeaseKeys, who: AuthInfo, request: PutRequest): void {
-  auth.checkWrite(who, request.key, EMPTY);
-  if (request.lease !== 0n) authorizeLeaseWrite(auth, keys, who, request.lease);
-  if (request.prevKv) auth.checkRead(who, request.key, EMPTY);
+/** Attaching a key to a lease also requires write permission for the keys that are already attached. */
+function authorizePut(auth: AuthStore, keys: LeaseKeys, user: AuthInfo, request: PutRequest): void {
+  auth.checkWrite(user, request.key, EMPTY);
+  if (request.lease !== 0n) authorizeLeaseWrite(auth, keys, user, request.lease);
+  if (request.prevKv) auth.checkRead(user, request.key, EMPTY);
 }
 
-function authorizeDelete(auth: AuthStore, who: AuthInfo, { key, rangeEnd, prevKv }: DeleteRangeRequest): void {
-  auth.checkWrite(who, key, rangeEnd);
-  if (prevKv) auth.checkRead(who, key, rangeEnd);
+function authorizeDelete(auth: AuthStore, user: AuthInfo, { key, rangeEnd, prevKv }: DeleteRangeRequest): void {
+  auth.checkWrite(user, key, rangeEnd);
+  if (prevKv) auth.checkRead(user, key, rangeEnd);
 }

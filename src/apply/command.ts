@@ -39,7 +39,7 @@ export type Command =
   | { readonly kind: 'memberAttrSet'; readonly request: ClusterMemberAttrSetRequest }
   | { readonly kind: 'downgradeInfoSet'; readonly request: DowngradeInfoSetRequest }
   | AuthCommand
-  /** An entry of a kind that is not carried out here: the empty one a leader starts with, etcd's v2 requests. */
+  /** An entry with nothing to apply here: a new leader's empty entry, or one of etcd's v2 requests. */
   | { readonly kind: 'none' };
 
 /** The id that an entry's proposer waits for; 0n in entries without one. */

@@ -13,7 +13,7 @@ export interface CompareReader {
   versionOf(key: Uint8Array): KeyVersion | undefined;
 }
 
-/** What a comparison looks at: one key's version, revisions, lease and value. */
+/** The fields of a key that a comparison can test. */
 interface Subject {
   readonly version: number;
   readonly createRevision: number;
@@ -24,12 +24,12 @@ interface Subject {
 
 const ABSENT: Subject = { version: 0, createRevision: 0, modRevision: 0, lease: 0n, value: new Uint8Array(0) };
 
-/** All comparisons hold; an empty list does. */
+/** Whether all comparisons hold. True for an empty list. */
 export function allHold(compares: readonly Compare[], reader: CompareReader): boolean {
   return compares.every((compare) => holds(compare, reader));
 }
 
-/** Every key in the range must satisfy it. */
+/** Whether every key in the comparison's range satisfies it. */
 export function holds(compare: Compare, reader: CompareReader): boolean {
   if (compare.rangeEnd.length === 0 && compare.target !== CompareTarget.VALUE) {
     const found = reader.versionOf(compare.key);
@@ -41,7 +41,7 @@ export function holds(compare: Compare, reader: CompareReader): boolean {
   return comparison.holds;
 }
 
-/** A comparison that is shown the keys of its range, one by one. */
+/** Evaluates a comparison incrementally, as a visitor of the KeyValues in its range. */
 export class RangeComparison implements ValueVisitor {
   readonly #compare: Compare;
   #keys = 0;
@@ -57,14 +57,14 @@ export class RangeComparison implements ValueVisitor {
     this.#allHold &&= subjectHolds(this.#compare, decodeKeyValue(bytes.subarray(start, end)));
   }
 
-  /** After the last key. No key at all compares as zeroes, and never satisfies a comparison of values. */
+  /** Valid after the last key. An empty range compares as zeroes, and never satisfies a comparison of values. */
   get holds(): boolean {
     if (this.#keys > 0) return this.#allHold;
     return this.#compare.target !== CompareTarget.VALUE && subjectHolds(this.#compare, ABSENT);
   }
 }
 
-/** The value is not looked at. */
+/** The subject has no value, so it is not for comparisons of values. */
 function subjectOf({ version, createRevision, main, lease }: KeyVersion): Subject {
   return { version, createRevision, modRevision: main, lease, value: ABSENT.value };
 }

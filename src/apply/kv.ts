@@ -65,7 +65,9 @@ export function applyTxn(
   return { header: { revision: txn.revision }, succeeded, responses };
 }
 
-/** A read-only txn, answered from the store without going through the log: one that reads single keys, and so takes no time. */
+/**
+ * Serves a read-only txn from the store, without going through the log. Only for txns of single keys: it never pauses.
+ */
 export function readOnlyTxn(store: MvccStore, request: TxnRequest): TxnResponseInit {
   const revision = store.currentRev;
   const { totals } = store;
@@ -93,7 +95,7 @@ function runPath(txn: WriteTxn, path: Path): TxnResponseInit {
 }
 
 function runStep(txn: WriteTxn, { op, nested }: Step): ResponseOpInit {
-  // The header of a nested txn's answer is there, and empty.
+  // A nested txn's response has a header, but an empty one.
   if (nested !== undefined) return { responseTxn: { ...runPath(txn, nested), header: {} } };
   if (op.requestRange !== undefined) return { responseRange: applyRange(txn, op.requestRange) };
   if (op.requestPut !== undefined) return { responsePut: putInTxn(txn, op.requestPut) };

@@ -1,6 +1,6 @@
 /**
- * What etcd up to 3.5 still puts into the log as a request of its first API: what a member says of itself, and the version of
- * the cluster. Everything else of that API touches nothing that exists today.
+ * Decodes the two v2 requests that etcd up to 3.5 still writes to the log: a member's attributes and the cluster
+ * version. No other v2 request affects v3 state.
  */
 import { utf8Encode } from '../base/utf8.ts';
 import { WireError } from '../base/wire.ts';

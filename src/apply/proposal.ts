@@ -1,7 +1,7 @@
 /**
- * A command on its way into the log. The member that proposes an entry can apply `kind` and `request` as they are; who has no more than
- * the entry, as every other member and this one after a restart, applies what it decodes from that. So both are made here, from the
- * same bytes, and nowhere else.
+ * A command that is about to be proposed. The proposing member may apply `kind` and `request` directly. Every other
+ * member, and this one after a restart, applies what it decodes from the log entry. Both forms must agree, so only this
+ * file creates them, from the same bytes.
  */
 import { Slab } from '../base/slab.ts';
 import { sharedWriter } from '../base/wire.ts';
@@ -23,9 +23,9 @@ import {
 } from '../gen/rpc.ts';
 import { commandOf, type Command } from './command.ts';
 
-/** Larger entries have memory of their own. */
+/** Larger entries get their own buffer. */
 const SMALL_BYTES_MAX = 4096;
-/** Entries leave the log in the order in which they came, and so does their memory. */
+/** The log drops entries in the order of their creation, so slabs are freed in order too. */
 const ENTRIES = new Slab(16 * SMALL_BYTES_MAX, SMALL_BYTES_MAX);
 
 /** Only functions of this file can make a value with this property. */
@@ -38,12 +38,12 @@ type Requests = { [C in Command as C['kind']]: C extends { readonly request: inf
 export interface Proposal<K extends Kind = Kind> {
   readonly kind: K;
   readonly request: Requests[K];
-  /** What goes into the log, but for the header: a request as its client encoded it, or what this member composed. */
+  /** The entry without its header: a request as the client encoded it, or one that this member composed. */
   readonly entry: Uint8Array | InternalRaftRequestInit;
   readonly [fromBytes]: true;
 }
 
-/** The fields of an entry that hold requests as clients encode them, and that of its header: number << 3 | 2. */
+/** Tags (field number << 3 | 2) of the entry fields that hold client-encoded requests, and of the header. */
 const REQUEST_TAGS = { put: 34, deleteRange: 42, txn: 50, compaction: 58, leaseGrant: 66, leaseRevoke: 74 };
 const HEADER_TAG = 802;
 
@@ -70,11 +70,11 @@ export function composed<K extends Kind = Kind>(entry: InternalRaftRequestInit):
   return { ...command, entry } as unknown as Proposal<K>;
 }
 
-/** The log entry. Its proposer waits for it under the header's id, and it is carried out for whom the header names. */
+/** Encodes the log entry. The proposer waits for it under the header's id, and it is applied as the header's user. */
 export function encodeProposal({ kind, entry }: Proposal, header: RequestHeader): Uint8Array {
   const writer = sharedWriter();
   if (entry instanceof Uint8Array) {
-    // As writeInternalRaftRequest would, which asks for each of the 33 fields that an entry may have.
+    // Same output as writeInternalRaftRequest, without testing each of an entry's 33 optional fields.
     writer.bytes(REQUEST_TAGS[kind as ReceivedKind], entry);
     const mark = writer.begin(HEADER_TAG);
     writeRequestHeader(header, writer);

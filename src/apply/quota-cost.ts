@@ -10,7 +10,7 @@ export function putCost(request: PutRequest): number {
   return PUT_OVERHEAD_BYTES + request.key.length + request.value.length;
 }
 
-/** The dearer branch, nested txns included. */
+/** The cost of the more expensive branch, including nested txns. */
 export function txnCost(request: TxnRequest): number {
   return Math.max(branchCost(request.success), branchCost(request.failure));
 }
@@ -19,8 +19,8 @@ const MARK_KEY = utf8Encode('compact_rev_key');
 const MARK_BYTES_MAX = 64;
 
 /**
- * What a kube-apiserver writes before it compacts: it puts the revision into this key, and compacts only when that went through. Whoever
- * refuses it for want of room never gets any.
+ * Whether this is the txn with which kube-apiserver records a revision before it compacts. kube-apiserver compacts only
+ * if the txn succeeds, so rejecting it for lack of space would prevent space from ever being freed.
  */
 export function isCompactionMark({ success, failure }: TxnRequest): boolean {
   const ops = [...success, ...failure];

@@ -1,4 +1,4 @@
-/** Puts a RangeResponse together while its range is read: KeyValues go from where they are stored into the message. */
+/** Builds a RangeResponse while its range is read: KeyValues are copied from storage directly into the message. */
 import { BlockWriter } from '../base/block-writer.ts';
 import { SegmentWriter } from '../base/segment-writer.ts';
 import { encodeRangeResponse, type ResponseHeaderInit } from '../gen/rpc.ts';
@@ -13,20 +13,20 @@ export class RangeResponseBuilder extends SegmentWriter implements ValueVisitor 
     this.field(KVS_TAG, bytes, start, end);
   }
 
-  /** The whole message in pieces, end to end. */
+  /** The complete message, as segments. */
   answer(header: ResponseHeaderInit, count: number, more: boolean): Uint8Array[] {
     return rangeResult(header, this.finish(), count, more);
   }
 }
 
-/** Writes field `kvs` alone, for an answer that is expected to be long. */
+/** Writes only the field `kvs`, into pooled blocks, for a response that is expected to be large. */
 export class RangeBlocksBuilder extends BlockWriter implements ValueVisitor {
   take(bytes: Uint8Array, start: number, end: number): void {
     this.field(KVS_TAG, bytes, start, end);
   }
 }
 
-/** `kvs`: the field, in pieces end to end; so is the message. */
+/** Returns a RangeResponse as segments. `kvs` holds the segments of the encoded field of that name. */
 export function rangeResult(
   header: ResponseHeaderInit,
   kvs: readonly Uint8Array[],

@@ -1,4 +1,4 @@
-/** A range read into the message that answers it, in slices. */
+/** Reads a range into its response message, in slices. */
 import type { BlockPool } from '../base/block-pool.ts';
 import type { ValueVisitor, Reader } from '../mvcc/backend.ts';
 import { rangeTaskJob, type RangeTask } from '../mvcc/range-task.ts';
@@ -7,7 +7,7 @@ import type { KeyValueTaker, RangeJob } from '../mvcc/range.ts';
 import type { Job } from '../ports/job.ts';
 import { RangeBlocksBuilder } from './range-response-builder.ts';
 
-/** Reads into memory that it counts. */
+/** A job that reports how much memory its response uses so far. */
 export interface ResponseJob<T> extends Job<T> {
   readonly heldBytes: number;
 }
@@ -18,7 +18,7 @@ export interface RangeResult<Builder> {
   readonly revision: number;
   readonly count: number;
   readonly more: boolean;
-  /** Of a chunk that others follow. */
+  /** Set if this is a chunk of a streamed range, and more chunks follow. */
   readonly cut: ChunkCut | undefined;
 }
 
@@ -29,7 +29,7 @@ export class RangeResponseJob<Builder extends ValueVisitor & { readonly heldByte
   readonly #chunk: ChunkTaker | undefined;
   readonly #range: RangeJob;
 
-  /** `read`: begins the range, which shows its KeyValues to the taker. `chunkBytes`: see ChunkTaker. */
+  /** `read` starts the range, which passes its KeyValues to `taker`. For `chunkBytes` see ChunkTaker. */
   constructor(builder: Builder, read: (taker: KeyValueTaker) => RangeJob, chunkBytes?: number) {
     this.builder = builder;
     if (chunkBytes !== undefined) this.#chunk = new ChunkTaker(this.builder, chunkBytes);
@@ -40,7 +40,7 @@ export class RangeResponseJob<Builder extends ValueVisitor & { readonly heldByte
     return this.builder.heldBytes + this.sortBytes;
   }
 
-  /** The part of heldBytes that is not of the message: see RangeJob. */
+  /** The part of heldBytes that is used for sorting: see RangeJob.heldBytes. */
   get sortBytes(): number {
     return this.#range.heldBytes;
   }
@@ -59,7 +59,7 @@ export class RangeResponseJob<Builder extends ValueVisitor & { readonly heldByte
   }
 }
 
-/** Reads a range that was handed over: see rangeTaskJob. */
+/** Reads an offloaded range: see rangeTaskJob. */
 export function rangeTaskResponseJob(
   range: RangeTask,
   base: Reader,

@@ -2,34 +2,34 @@ import { concatBytes } from '../base/bytes.ts';
 import { SegmentWriter } from '../base/segment-writer.ts';
 import type { ResponseHeaderInit } from '../gen/rpc.ts';
 
-/** The answer of a large write: all but its header is encoded already, in pieces end to end. */
+/** The response to a large write. Everything except the header is already encoded, as a list of segments. */
 export interface SegmentedResponse {
   readonly header: ResponseHeaderInit;
   readonly pieces: readonly Uint8Array[];
 }
 
-/** The message in pieces; `encode` is that of its type. The header must be complete. */
+/** Returns the message as segments. `encode` is the encoder of its type. The header must be complete. */
 export function responseSegments<T extends { header?: ResponseHeaderInit | undefined }>(
-  answer: T | SegmentedResponse,
-  encode: (answer: T | { header: ResponseHeaderInit }) => Uint8Array,
+  response: T | SegmentedResponse,
+  encode: (response: T | { header: ResponseHeaderInit }) => Uint8Array,
 ): readonly Uint8Array[] {
-  return 'pieces' in answer ? [encode({ header: answer.header }), ...answer.pieces] : [encode(answer)];
+  return 'pieces' in response ? [encode({ header: response.header }), ...response.pieces] : [encode(response)];
 }
 
-/** As responseSegments, in one: for answers that are known to be small. */
+/** As responseSegments, but in one buffer. For responses that are known to be small. */
 export function responseBytes<T extends { header?: ResponseHeaderInit | undefined }>(
-  answer: T | SegmentedResponse,
-  encode: (answer: T | { header: ResponseHeaderInit }) => Uint8Array,
+  response: T | SegmentedResponse,
+  encode: (response: T | { header: ResponseHeaderInit }) => Uint8Array,
 ): Uint8Array {
-  return concatBytes(...responseSegments(answer, encode));
+  return concatBytes(...responseSegments(response, encode));
 }
 
 /** Tag of TxnResponse.responses. */
 const RESPONSES_TAG = 0x1a;
 
-/** One answer of a txn: `tag` is that of the operation's kind in ResponseOp. */
-export function writeOpResponse(writer: SegmentWriter, tag: number, pieces: readonly Uint8Array[]): void {
+/** Appends the response of one txn operation. `tag` is the ResponseOp tag of the operation's kind. */
+export function writeOpResponse(writer: SegmentWriter, tag: number, segments: readonly Uint8Array[]): void {
   const op = new SegmentWriter();
-  op.message(tag, pieces);
+  op.message(tag, segments);
   writer.message(RESPONSES_TAG, op.finish());
 }

@@ -1,4 +1,7 @@
-/** Puts the answer to a read of one key together where the key is read: most reads are of one, and nothing else of them takes as long. */
+/**
+ * Encodes the response to a single-key read while the key is read. Most reads are of one key, and encoding dominates
+ * their cost.
+ */
 import { Slab } from '../base/slab.ts';
 import { WireWriter } from '../base/wire.ts';
 import { writeRangeResponse, type ResponseHeaderInit } from '../gen/rpc.ts';
@@ -6,18 +9,21 @@ import type { ValueVisitor } from '../mvcc/backend.ts';
 import type { RangeResult } from '../mvcc/range.ts';
 import { KVS_TAG } from './range-response-builder.ts';
 
-/** Answers with most objects of Kubernetes are shorter. */
+/** Responses with most Kubernetes objects are shorter than this. */
 const SHORT_BYTES_MAX = 4096;
 
 export class SingleKeyResponse implements ValueVisitor {
-  /** Begins with #header, encoded, which most answers have in common with the one before. */
+  /** Starts with the encoded #header, which most responses share with the previous one. */
   readonly #writer = new WireWriter();
   #header: ResponseHeaderInit | undefined;
   #headerBytes = 0;
-  /** Short answers leave at once or are copied behind what has to leave before, so none keeps a slab for long. */
+  /** Short responses are sent at once or copied into the send queue, so none retains a slab for long. */
   readonly #short = new Slab(16 * SHORT_BYTES_MAX, SHORT_BYTES_MAX);
 
-  /** Before the read, which may lend a KeyValue, and finish(). All answers are of one member: only revision and term of their headers differ. */
+  /**
+   * Call before the read, which may visit a KeyValue, and before finish(). All responses come from one member, so their
+   * headers differ only in revision and term.
+   */
   begin(header: ResponseHeaderInit): void {
     const last = this.#header;
     if (last !== undefined && last.revision === header.revision && last.raftTerm === header.raftTerm) {
@@ -34,7 +40,7 @@ export class SingleKeyResponse implements ValueVisitor {
     this.#writer.bytes(KVS_TAG, bytes.subarray(start, end));
   }
 
-  /** `kvs` has what was not lent. */
+  /** `kvs` holds the KeyValues that were not passed to take(). */
   finish({ kvs, count, more }: RangeResult): Uint8Array {
     const writer = this.#writer;
     writeRangeResponse({ kvs, count, more }, writer);

@@ -1,6 +1,6 @@
 /**
- * Deletes and txns over many keys, in slices on a staged transaction: what kv.ts does in one piece, with the same answers and the same
- * changes in the same order.
+ * Applies deletes, revokes and txns over many keys in slices, on a staged transaction, and encodes their responses into
+ * segments. The responses, the changes and their order are the same as those of kv.ts.
  */
 import { SegmentWriter } from '../base/segment-writer.ts';
 import { etcdError } from '../base/etcd-error.ts';
@@ -32,7 +32,7 @@ const RESPONSE_PUT_TAG = 0x12;
 const RESPONSE_DELETE_RANGE_TAG = 0x1a;
 const RESPONSE_TXN_TAG = 0x22;
 
-/** The answer but for its header. */
+/** Returns the encoded response without its header. */
 export function* deleteRangeWork(txn: StagedTxn, request: DeleteRangeRequest): Work<Uint8Array[]> {
   const prevKvs = new SegmentWriter();
   const visitor = {
@@ -42,13 +42,13 @@ export function* deleteRangeWork(txn: StagedTxn, request: DeleteRangeRequest): W
   return [encodeDeleteRangeResponse({ deleted }), ...prevKvs.finish()];
 }
 
-/** The answer has nothing but its header. */
+/** Returns no segments: the response consists of its header. */
 export function* revokeWork(txn: StagedTxn, lease: bigint): Work<Uint8Array[]> {
   yield* txn.deleteLeaseKeys(lease);
   return [];
 }
 
-/** The answer but for its header. What would fail throws before the first write. */
+/** Returns the encoded response without the header. Throws only before the first write: see planTxn. */
 export function* txnWork(
   store: MvccStore,
   txn: StagedTxn,
@@ -56,41 +56,42 @@ export function* txnWork(
   request: TxnRequest,
 ): Work<Uint8Array[]> {
   const path = yield* planTxn(store, txn, leaseExists, request);
-  const answers = yield* runPath(txn, path);
-  return [encodeTxnResponse({ succeeded: path.succeeded }), ...answers];
+  const responses = yield* runPath(txn, path);
+  return [encodeTxnResponse({ succeeded: path.succeeded }), ...responses];
 }
 
 function* runPath(txn: StagedTxn, path: Path): Work<Uint8Array[]> {
-  const answers = new SegmentWriter();
+  const responses = new SegmentWriter();
   for (const step of path.steps) {
-    const before = answers.heldBytes;
-    const { tag, pieces } = yield* runStep(txn, step);
-    writeOpResponse(answers, tag, pieces);
-    yield 1 + Math.max(0, answers.heldBytes - before) / BYTES_PER_UNIT;
+    const before = responses.heldBytes;
+    const { tag, segments } = yield* runStep(txn, step);
+    writeOpResponse(responses, tag, segments);
+    yield 1 + Math.max(0, responses.heldBytes - before) / BYTES_PER_UNIT;
   }
-  return answers.finish();
+  return responses.finish();
 }
 
 interface OpResponse {
   readonly tag: number;
-  readonly pieces: readonly Uint8Array[];
+  readonly segments: readonly Uint8Array[];
 }
 
 function* runStep(txn: StagedTxn, { op, nested }: Step): Work<OpResponse> {
   if (nested !== undefined) {
-    const answers = yield* runPath(txn, nested);
-    // The header of a nested txn's answer is there, and empty.
+    const responses = yield* runPath(txn, nested);
+    // A nested txn's response has a header, but an empty one.
     const first = encodeTxnResponse({ header: {}, succeeded: nested.succeeded });
-    return { tag: RESPONSE_TXN_TAG, pieces: [first, ...answers] };
+    return { tag: RESPONSE_TXN_TAG, segments: [first, ...responses] };
   }
-  if (op.requestRange !== undefined) return { tag: RESPONSE_RANGE_TAG, pieces: yield* rangeWork(txn, op.requestRange) };
+  if (op.requestRange !== undefined)
+    return { tag: RESPONSE_RANGE_TAG, segments: yield* rangeWork(txn, op.requestRange) };
   if (op.requestPut !== undefined) {
-    return { tag: RESPONSE_PUT_TAG, pieces: [encodePutResponse(putInTxn(txn, op.requestPut))] };
+    return { tag: RESPONSE_PUT_TAG, segments: [encodePutResponse(putInTxn(txn, op.requestPut))] };
   }
   if (op.requestDeleteRange !== undefined) {
-    const answer = yield* deleteRangeWork(txn, op.requestDeleteRange);
+    const response = yield* deleteRangeWork(txn, op.requestDeleteRange);
     const header = encodeDeleteRangeResponse({ header: { revision: txn.revision } });
-    return { tag: RESPONSE_DELETE_RANGE_TAG, pieces: [header, ...answer] };
+    return { tag: RESPONSE_DELETE_RANGE_TAG, segments: [header, ...response] };
   }
   throw etcdError('KeyNotFound');
 }

@@ -1,4 +1,4 @@
-/** Which way a txn takes: through the log, or answered as a read. */
+/** Classifies a txn: it either goes through the log or is served as a read. */
 import type { TxnRequest } from '../gen/rpc.ts';
 
 /** Every operation of both branches is a range; a nested txn counts as a write, whatever is in it. */
@@ -6,7 +6,7 @@ export function isReadOnlyTxn(request: TxnRequest): boolean {
   return [...request.success, ...request.failure].every((op) => op.requestRange !== undefined);
 }
 
-/** No operation and no comparison looks at more than one key. */
+/** Whether every operation and every comparison reads a single key. */
 export function readsSingleKeys({ compare, success, failure }: TxnRequest): boolean {
   return (
     compare.every(({ rangeEnd }) => rangeEnd.length === 0) &&
@@ -14,7 +14,7 @@ export function readsSingleKeys({ compare, success, failure }: TxnRequest): bool
   );
 }
 
-/** A read-only txn all of whose ranges allow a stale answer; one without operations allows it too. */
+/** Whether every operation is a serializable range. True for a txn without operations. */
 export function isSerializableTxn(request: TxnRequest): boolean {
   return [...request.success, ...request.failure].every((op) => op.requestRange?.serializable === true);
 }

@@ -1,6 +1,6 @@
 /**
- * What etcd checks of a KV request before it is proposed, in etcd's order, so that the first error found is the one etcd
- * would answer. Pure: a request either passes or throws an EtcdError.
+ * Validates a KV request before it is proposed. The checks run in etcd's order, so the first error is the one that etcd
+ * would return. Pure: a request either passes or throws an EtcdError.
  */
 import { compareBytes, toBinaryString } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
@@ -32,7 +32,7 @@ export function validateTxn(request: TxnRequest, opsMax: number): void {
   checkWrites(request.failure);
 }
 
-/** One operation that is no txn cannot write a key twice: the case of nearly all txns. */
+/** A single operation other than a nested txn cannot write a key twice. Nearly all txns take this shortcut. */
 function checkWrites(ops: readonly RequestOp[]): void {
   if (ops.length > 1 || ops[0]?.requestTxn !== undefined) branchWrites(ops);
 }

@@ -1,19 +1,19 @@
-/** Whether a write is so large that it has to be carried out in slices. */
+/** Decides whether a write is so large that it must be applied in slices. */
 import type { RangeRequest, RequestOp, TxnRequest } from '../gen/rpc.ts';
 import { scanEnd } from '../mvcc/live-scan.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { Command } from './command.ts';
 
-/** Writes that touch more keys are carried out in slices: up to here they take some milliseconds at most. */
+/** Writes that touch more keys are applied in slices. Smaller ones take a few milliseconds at most. */
 export const LARGE_WRITE_KEYS = 512;
 
-/** A key whose value is read, too, counts as so many: values may be large. */
+/** The weight of a key whose value is also read, because values may be large. */
 const KEYS_PER_VALUE = 8;
 
 /**
- * A range at a given revision walks the history of its interval, however few keys are live there now, and only a walk tells how long
- * that is. So it counts as more than any limit. One at the current revision does, too, because a write before it in the same
- * txn makes that a past one.
+ * A range at an explicit revision scans the history of its interval, whose length is unknown beforehand, however few
+ * keys are live now. So it exceeds any limit. That includes the current revision, because an earlier write in the same
+ * txn makes it a past one.
  */
 const KEYS_OF_HISTORY = Number.MAX_SAFE_INTEGER;
 
@@ -33,7 +33,7 @@ export function isLargeWrite(store: MvccStore, command: Command, keysMax: number
   }
 }
 
-/** Adds up the keys that a write touches, no further than to the limit. */
+/** Counts the keys that a write touches, and stops at the limit. */
 class WriteSize {
   readonly #store: MvccStore;
   #keysLeft: number;
@@ -58,7 +58,7 @@ class WriteSize {
     return this;
   }
 
-  /** Both branches: which one is taken is known only once all comparisons are made. */
+  /** Counts both branches, because the comparisons have not been evaluated yet. */
   addTxn({ compare, success, failure }: TxnRequest): this {
     for (const { key, rangeEnd } of compare) this.addRange(key, rangeEnd, true);
     for (const op of success) this.#addOperation(op);

@@ -3,7 +3,7 @@ import { SingleKeyResponse } from '../../../src/apply/single-key-response.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { encodeRangeResponse } from '../../../src/gen/rpc.ts';
 
-it('makes the bytes that the codec makes, and leaves earlier answers alone', () => {
+it('makes the bytes that the codec makes, and leaves earlier responses alone', () => {
   const random = new SeededRandom(1);
   const answers = new SingleKeyResponse();
   let header = { clusterId: 2n ** 63n, memberId: 5n, revision: 1, raftTerm: 2 };
