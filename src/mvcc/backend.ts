@@ -38,7 +38,10 @@ export interface Cursor {
   /** The current row. Its bytes are the caller's: they are never changed or reused afterwards. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** As `value`, for values that are only looked at or copied somewhere else: walks over many rows leave no garbage. */
+  /**
+   * Zero-copy access to `value`, for callers that only inspect it or copy it elsewhere. Long scans then create no
+   * garbage.
+   */
   visitValue(visitor: ValueVisitor): void;
   /** Likewise for the key. */
   visitKey(visitor: ValueVisitor): void;
@@ -46,7 +49,7 @@ export interface Cursor {
   compareKey(key: Uint8Array): number;
 }
 
-/** Gets a value without owning it: `bytes` from `start` to `end` are valid during the call only. */
+/** Receives a value without a copy. `bytes` from `start` to `end` are valid only during the call. */
 export interface ValueVisitor {
   take(bytes: Uint8Array, start: number, end: number): void;
 }
@@ -54,14 +57,14 @@ export interface ValueVisitor {
 /** Point reads and scans of the tables. */
 export interface Reader {
   get(table: Table, key: Uint8Array): Uint8Array | undefined;
-  /** As get, for values that are only copied somewhere else; false when there is no such row. */
+  /** Zero-copy variant of get: passes the value to `visitor`. Returns false if there is no such row. */
   lend(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean;
   cursor(table: Table): Cursor;
   /** The last row with key < `before` (undefined: the last row of the table). */
   last(table: Table, before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined;
 }
 
-/** Reads that all see one commit, whatever is committed meanwhile. Pins old pages: close it, and soon. */
+/** A consistent view of one commit, unaffected by later ones. It pins old pages, so close it promptly. */
 export interface BackendView extends Reader {
   close(): void;
 }
@@ -71,19 +74,18 @@ export interface Batch {
   /** How many operations there are. */
   readonly size: number;
   /**
-   * In these tables the batch only puts rows, each behind all that the table holds by then. A store that is told so need not look for
-   * their places.
+   * Tables to which the batch only appends: each row sorts after all existing ones, so the backend can skip the search.
    */
   readonly inOrder?: ReadonlySet<Table> | undefined;
-  /** Whether somebody waits for the commit. Where nobody does, a store makes it ready at leisure: others have work on the same thread. */
+  /** Whether a caller waits for the commit. If not, the backend prepares it slowly, leaving the thread to other work. */
   readonly isAwaited?: (() => boolean) | undefined;
-  /** All of them, from the first; each call begins anew. */
+  /** Returns a new iterator over all operations. */
   operations(): Operations;
 }
 
-/** Goes over the operations of a batch one by one, so that whoever commits it can stop in between. */
+/** Iterates over the operations of a batch, so that the backend can pause between them. */
 export interface Operations {
-  /** Goes to the next operation, at first to the first; false when there are no more. */
+  /** Advances to the next operation, or initially to the first. Returns false at the end. */
   next(): boolean;
   /** The current operation; an undefined value deletes the row. */
   readonly table: Table;
@@ -91,7 +93,7 @@ export interface Operations {
   readonly value: Uint8Array | undefined;
 }
 
-/** The same operations, gone over by `next`. */
+/** Wraps `operations` with a different `next`. */
 export function steppedBy(operations: Operations, next: () => boolean): Operations {
   return {
     next,
@@ -148,7 +150,7 @@ export class WriteBatch implements Batch {
   }
 }
 
-/** The disk took a commit not at all. It may do so later: it is full, or a volume that is given its blocks one by one got none. */
+/** A commit failed without effect and may be retried: the disk is full, or a thin-provisioned volume got no blocks. */
 export class NoSpaceError extends Error {
   override readonly name = 'NoSpaceError';
 }
@@ -157,12 +159,12 @@ export interface Backend {
   /** Sees every commit whose `done` was called. */
   view(): BackendView;
   /**
-   * Applies the batch atomically; `done` is called without an error once it is durable. One at a time: not before the
-   * previous `done`. After a NoSpaceError all is as before, and the same batch may be committed again; after any other error the
-   * backend is unusable.
+   * Applies the batch atomically, and calls `done` without an error once it is durable. The caller must wait for `done`
+   * before the next commit. After a NoSpaceError nothing has changed, and the same batch may be committed again. After
+   * any other error the backend is unusable.
    *
-   * A backend that copies what it writes calls `onTaken` when it needs the batch no more. From then on one more may be committed before
-   * `done`; it fails with the same error when the first does.
+   * A backend that copies what it writes calls `onTaken` once it no longer needs the batch. The caller may then start
+   * one more commit before `done`. If the first commit fails, the second fails with the same error.
    */
   commit(batch: Batch, done: (error: Error | undefined) => void, onTaken?: () => void): void;
   /** Bytes allocated on disk. */
@@ -175,8 +177,9 @@ export interface Backend {
    */
   defragment(done: (error: Error | undefined) => void): void;
   /**
-   * Leaves the store as it is: commits may go on at once, and `done` gets an error when the copy has ended, which goes on by itself. False
-   * where it is too late for that, or cannot be done.
+   * Aborts a defragmentation and leaves the store unchanged. Commits may resume at once. The copy runs to its end in
+   * the background, and `done` then gets an error. Returns false if it is too late to abort, or aborting is not
+   * possible.
    */
   giveUpDefragment?(): boolean;
   /** After every view is closed. */
@@ -184,29 +187,29 @@ export interface Backend {
 }
 
 /**
- * The file of a backend as one commit left it, whatever is committed since: what it reads is a whole database. Pins old pages as a view
- * does.
+ * The backend's file as of one commit, unaffected by later ones. Its bytes form a complete database. It pins old pages,
+ * as a view does.
  */
 export interface BackendImage {
-  /** The same commit. */
+  /** A view of the same commit. */
   readonly view: BackendView;
   readonly sizeBytes: number;
   /** Fills `into`. */
   read(into: Uint8Array, position: number): void;
-  /** The view goes with it. */
+  /** Also closes the view. */
   close(): void;
 }
 
-/** A backend with a place on a disk, in which another one can be put. */
+/** A backend that is stored on disk and can be replaced by another. */
 export interface StoredBackend extends Backend {
-  /** Names the images that this backend makes. One that makes the same can open them. */
+  /** Identifies the format of this backend's images. A backend with the same value can open them. */
   readonly imageForm: string;
   /** Not while a commit is under way. */
   image(): BackendImage;
   /**
-   * Goes over to the backend that was made, and closed, at `path` on the same disk: in one step, and durably when `done` is
-   * called. Views opened before stay valid until closed. The caller commits nothing until `done`. An error leaves everything
-   * as it was.
+   * Atomically switches to the closed backend at `path`, which must be on the same disk. The switch is durable when
+   * `done` is called. Views opened earlier stay valid until closed. The caller commits nothing until `done`. An error
+   * changes nothing.
    */
   replaceBy(path: string, done: (error: Error | undefined) => void): void;
 }

@@ -1,9 +1,9 @@
 /**
- * Deletes what a compaction makes unreachable, in slices. At compact revision c a key keeps its newest version at or before
- * c, unless that is a tombstone older than c, and everything after c (etcd-behaviour §2.6).
+ * Deletes the rows that a compaction makes unreachable, in slices. At compact revision c, a key keeps all versions
+ * after c, and its newest version at or before c unless that is a tombstone older than c (etcd-behaviour §2.6).
  *
- * It suffices to walk the rows that came since the compaction before: each makes its predecessor of the same key dead, and
- * a tombstone before c is dead itself. All of it can be done again: after a crash the job starts over.
+ * Only the rows written since the previous compaction need to be scanned: each makes the preceding version of its key
+ * dead, and a tombstone before c is itself dead. The job is idempotent, and starts over after a crash.
  */
 import { assert } from '../base/assert.ts';
 import type { Job } from '../ports/job.ts';
@@ -17,13 +17,19 @@ import { RowVersion } from './row-version.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
 export interface CompactionPlan {
-  /** The compaction that finished last, or -1: its own rows may hold tombstones that die only now. */
+  /**
+   * The revision of the last finished compaction, or -1. Its rows are scanned again, because its tombstones die only
+   * now.
+   */
   readonly from: number;
   /** The revision to compact at. */
   readonly to: number;
-  /** Whether to hash the history in between before it is deleted. Only when all of it is still there. */
+  /**
+   * Whether to hash the history between `from` and `to` before deleting it. Valid only if that history is still
+   * complete.
+   */
   readonly hashes: boolean;
-  /** All is deleted. Called before the job's last step returns. */
+  /** Called once all dead rows are deleted, before the job's last step returns. */
   readonly onFinished: (revision: number, hash: CompactionHash | undefined, deletedRows: number) => void;
   readonly onClose: () => void;
 }
@@ -71,7 +77,7 @@ export class CompactionJob implements Job<number> {
     }
     const dead: DeadVersion[] = [];
     const atEnd = this.#collect(units, dead);
-    // Only now: a cursor is invalid once the buffer is written to.
+    // Delete only after the scan, because a write to the buffer invalidates its cursors.
     for (const version of dead) {
       this.#buffer.delete('rev', version.revKey);
       this.#buffer.delete('hist', version.histKey);
@@ -90,7 +96,7 @@ export class CompactionJob implements Job<number> {
     this.#plan.onClose();
   }
 
-  /** Looks at up to `units` rows; true when there are no more. */
+  /** Scans up to `units` rows. Returns true when none are left. */
   #collect(units: number, dead: DeadVersion[]): boolean {
     const rows = this.#buffer.cursor('rev');
     const history = this.#buffer.cursor('hist');

@@ -1,6 +1,7 @@
 /**
- * How many keys are live in an interval, without walking them: every page of a paged LIST tells the total. The live keys are
- * cut into runs, and the index holds each run's first key and length, in memory and in table `blocks`.
+ * Counts the live keys of an interval without scanning them, because every page of a paginated LIST reports the total.
+ * The live keys are partitioned into runs. The index holds each run's first key and length, in memory and in table
+ * `blocks`.
  */
 import { assert, must } from '../base/assert.ts';
 import { compareBytes, copyBytes, getUint32BE, putUint32BE } from '../base/bytes.ts';
@@ -9,7 +10,7 @@ import type { ScanReader } from './overlay.ts';
 
 /** A run that would be longer is cut in two. Counting an interval walks at most its two outermost runs. */
 const BLOCK_KEYS_MAX = 128;
-/** A run that gets shorter joins the one before it, if that leaves room to grow. */
+/** A shorter run is merged into its predecessor, if the result has at most JOINED_KEYS_MAX keys. */
 const BLOCK_KEYS_MIN = 16;
 const JOINED_KEYS_MAX = 96;
 
@@ -17,7 +18,7 @@ const JOINED_KEYS_MAX = 96;
 const DELTAS_MAX = 8192;
 const DELTA_KEYS = new Slab(16_384, 1024);
 
-/** How many runs' first keys are looked at to tell how long keys are. */
+/** How many runs' first keys are sampled to estimate the key length. */
 const SAMPLES_MAX = 1024;
 
 /** Where the first run starts: no key sorts before it. */
@@ -37,7 +38,7 @@ export interface Run {
   readonly count: number;
 }
 
-/** Cuts live keys that come in order into runs, each with room to grow. */
+/** Partitions a sorted sequence of live keys into runs, leaving each some spare capacity. */
 export class RunCutter {
   #start: Uint8Array = FIRST_KEY;
   #count = 0;
@@ -54,13 +55,13 @@ export class RunCutter {
     return run;
   }
 
-  /** The last one. */
+  /** Returns the last run. */
   end(): Run {
     return { start: this.#start, count: this.#count };
   }
 }
 
-/** The value of a row. */
+/** Encodes the value of a row of table `blocks`. */
 export function runLength(count: number): Uint8Array {
   const row = new Uint8Array(4);
   putUint32BE(row, 0, count);
@@ -92,7 +93,7 @@ export class CountIndex {
   readonly #mark = {};
   /** In key order; never empty. */
   #blocks: Block[] = [];
-  /** Not in the table as they are here. */
+  /** Runs that have changed since they were last saved. */
   readonly #dirty = new Set<Block>();
   /** Starts of runs that are gone, though the table may still have them. */
   #gone: Uint8Array[] = [];
@@ -101,14 +102,16 @@ export class CountIndex {
   #deltas: Delta[] = [];
   /** All creates and deletes after this main revision are in #deltas. */
   #deltasSince: number;
-  /** The run that was looked for last: the next key is mostly in the same one. */
+  /** The index of the run found last. The next key is usually in the same run. */
   #lastBlock = 0;
 
   private constructor(deltasSince: number) {
     this.#deltasSince = deltasSince;
   }
 
-  /** Reads the table. Where it has no rows, an index of before it was kept, the runs are cut anew by a walk over all keys. */
+  /**
+   * Loads the index. If the table is empty, as in a database that predates it, rebuilds the runs by scanning all keys.
+   */
   static read(reader: ScanReader, currentRev: number): CountIndex {
     const index = new CountIndex(currentRev);
     const cursor = reader.cursor('blocks');
@@ -121,8 +124,8 @@ export class CountIndex {
   }
 
   /**
-   * An index of its own that begins as this one is, to take this one's place later. Until then this one must not change; what it has
-   * not saved must be saved before.
+   * Returns a copy-on-write copy that will later replace this index. This index must be saved first, and must not
+   * change until it is replaced.
    */
   fork(): CountIndex {
     assert(this.#dirty.size === 0 && this.#gone.length === 0, 'forked with changes that are not saved');
@@ -138,7 +141,7 @@ export class CountIndex {
     return this.#total;
   }
 
-  /** About how many bytes all live keys have together, by the first ones of up to 1,024 runs. */
+  /** Estimates the total size of all live keys from the first keys of up to 1,024 runs. */
   keyBytes(): number {
     const blocks = this.#blocks;
     const stride = Math.ceil(blocks.length / SAMPLES_MAX);
@@ -146,7 +149,7 @@ export class CountIndex {
     let count = 0;
     for (let at = 0; at < blocks.length; at += stride) {
       const block = blocks[at] as Block;
-      // The first run begins before all keys, not with one.
+      // The first run's start is a sentinel, not a real key.
       const { start } = at === 0 ? (blocks[1] ?? block) : block;
       bytes += start.length * block.count;
       count += block.count;
@@ -178,8 +181,8 @@ export class CountIndex {
   }
 
   /**
-   * The number of keys in [start, end) that are live at `revision`; undefined when too much happened since to tell without a
-   * walk. `reader` reads the state that the index describes.
+   * The number of keys in [start, end) that are live at `revision`. undefined if the remembered changes do not reach
+   * back that far, so that the caller must scan. `reader` must read the state that the index describes.
    */
   count(reader: ScanReader, start: Uint8Array, end: Uint8Array | undefined, revision: number): number | undefined {
     if (revision < this.#deltasSince) return undefined;
@@ -194,8 +197,8 @@ export class CountIndex {
   }
 
   /**
-   * The end of [start, end) with at least `keys` live keys and not many more, or all of the interval where it has fewer: who wants the
-   * last keys need not walk to them from the first. undefined as for count.
+   * Returns a suffix of [start, end) with at least `keys` live keys and not many more, or the entire interval if it has
+   * fewer. A descending range with a limit can then skip the keys before it. undefined as for count.
    */
   tail(
     reader: ScanReader,
@@ -206,7 +209,7 @@ export class CountIndex {
   ): Tail | undefined {
     const first = this.#blockOf(start);
     let at = end === undefined ? this.#blocks.length : this.#blockOf(end);
-    // Runs tell of the present, and the one that `end` is in has keys behind it: only a count says whether they are enough.
+    // Run lengths describe the current revision, and the run of `end` extends past it, so verify with an exact count.
     for (let wanted = keys; ; wanted *= 4) {
       for (let passed = 0; at > first && passed < wanted;) passed += (this.#blocks[--at] as Block).count;
       const from = at > first ? (this.#blocks[at] as Block).start : start;
@@ -217,38 +220,43 @@ export class CountIndex {
   }
 
   /**
-   * How many keys are in [start, end), where they are no more than `max`; else some number above it. Looks at no more than about `max`
-   * keys; of a few it may count some of their neighbours.
+   * The number of keys in [start, end) if it is at most `max`, otherwise some number above `max`. Scans at most about
+   * `max` keys. A small result may be an overestimate that includes neighbouring keys.
    */
   countUpTo(reader: ScanReader, start: Uint8Array, end: Uint8Array | undefined, max: number): number {
-    const { all, whole } = this.#runsOf(start, end, max);
-    if (whole > max) return whole;
+    const { all, inside } = this.#runsOf(start, end, max);
+    if (inside > max) return inside;
     return all <= max / 8 ? all : countRows(reader, start, end, max + 1);
   }
 
-  /** Whether more than `count` keys are live in [start, end). Without a look at them: false where it is only a few more. */
+  /**
+   * Whether more than `count` keys are live in [start, end). Does not scan, so it may return false for a small excess.
+   */
   isAbove(start: Uint8Array, end: Uint8Array | undefined, count: number): boolean {
-    return this.#runsOf(start, end, count).whole > count;
+    return this.#runsOf(start, end, count).inside > count;
   }
 
-  /** How many keys are in the runs that overlap [start, end), and how many of those belong to it for sure; up to `max` of these. */
+  /**
+   * Counts the keys of the runs that overlap [start, end) (`all`), and of those entirely inside it (`inside`). Stops
+   * once `inside` exceeds `max`.
+   */
   #runsOf(
     start: Uint8Array,
     end: Uint8Array | undefined,
     max: number,
-  ): { readonly all: number; readonly whole: number } {
+  ): { readonly all: number; readonly inside: number } {
     const first = this.#blockOf(start);
     let all = 0;
-    let whole = 0;
-    for (let i = first; i < this.#blocks.length && whole <= max; i++) {
+    let inside = 0;
+    for (let i = first; i < this.#blocks.length && inside <= max; i++) {
       const { start: from, count } = this.#blocks[i] as Block;
       if (end !== undefined && compareBytes(from, end) >= 0) break;
       all += count;
       const next = this.#blocks[i + 1]?.start;
-      const isWhole = i > first && (end === undefined || (next !== undefined && compareBytes(next, end) <= 0));
-      if (isWhole) whole += count;
+      const isInside = i > first && (end === undefined || (next !== undefined && compareBytes(next, end) <= 0));
+      if (isInside) inside += count;
     }
-    return { all, whole };
+    return { all, inside };
   }
 
   /** Writes what changed since the last time into the table, at most `rowsMax` rows of it; true when nothing is left. */
@@ -295,7 +303,7 @@ export class CountIndex {
     return lastBlock === undefined ? count : count + countRows(reader, lastBlock.start, end);
   }
 
-  /** The run at `at`, for this index to change. */
+  /** Returns the run at `at` for modification, copying it first if it is shared. */
   #own(at: number): Block {
     const block = this.#blocks[at] as Block;
     if (block.owner === this.#mark) return block;
@@ -346,11 +354,12 @@ export class CountIndex {
   }
 
   #remember(main: number, key: Uint8Array, change: number): void {
-    // A revision with too many changes needs none of them here: counts at those before it have to walk in any case.
+    // This revision has already overflowed #deltas. Counts at earlier revisions must scan anyway, so skip its other
+    // changes.
     if (main === this.#deltasSince) return;
     this.#deltas.push({ main, key: DELTA_KEYS.copyOf(key), change });
     if (this.#deltas.length <= 2 * DELTAS_MAX) return;
-    // What is forgotten may be part of a revision whose other part is kept.
+    // The cut may fall inside a revision, so drop the rest of that revision too.
     const since = must(this.#deltas[DELTAS_MAX - 1], 'last delta dropped').main;
     this.#deltasSince = since;
     this.#deltas = this.#deltas.slice(DELTAS_MAX).filter((delta) => delta.main > since);

@@ -34,11 +34,11 @@ const FIRST_KEY = new Uint8Array([0]);
 
 export interface BackendHash {
   readonly hash: number;
-  /** The store's current revision at that moment. */
+  /** The store's current revision at the first step. */
   readonly revision: number;
 }
 
-/** Hashes in slices; fixed by its first step. Pins the state from then on. */
+/** Hashes in slices. The first step pins the state that is hashed. */
 export class BackendHashJob implements Job<BackendHash> {
   readonly #source: RangeSource;
   #snapshot: Snapshot | undefined;

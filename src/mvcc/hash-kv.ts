@@ -1,4 +1,7 @@
-/** HashKV: a checksum of the history up to a revision, equal on all members, etcd's included. See etcd-behaviour §2.11. */
+/**
+ * HashKV: a checksum of the history up to a revision. It is equal on all members, including etcd members. See
+ * etcd-behaviour §2.11.
+ */
 import { assert } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Job } from '../ports/job.ts';
@@ -7,37 +10,39 @@ import type { RangeSource } from './range.ts';
 import { RevisionHasher } from './revision-hasher.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** What was hashed when a compaction ran: the history from the compaction before up to it. */
+/** The hash that a compaction computed over the history since the previous compaction. */
 export interface CompactionHash {
   readonly hash: number;
-  /** The revision up to which was hashed. */
+  /** The last revision that the hash covers. */
   readonly hashRevision: number;
   /** Hashes of members compare only where these are equal; -1 before the first compaction. */
   readonly compactRevision: number;
   /**
-   * Another hash that is as right: where a compaction keeps tombstones and nothing else, it hashes less than is hashed without
-   * one. Members with the same data answer with either, as they have compacted at hashRevision or not.
+   * An equally valid hash. If a compaction keeps only tombstones, it hashes fewer rows than HashKV does without a
+   * compaction. Members with the same data return one or the other, depending on whether they have compacted at
+   * hashRevision.
    */
   readonly twin?: number | undefined;
 }
 
 export interface HashKv extends CompactionHash {
-  /** The store's current revision at that moment. */
+  /** The store's current revision at the first step. */
   readonly revision: number;
 }
 
 export type HashSource = Pick<RangeSource, 'currentRev' | 'compactRev' | 'pin'>;
 
-/** Hashes in slices; fixed by its first step, which throws Compacted or FutureRev. */
+/** Hashes in slices. The first step pins the state, and may throw Compacted or FutureRev. */
 export class HashKvJob implements Job<HashKv> {
   readonly #source: HashSource;
   readonly #askedRevision: number;
-  /** The hashes made by compactions: asked for such a revision, etcd answers with them. */
+  /** The hashes that compactions computed. As in etcd, a request for one of their revisions returns the stored hash. */
   readonly #compactions: readonly CompactionHash[];
   readonly #checksum: RunningChecksum | undefined;
-  /** Set by the first step, unless the answer was there already. */
+  /** Set by the first step, unless a stored hash is returned. */
   #walk:
-    { readonly hasher: RevisionHasher; readonly snapshot: Snapshot; readonly answer: Omit<HashKv, 'hash'> } | undefined;
+    | { readonly hasher: RevisionHasher; readonly snapshot: Snapshot; readonly revisions: Omit<HashKv, 'hash'> }
+    | undefined;
   #result: HashKv | undefined;
 
   constructor(
@@ -55,9 +60,9 @@ export class HashKvJob implements Job<HashKv> {
   step(units: number): boolean {
     if (this.#walk === undefined && this.#result === undefined) this.#start();
     if (this.#walk === undefined) return true;
-    const { hasher, snapshot, answer } = this.#walk;
+    const { hasher, snapshot, revisions } = this.#walk;
     hasher.work(snapshot, units);
-    if (hasher.done) this.#result = { ...answer, hash: hasher.hash, twin: hasher.twin };
+    if (hasher.done) this.#result = { ...revisions, hash: hasher.hash, twin: hasher.twin };
     return hasher.done;
   }
 
@@ -81,8 +86,8 @@ export class HashKvJob implements Job<HashKv> {
     }
     if (asked > 0 && asked < compactRevision) throw etcdError('Compacted');
     if (asked > revision) throw etcdError('FutureRev');
-    const answer = { hashRevision: asked === 0 ? revision : asked, compactRevision, revision };
-    const hasher = new RevisionHasher(answer, { tombstonesAreKept: false, checksum: this.#checksum });
-    this.#walk = { hasher, snapshot: this.#source.pin(), answer };
+    const revisions = { hashRevision: asked === 0 ? revision : asked, compactRevision, revision };
+    const hasher = new RevisionHasher(revisions, { tombstonesAreKept: false, checksum: this.#checksum });
+    this.#walk = { hasher, snapshot: this.#source.pin(), revisions };
   }
 }

@@ -15,8 +15,8 @@ export interface RevisionEvents {
 export interface HistorySlice {
   readonly revisions: readonly RevisionEvents[];
   /**
-   * Where the next slice starts: every change before it was in this slice or an earlier one. Where the slice started, too, when that
-   * revision has too many changes for a slice: see readRevisionPart.
+   * The revision at which the next slice starts; all earlier changes have been returned. It equals this slice's start
+   * if that revision has too many changes for a slice: see readRevisionPart.
    */
   readonly nextRevision: number;
 }
@@ -36,7 +36,7 @@ export interface HistorySource {
 
 /** What one slice of history holds. */
 export interface HistoryLimits {
-  /** About so many changes or bytes, in whole revisions. */
+  /** A slice ends at the first revision boundary after this many changes, or after `bytesMax` bytes. */
   readonly rowsMax: number;
   readonly bytesMax?: number | undefined;
   /** A revision with more changes is left out, and ends the slice. */
@@ -49,14 +49,14 @@ export interface HistorySink {
   begin(main: number): void;
   /** Takes the row that the cursor is on. Returns the bytes of its value. */
   add(cursor: ScanCursor): number;
-  /** The revision begun last has too many changes: none of them is wanted. */
+  /** Discards the rows since the last begin(), because that revision has too many changes. */
   drop(): void;
 }
 
 /**
- * Reads on from main revision `fromRevision` until `rowsMax` changes or `bytesMax` bytes are read, and then to the end of that
- * main revision. Returns where to go on.
- * Caught up when that is above the current revision. Throws Compacted below the compact revision.
+ * Reads from main revision `fromRevision` until `rowsMax` changes or `bytesMax` bytes are read, and then to the end of
+ * that revision. Returns the revision to continue at, which is above the current revision once the caller has caught
+ * up. Throws Compacted below the compact revision.
  */
 export function walkHistory(
   source: HistorySource,
@@ -116,7 +116,10 @@ export function readHistory(source: HistorySource, fromRevision: number, limits:
   return { revisions, nextRevision };
 }
 
-/** Up to `rowsMax` changes of one main revision, from sub revision `fromSub` on. `previous`: where their keys were before, if known. */
+/**
+ * Up to `rowsMax` changes of one main revision, from sub revision `fromSub` on. `previous` holds the previous versions
+ * of their keys, if known.
+ */
 export function readRevisionPart(
   reader: ScanReader,
   revision: number,

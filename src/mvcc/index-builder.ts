@@ -1,6 +1,7 @@
 /**
- * Makes the indexes that etcd does not store from the rows of table `rev`, for a database that is made of one of etcd's. The versions
- * are gathered and written key by key; when there are too many for the memory, in several runs, each over all keys.
+ * Builds the indexes that etcd does not store from the rows of table `rev`, when an etcd database is imported. Versions
+ * are collected, sorted and written by key. If they do not fit in memory this takes several runs, each of which may
+ * touch any key.
  */
 import { concatBytes, EMPTY } from '../base/bytes.ts';
 import type { Operations, Table } from './backend.ts';
@@ -14,14 +15,14 @@ export class IndexBuilder {
   readonly #sorter = new VersionSorter();
   readonly #runBytesMax: number;
   #hasRun = false;
-  /** What the sorter holds is in rows already. */
+  /** The sorter's contents have already been returned as rows. */
   #isTaken = false;
 
   constructor(runBytesMax = RUN_BYTES_MAX) {
     this.#runBytesMax = runBytesMax;
   }
 
-  /** What a row of table `rev` says, in the table's order. Its key is in `bytes` from `keyStart` to `keyEnd`. */
+  /** Adds the version in a row of table `rev`. Call in table order. The key is in `bytes` from `keyStart` to `keyEnd`. */
   add(bytes: Uint8Array, keyStart: number, keyEnd: number, version: KeyVersion, isTombstone: boolean): void {
     if (this.#isTaken) this.#sorter.clear();
     this.#isTaken = false;
@@ -33,14 +34,14 @@ export class IndexBuilder {
     return !this.#isTaken && this.#sorter.bytes >= this.#runBytesMax;
   }
 
-  /** Whether rows of a former run are in the tables: those of the next go in between, and take some away. */
+  /** Whether an earlier run has written rows. The next run then inserts between them, and deletes some. */
   get hasRun(): boolean {
     return this.#hasRun;
   }
 
   /**
-   * What was added since the last time, as rows of `cur` and `hist`, each table's in its order. The rest is LiveIndexJob's. The bytes of a row
-   * stay as they are until the next `add`, and so does what this gives.
+   * The versions added since the last call, as rows of `cur` and `hist`, each table in key order. LiveIndexJob builds
+   * the other indexes. The iterator and its rows stay valid until the next `add`.
    */
   rows(): Operations {
     this.#isTaken = true;
@@ -49,7 +50,7 @@ export class IndexBuilder {
     return new IndexRows(this.#sorter, hasRun, undefined);
   }
 
-  /** Where all versions came before the first run: the rows of every index. Those of `leaseKeys` are in no order, and come last. */
+  /** The rows of every index. Only if all versions fit into one run. The rows of `leaseKeys` come last, unsorted. */
   allRows(): Operations {
     this.#isTaken = true;
     this.#hasRun = true;
@@ -57,7 +58,7 @@ export class IndexBuilder {
   }
 }
 
-/** Rows are made one by one, and there may be millions: no object is made for each. */
+/** Produces the rows one by one. There may be millions, so it allocates no row objects. */
 class IndexRows implements Operations {
   table: Table = 'hist';
   key = EMPTY;
@@ -66,11 +67,11 @@ class IndexRows implements Operations {
   readonly #hasRun: boolean;
   /** undefined: only rows of `cur` and `hist` are made. */
   readonly #runs: RunCutter | undefined;
-  /** The version whose row of `hist` was made has one of `cur`, too. */
+  /** The version whose `hist` row was just produced also needs a row in `cur`. */
   #isCurrent = false;
-  /** Its row is the next. */
+  /** A completed run of keys, whose row of `blocks` comes next. */
   #run: Run | undefined;
-  /** Goes over the same once more. */
+  /** A second pass over the versions, for `leaseKeys`. */
   readonly #leased: SortedVersions;
   #hasLease = false;
   #isEnded = false;
@@ -92,7 +93,7 @@ class IndexRows implements Operations {
     if (this.#isCurrent) return this.#nextCurrent(versions);
     if (!versions.next()) return this.#runs !== undefined && this.#nextAtEnd(this.#runs);
     const { key, pointer, isTombstone, isNewest } = versions;
-    // Only a restore that raises the revision (etcdutl's --bump-revision) writes a version of no key: it counts for hashes.
+    // Only etcdutl's --bump-revision writes a version with an empty key. It is not a live key, but hashes include it.
     this.#isCurrent = isNewest && key.length > 0 && (!isTombstone || this.#hasRun);
     const value = isTombstone ? encodeHistTombstone() : histOfPointer(pointer);
     return this.#put('hist', histKeyOfPointer(key, pointer), value);

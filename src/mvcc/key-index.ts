@@ -63,7 +63,7 @@ export function decodePointer(bytes: Uint8Array, start = 0, end = bytes.length):
   };
 }
 
-/** Decodes a pointer that is only lent: a copy would take longer than finding it. */
+/** Decodes a pointer in place, because copying it would take longer than finding it. */
 class PointerReader implements ValueVisitor {
   #version: KeyVersion | undefined;
 
@@ -85,7 +85,7 @@ class PointerReader implements ValueVisitor {
 
 export const POINTERS = new PointerReader();
 
-/** The row of `rev` that the pointer at `bytes[at]` is to, without decoding the rest of it. */
+/** The key of the `rev` row that the pointer at `bytes[at]` refers to. Does not decode the rest of the pointer. */
 export function pointerRevisionKey(bytes: Uint8Array, at: number, into = ROWS.take(REVISION_BYTES)): Uint8Array {
   putRevision(into, getUint64BE(bytes, at), getUint32BE(bytes, at + 8));
   return into;
@@ -99,7 +99,7 @@ export function pointerLease(pointer: Uint8Array): Uint8Array | undefined {
 
 /** A lease id, an int64, as 8 bytes big endian. */
 export function putLeaseId(out: Uint8Array, at: number, lease: bigint): void {
-  // Most keys have none, and arithmetic on a bigint makes others.
+  // Most keys have no lease, and bigint arithmetic allocates.
   if (lease === 0n) {
     putUint32BE(out, at, 0);
     putUint32BE(out, at + 4, 0);
@@ -118,21 +118,21 @@ export function getLeaseId(bytes: Uint8Array, at: number): bigint {
 
 /** The row of one version. Seeking to it finds the newest version of `key` at or before (main, sub), if the key matches. */
 export function histKey(key: Uint8Array, main: number, sub: number): Uint8Array {
-  const out = escapeWithRoom(key, SUFFIX_BYTES);
+  const out = escapeWithPadding(key, SUFFIX_BYTES);
   const at = out.length - SUFFIX_BYTES;
   out[at + 1] = 1;
   putInverted(out, at + TERMINATOR_BYTES, main, sub);
   return out;
 }
 
-/** The row of the version that `pointer` is to. */
+/** The `hist` key of the version that `pointer` refers to. */
 export function histKeyOfPointer(key: Uint8Array, pointer: Uint8Array): Uint8Array {
   return histKey(key, getUint64BE(pointer, 0), getUint32BE(pointer, 8));
 }
 
 /** Sorts at or before every row of `key` and of greater keys, and after every row of smaller ones. */
 export function histLowerBound(key: Uint8Array): Uint8Array {
-  const out = escapeWithRoom(key, TERMINATOR_BYTES);
+  const out = escapeWithPadding(key, TERMINATOR_BYTES);
   out[out.length - 1] = 1;
   return out;
 }
@@ -188,7 +188,7 @@ export function encodeHist(version: KeyVersion): Uint8Array {
   return out;
 }
 
-/** What encodeHist makes of the version that `pointer` was made of. */
+/** As encodeHist, from an encoded pointer. */
 export function histOfPointer(pointer: Uint8Array): Uint8Array {
   const out = ROWS.take(pointerLease(pointer) === undefined ? HIST_BYTES : HIST_LEASE_BYTES);
   // Create revision, version and lease follow each other in both.
@@ -222,11 +222,11 @@ function putInverted(out: Uint8Array, at: number, main: number, sub: number): vo
   putUint32BE(out, at + 8, UINT32_MAX - sub);
 }
 
-/** The escaped key followed by `room` zero bytes. */
-function escapeWithRoom(key: Uint8Array, room: number): Uint8Array {
+/** The escaped key followed by `padding` zero bytes. */
+function escapeWithPadding(key: Uint8Array, padding: number): Uint8Array {
   let zeros = 0;
   for (let i = 0; i < key.length; i++) if (key[i] === 0) zeros++;
-  const out = ROWS.take(key.length + zeros + room);
+  const out = ROWS.take(key.length + zeros + padding);
   if (zeros === 0) {
     out.set(key);
     return out;

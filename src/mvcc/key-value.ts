@@ -1,14 +1,15 @@
 /**
- * mvccpb.KeyValue as bytes: what the store keeps and what answers are put together from. Encoding here is by hand and
- * canonical (fields in order, defaults left out), because HashKV is computed over these bytes and must agree with etcd's.
+ * Encoded mvccpb.KeyValues, which the store keeps and responses are assembled from. The encoder is hand-written and
+ * canonical (fields in order, defaults omitted), because HashKV is computed over these bytes and must agree with
+ * etcd's.
  */
 import { EMPTY } from '../base/bytes.ts';
 import { Slab } from '../base/slab.ts';
 import { WireReader } from '../base/wire.ts';
 
 /**
- * A KeyValue that somebody holds for long keeps its slab in memory, at most. Objects of Kubernetes have mostly 1 to 4 kB: an array
- * buffer for each would cost more than filling it.
+ * Kubernetes objects are mostly 1 to 4 kB, and a separate ArrayBuffer for each would cost more than filling it. A
+ * long-lived KeyValue retains at most its own slab.
  */
 const VALUES = new Slab(65_536, 4096);
 
@@ -94,9 +95,9 @@ export function decodeKeyValue(kv: Uint8Array): KeyValueFields {
   return out;
 }
 
-/** Reads KeyValues where they lie, without an object for each: for walks over many. */
+/** Parses KeyValues in place, without allocating an object for each. For long scans. */
 export class KeyValueHead {
-  /** Of the last one that was read: where its key and its value are, and what decodeKeyValue tells of the rest. */
+  /** The fields of the KeyValue read last. Key and value are given as offsets. */
   keyStart = 0;
   keyEnd = 0;
   valueStart = 0;
@@ -113,7 +114,7 @@ export class KeyValueHead {
     if (!this.#readUsual(bytes, start, end)) this.#readAny(bytes, start, end);
   }
 
-  /** As encodeKeyValue and etcd write one with a value and no lease. */
+  /** Fast path for the canonical encoding with a value and no lease. Returns false for any other. */
   #readUsual(bytes: Uint8Array, start: number, end: number): boolean {
     const keyBytes = bytes[start + 1] as number;
     if (bytes[start] !== KEY_TAG || keyBytes >= 0x80) return false;
@@ -128,8 +129,8 @@ export class KeyValueHead {
     this.valueStart = this.#at;
     this.valueEnd = end;
     this.lease = 0n;
-    const isWhole = this.createRevision > 0 && this.modRevision > 0 && this.version > 0 && valueBytes > 0;
-    return isWhole && this.#at + valueBytes === end;
+    const hasAllFields = this.createRevision > 0 && this.modRevision > 0 && this.version > 0 && valueBytes > 0;
+    return hasAllFields && this.#at + valueBytes === end;
   }
 
   /** -1 where another tag comes, or the number does not fit into four bytes. */

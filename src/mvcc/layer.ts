@@ -6,7 +6,9 @@ import { DELETED } from './row-bytes.ts';
 import { RowMap } from './row-map.ts';
 import type { SortedRows } from './sorted-rows.ts';
 
-/** What a row counts beside its bytes: its place in the order, the object of a long value, and its instruction in the commit. */
+/**
+ * A row's memory besides its bytes: its slot in the sort order, the object of a long value, and its commit instruction.
+ */
 const ROW_OVERHEAD_BYTES = 160;
 const PACKED_OVERHEAD_BYTES = 8;
 const REPLACED_OVERHEAD_BYTES = 8;
@@ -32,8 +34,8 @@ export class Layer {
   }
 
   /**
-   * Copies a row that sorts after all of its table; false where it does not. For layers that are filled by this alone: they take a
-   * fraction of the memory.
+   * Appends a copy of the row. Returns false if it does not sort after all rows of its table. A layer that is filled
+   * this way uses a fraction of the memory, and must not be used with set().
    */
   append(table: Table, key: Uint8Array, value: Uint8Array): boolean {
     let packed = this.tables.get(table) as PackedRows | undefined;

@@ -1,4 +1,4 @@
-/** The rows of layers as a batch that is read where they are: putting it together costs nothing, whatever it holds. */
+/** A batch that reads the rows of layers in place, so creating it costs nothing, whatever its size. */
 import type { Batch, Operations, Table } from './backend.ts';
 import type { Layer } from './layer.ts';
 import type { RowCursor, SortedRows } from './sorted-rows.ts';

@@ -8,7 +8,7 @@ import { ROWS } from './row-bytes.ts';
 import type { Snapshot } from './snapshot.ts';
 
 const LEASE_ID_BYTES = 8;
-/** Between two looks whether a slice is over. */
+/** Keys read between two yields. */
 const KEYS_PER_STEP = 64;
 
 export function leaseKeyRow(lease: bigint, key: Uint8Array): Uint8Array {
@@ -37,7 +37,7 @@ export function leaseKeysFrom(
   return keys;
 }
 
-/** The first and the last of them. */
+/** The smallest and the largest key attached to `lease`; undefined if there is none. */
 export function leaseSpan(reader: ScanReader, lease: bigint): { first: Uint8Array; last: Uint8Array } | undefined {
   const [first] = leaseKeysFrom(reader, lease, undefined, 1);
   if (first === undefined) return undefined;
@@ -45,7 +45,7 @@ export function leaseSpan(reader: ScanReader, lease: bigint): { first: Uint8Arra
   return { first, last: row.key.subarray(LEASE_ID_BYTES) };
 }
 
-/** All of them, of the state that `pin` fixes when the work begins. */
+/** All keys attached to `lease`, in the state that `pin` captures when the work begins. */
 export function* leaseKeysWork(pin: () => Snapshot, lease: bigint): Work<Uint8Array[]> {
   const snapshot = pin();
   try {

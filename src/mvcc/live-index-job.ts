@@ -8,7 +8,10 @@ import type { WriteBuffer } from './write-buffer.ts';
 
 const FIRST_KEY = new Uint8Array([0]);
 
-/** Runs before the store is opened, over a buffer that its owner flushes as it fills. Its result: how many keys live. */
+/**
+ * Runs before the store is opened. The owner of the buffer flushes it as it fills. The result is the number of live
+ * keys.
+ */
 export class LiveIndexJob implements Job<number> {
   readonly #buffer: WriteBuffer;
   /** The live keys before this one are done; undefined when all are. */
@@ -35,7 +38,7 @@ export class LiveIndexJob implements Job<number> {
     this.#position = undefined;
   }
 
-  /** Returns where to go on. */
+  /** Returns the key to continue at; undefined at the end. */
   #indexLeases(from: Uint8Array, units: number): Uint8Array | undefined {
     const rows: Uint8Array[] = [];
     const cursor = this.#buffer.cursor('cur');

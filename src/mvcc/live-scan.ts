@@ -35,15 +35,13 @@ export interface LiveScan {
   version(): KeyVersion;
   /** Writes its key in `rev` into REVISION_BYTES bytes. A walk that only copies what it finds needs nothing else. */
   revisionKey(into: Uint8Array): void;
-  /** Goes on from here in another reader of the same state. */
+  /** Continues from the current position in another reader of the same state. */
   moveTo(reader: ScanReader): void;
   /** Gives the cursor back. Only moveTo may follow. */
   close(): void;
 }
 
-/**
- * The end of the scan for a request's (key, range_end), as a bound of keys: undefined is no end. See etcd-behaviour §2.2.
- */
+/** The exclusive upper bound for a request's (key, range_end); undefined means unbounded. See etcd-behaviour §2.2. */
 export function scanEnd(key: Uint8Array, rangeEnd: Uint8Array): Uint8Array | undefined {
   if (rangeEnd.length === 0) return successor(key);
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? undefined : rangeEnd;
@@ -70,7 +68,7 @@ class PointerTaker implements ValueVisitor {
 
 /** At the current revision: every row of `cur` is a live key. */
 class CurrentScan implements LiveScan {
-  /** The current key, once the cursor is given back. Most walks never look at it. */
+  /** The current key, saved when the cursor is released. Most scans never read it. */
   #keptKey: Uint8Array = EMPTY;
   #isOnRow = false;
   #cursor: ScanCursor;

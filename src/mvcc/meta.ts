@@ -3,7 +3,7 @@ import { utf8Encode } from '../base/utf8.ts';
 import type { Reader } from './backend.ts';
 import { encodeRevision, revisionMain } from './revision.ts';
 
-/** Where the log stands in the database, and the schema. The names are etcd's. */
+/** etcd's row names for the applied log position, the Raft configuration and the schema version. */
 export const APPLIED = {
   index: 'consistent_index',
   term: 'term',
@@ -20,7 +20,10 @@ export const FINISHED_COMPACT_REV = utf8Encode('finishedCompactRev');
  */
 export const CURRENT_REVISION = utf8Encode('currentRevision');
 
-/** Whose database it is: the ids of the member and of its cluster, 8 bytes big endian each. Not part of etcd's format either. */
+/**
+ * The ids of the member and the cluster that own the database, 8 bytes big endian each. Not part of etcd's format
+ * either.
+ */
 export const MEMBER_IDENTITY = utf8Encode('quorateMember');
 
 /** Revisions in `meta` are revision keys with sub 0. */

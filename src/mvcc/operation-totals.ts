@@ -1,4 +1,4 @@
-/** How often the store was asked for what, since it was opened: for metrics, counted as etcd counts. */
+/** Operation counts since the store was opened, for metrics. They are counted as etcd counts them. */
 
 export class OperationTotals {
   ranges = 0;
@@ -12,7 +12,7 @@ export class OperationTotals {
   /** Versions and tombstones that compactions deleted. */
   compactedRows = 0;
 
-  /** A transaction that was nothing but this many ranges. */
+  /** Counts a read-only transaction of this many ranges. */
   addReads(ranges: number): void {
     this.ranges += ranges;
     if (ranges > 1) this.txns++;

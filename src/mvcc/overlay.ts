@@ -6,9 +6,9 @@ import type { Layer } from './layer.ts';
 import type { RowCursor } from './sorted-rows.ts';
 import { DELETED } from './row-bytes.ts';
 
-/** A cursor that goes back to where it came from: close it, so that a view does not gather them. */
+/** A pooled cursor. Close it, or the view accumulates cursors. */
 export interface ScanCursor extends Cursor {
-  /** Once; nothing of the cursor is used afterwards, but bytes taken from it stay good. */
+  /** Call once. The cursor must not be used afterwards, but bytes taken from it stay valid. */
   close(): void;
 }
 
@@ -16,7 +16,7 @@ export interface ScanReader extends Reader {
   cursor(table: Table): ScanCursor;
 }
 
-/** Lends out a view's cursors: the view keeps every cursor it ever made until it is closed itself. */
+/** Reuses a view's cursors, because the view keeps every cursor that it creates until the view is closed. */
 export class CursorPool {
   readonly #view: Reader;
   readonly #idle = new Map<Table, Cursor[]>();
@@ -160,7 +160,7 @@ class OverlayCursor implements ScanCursor {
     return this.#settle();
   }
 
-  /** Finds the row to stand on at or after where the sources are. */
+  /** Positions the cursor on the first visible row at or after the positions of its sources. */
   #settle(): boolean {
     for (;;) {
       const overlay = this.#least();
@@ -178,7 +178,7 @@ class OverlayCursor implements ScanCursor {
     }
   }
 
-  /** Moves the layer, and what is older, past a range that is deleted there as a whole. */
+  /** Moves this layer, the older ones and the base past a range that the layer deletes entirely. */
   #jump(from: RowCursor, end: Uint8Array): void {
     for (const overlay of this.#overlays.slice(this.#overlays.indexOf(from))) {
       if (overlay.live && compareBytes(overlay.key, end) < 0) overlay.seek(end);

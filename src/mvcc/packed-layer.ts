@@ -7,19 +7,19 @@ import { CursorPool, LayeredReader } from './overlay.ts';
 import { DELETED } from './row-bytes.ts';
 import { Snapshot } from './snapshot.ts';
 
-/** Pieces end to end. A row is whole in one: its table, the lengths of key and value, then both. */
+/** A list of segments. A row never spans two. Its layout: table, key length, value length, key, value. */
 export type PackedLayer = readonly Uint8Array[];
 
-const PIECE_BYTES = 64 * 1024;
+const SEGMENT_BYTES = 64 * 1024;
 const ROW_HEADER_BYTES = 9;
-/** What stands in the place of a value's length where the row is deleted. */
+/** The value length that marks a deleted row. */
 const DELETED_LENGTH = 0xffff_ffff;
-/** Between two looks whether a slice is over. */
+/** Rows packed between two yields. */
 const ROWS_PER_STEP = 64;
 
 export function* packLayer({ tables }: Layer): Work<PackedLayer> {
-  const pieces: Uint8Array[] = [];
-  let piece = new Uint8Array(0);
+  const segments: Uint8Array[] = [];
+  let segment = new Uint8Array(0);
   let used = 0;
   let rows = 0;
   for (const [table, stored] of tables) {
@@ -27,25 +27,25 @@ export function* packLayer({ tables }: Layer): Work<PackedLayer> {
     for (let isRow = cursor.seek(DELETED); isRow; isRow = cursor.next()) {
       const { key, value } = cursor;
       const bytes = ROW_HEADER_BYTES + key.length + value.length;
-      if (used + bytes > piece.length) {
-        if (used > 0) pieces.push(piece.subarray(0, used));
-        piece = new Uint8Array(Math.max(PIECE_BYTES, bytes));
+      if (used + bytes > segment.length) {
+        if (used > 0) segments.push(segment.subarray(0, used));
+        segment = new Uint8Array(Math.max(SEGMENT_BYTES, bytes));
         used = 0;
       }
-      piece[used] = TABLES.indexOf(table);
-      putUint32LE(piece, used + 1, key.length);
-      putUint32LE(piece, used + 5, value === DELETED ? DELETED_LENGTH : value.length);
-      piece.set(key, used + ROW_HEADER_BYTES);
-      piece.set(value, used + ROW_HEADER_BYTES + key.length);
+      segment[used] = TABLES.indexOf(table);
+      putUint32LE(segment, used + 1, key.length);
+      putUint32LE(segment, used + 5, value === DELETED ? DELETED_LENGTH : value.length);
+      segment.set(key, used + ROW_HEADER_BYTES);
+      segment.set(value, used + ROW_HEADER_BYTES + key.length);
       used += bytes;
       if (++rows % ROWS_PER_STEP === 0) yield ROWS_PER_STEP;
     }
   }
-  if (used > 0) pieces.push(piece.subarray(0, used));
-  return pieces;
+  if (used > 0) segments.push(segment.subarray(0, used));
+  return segments;
 }
 
-/** A state that is read from a backend and what it lacks, newest first. Nobody has to release it: nothing in it changes. */
+/** A snapshot of `layers` (newest first) over `base`. It pins nothing, so it need not be released. */
 export function packedState(base: Reader, layers: readonly PackedLayer[]): Snapshot {
   const reader = new LayeredReader(layers.map(unpackLayer), base, new CursorPool(base));
   return new Snapshot(
@@ -57,15 +57,19 @@ export function packedState(base: Reader, layers: readonly PackedLayer[]): Snaps
 
 function unpackLayer(packed: PackedLayer): Layer {
   const layer = new Layer();
-  for (const piece of packed) {
-    for (let at = 0; at < piece.length;) {
-      const table = TABLES[piece[at] as number] as Table;
+  for (const segment of packed) {
+    for (let at = 0; at < segment.length;) {
+      const table = TABLES[segment[at] as number] as Table;
       const keyStart = at + ROW_HEADER_BYTES;
-      const valueStart = keyStart + getUint32LE(piece, at + 1);
-      const length = getUint32LE(piece, at + 5);
+      const valueStart = keyStart + getUint32LE(segment, at + 1);
+      const length = getUint32LE(segment, at + 5);
       const isDeleted = length === DELETED_LENGTH;
       at = valueStart + (isDeleted ? 0 : length);
-      layer.append(table, piece.subarray(keyStart, valueStart), isDeleted ? DELETED : piece.subarray(valueStart, at));
+      layer.append(
+        table,
+        segment.subarray(keyStart, valueStart),
+        isDeleted ? DELETED : segment.subarray(valueStart, at),
+      );
     }
   }
   return layer;

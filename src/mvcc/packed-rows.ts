@@ -1,6 +1,6 @@
 /**
- * Rows in key order, packed end to end into a few large buffers. A row costs its bytes and eight more, where objects of its own would
- * cost some hundred: a large write has hundreds of thousands of them, and its memory is free again with a few buffers.
+ * Rows in key order, packed into a few large buffers. A row costs its bytes plus eight, instead of hundreds as separate
+ * objects. A large write has hundreds of thousands of rows, and freeing them takes only a few buffers.
  */
 import { compareBytes, compareBytesAt, successor } from '../base/bytes.ts';
 import { DELETED } from './row-bytes.ts';
@@ -8,13 +8,15 @@ import { RowMap } from './row-map.ts';
 import type { RowCursor, SortedRows } from './sorted-rows.ts';
 
 /**
- * A buffer ends at whichever comes first. Large enough for malloc to give each a mapping of its own, which goes back to the system with
- * it.
+ * A chunk ends at whichever limit it reaches first. It is large enough for malloc to give it its own mapping, which
+ * returns to the operating system when the chunk is freed.
  */
 const CHUNK_BYTES = 224 * 1024;
 const CHUNK_ROWS = 4095;
 
-/** Set in the place of a key's end: the row is deleted. Places are below it, because a chunk holds one large row or few bytes. */
+/**
+ * Set in a key's end offset if the row is deleted. Offsets stay below it, because a chunk holds at most one large row.
+ */
 const DELETED_BIT = 0x8000_0000;
 
 interface Chunk {
@@ -32,14 +34,14 @@ export class PackedRows implements SortedRows {
   /** The first key of each chunk. */
   readonly #firsts: Uint8Array[] = [];
   #size = 0;
-  /** By their first key: where ranges end that were deleted as a whole. */
+  /** Ranges that are deleted entirely: first key to exclusive end. */
   readonly #deleted = new RowMap();
 
   get size(): number {
     return this.#size;
   }
 
-  /** Copies the row behind the others; false, and nothing is done, where its key does not sort after theirs. */
+  /** Appends a copy of the row. Returns false, and changes nothing, if its key does not sort after all others. */
   append(key: Uint8Array, value: Uint8Array): boolean {
     const length = key.length + value.length;
     let chunk = this.#chunks.at(-1);

@@ -1,4 +1,4 @@
-/** Ranges that are read in part: what lies between the parts is neither read nor counted. */
+/** A range that consists of several intervals (parts). Keys between the parts are neither read nor counted. */
 import { compareBytes } from '../base/bytes.ts';
 import { DEAD, END, type LiveScan, type Step, liveScan, scanEnd } from './live-scan.ts';
 import type { KeyVersion } from './key-index.ts';
@@ -15,12 +15,12 @@ export function wholeOf({ key, rangeEnd }: { readonly key: Uint8Array; readonly 
   return [{ begin: key, end: scanEnd(key, rangeEnd) }];
 }
 
-/** What tells how many keys of an interval are live at a revision, or undefined: see RangeSource. */
+/** Counts the live keys of an interval at a revision: see RangeSource.countLive. */
 export interface Counter {
   countLive(start: Uint8Array, end: Uint8Array | undefined, revision: number): number | undefined;
 }
 
-/** Where there are more parts, their keys are counted as they are read: that goes in slices. */
+/** With more parts than this, keys are counted during the scan instead, which runs in slices. */
 const COUNTED_PARTS_MAX = 64;
 
 /** The live keys of all parts, those before `from` left out; undefined when they have to be walked. */
@@ -49,7 +49,7 @@ export function scanParts(reader: ScanReader, parts: readonly Part[], revision: 
 }
 
 class PartsScan implements LiveScan {
-  /** While a part has just begun, a key before it with nothing live in between. */
+  /** On entering a new part, this is still an earlier key, with no live key of any part in between. */
   key: Uint8Array;
   #reader: ScanReader;
   readonly #parts: readonly Part[];

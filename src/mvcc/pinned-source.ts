@@ -1,4 +1,4 @@
-/** The state of a store at one moment, for several ranges that must agree, with any time and any writes in between. */
+/** A pinned state of the store, for several ranges that must be consistent despite writes between them. */
 import type { Tail } from './count-index.ts';
 import type { RangeSource } from './range.ts';
 import type { Snapshot } from './snapshot.ts';

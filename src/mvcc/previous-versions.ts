@@ -1,9 +1,10 @@
 /**
- * Where the keys that a large write has changed were before: watchers that want previous values would have to search for each of them.
+ * Records the previous version of each key that a large write changes, which saves a search per key for prev_kv
+ * watchers.
  */
 import { PREV_UNKNOWN } from './event.ts';
 
-/** Beyond, they are searched for. They take 12 bytes each. */
+/** Previous versions of further changes are searched for. Each recorded one takes 12 bytes. */
 const CHANGES_MAX = 500_000;
 const FIRST_CHANGES = 1024;
 
@@ -12,7 +13,7 @@ export class PreviousVersions {
   #subs = new Uint32Array(FIRST_CHANGES);
   #count = 0;
 
-  /** Of the next change; `main`: as prevMain of its event. */
+  /** Records the previous version of the next change. `main` is as in MvccEvent.prevMain. */
   add(main: number, sub: number): void {
     if (this.#count === CHANGES_MAX) return;
     if (this.#count === this.#mains.length) this.#grow();

@@ -1,4 +1,4 @@
-/** A part of a range that ends after some bytes; the next one begins behind its last key. */
+/** Cuts a range into chunks by size. The next chunk begins after the last key of the previous one. */
 import { must } from '../base/assert.ts';
 import type { ValueVisitor } from './backend.ts';
 import { keyOf } from './key-value.ts';
@@ -18,13 +18,13 @@ export class ChunkTaker implements KeyValueTaker {
   #lastKey: Uint8Array | undefined;
   #isCut = false;
 
-  /** Ends with the KeyValue with which there are `bytesMax` bytes or more. */
+  /** The chunk ends with the KeyValue that brings it to `bytesMax` bytes or more. */
   constructor(visitor: ValueVisitor, bytesMax: number) {
     this.#visitor = visitor;
     this.#bytesMax = bytesMax;
   }
 
-  /** undefined: it is the last one. */
+  /** undefined for the last chunk. */
   get cut(): ChunkCut | undefined {
     return this.#isCut ? { keys: this.#keys, lastKey: must(this.#lastKey, 'last key of a full chunk') } : undefined;
   }

@@ -1,6 +1,7 @@
 /**
- * A range read in chunks, between which any amount of time may pass: nothing is pinned, every chunk reads at the revision of
- * the first, and fails with Compacted if that is compacted meanwhile. See etcd-behaviour §2.3, RangeStream.
+ * A range that is read in chunks, with any amount of time between them. Nothing is pinned: every chunk reads at the
+ * revision of the first, and fails with Compacted if that revision has been compacted since. See etcd-behaviour §2.3,
+ * RangeStream.
  */
 import { assert, must } from '../base/assert.ts';
 import { successor } from '../base/bytes.ts';
@@ -47,7 +48,7 @@ export class RangeStream {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** Gives KeyValues to `borrower`. Its first step may throw Compacted. */
+  /** Reads the next chunk into `visitor`. The job's first step may throw Compacted. */
   next(visitor: ValueVisitor): Job<RangeChunk> {
     assert(!this.#ended, 'range stream read on after its end');
     const taker = new ChunkTaker(visitor, this.#chunkBytes);
@@ -68,8 +69,8 @@ export class RangeStream {
   }
 
   /**
-   * The next chunk for somebody who reads the backend by itself; what was read is for `took`. undefined, or never read: it is to be read
-   * with `next`. Throws Compacted.
+   * Returns the next chunk as a task for a worker thread; pass the worker's result to `took`. If there is no task, or
+   * it is never run, read the chunk with `next`. Throws Compacted.
    */
   hand(): RangeTask | undefined {
     assert(!this.#ended, 'range stream read on after its end');

@@ -1,6 +1,6 @@
 /**
- * A range that somebody else reads, who sees the backend but neither the write buffer nor the counts: what of those it needs goes along,
- * in a form that can be sent to another thread.
+ * A range that is offloaded to a worker thread. The worker sees the backend, but neither the write buffer nor the count
+ * index. So the task carries what it needs from both, in a form that can be sent between threads.
  */
 import { compareBytes, copyBytes } from '../base/bytes.ts';
 import { WorkJob } from '../ports/job.ts';
@@ -13,13 +13,13 @@ import { RangeJob, readRevision, type RangeOptions, type RangeQuery, type RangeS
 import { encodeRevision } from './revision.ts';
 import { DELETED } from './row-bytes.ts';
 
-/** More rows, or bytes, that the backend lacks take too long to hand over: about two milliseconds. */
+/** Limits on the unflushed rows in a task. Packing more would take over about 2 ms. */
 const CHANGES_MAX = 2000;
 const CHANGED_BYTES_MAX = 2 * 1024 ** 2;
 
 export interface RangeTask {
   readonly query: RangeQuery;
-  /** In the place of the query's interval. At least one. */
+  /** Replaces the query's interval. At least one. */
   readonly parts: readonly Part[];
   readonly currentRev: number;
   readonly compactRev: number;
@@ -31,13 +31,13 @@ export interface RangeTask {
   readonly changes: PackedLayer;
 }
 
-/** What hands a range over: the store. */
+/** The store, as offloadRange needs it. */
 export interface OffloadingStore extends Pick<RangeSource, 'currentRev' | 'compactRev' | 'countLive'> {
   /** Over the backend, newest first. */
   readonly layers: readonly Layer[];
 }
 
-/** undefined: too much of it is in memory only. Throws Compacted or FutureRev. */
+/** Returns undefined if too much of the range is unflushed. Throws Compacted or FutureRev. */
 export function offloadRange(
   store: OffloadingStore,
   query: RangeQuery,
@@ -54,21 +54,24 @@ export function offloadRange(
     if (!isTaken) return undefined;
   }
   const { currentRev, compactRev } = store;
-  const isWhole = query.limit <= 0 && chunkBytes === undefined;
+  const isFullScan = query.limit <= 0 && chunkBytes === undefined;
   return {
-    // What they are cut from is not to be sent with them.
+    // Copy the keys, or the buffers that they are views of would be sent too.
     query: { ...query, key: copyBytes(query.key), rangeEnd: copyBytes(query.rangeEnd), revision },
     parts: parts.map(({ begin, end }) => ({ begin: copyBytes(begin), end: end && copyBytes(end) })),
     currentRev,
     compactRev,
-    // A reader that passes every key counts them by itself.
-    count: isWhole ? undefined : countParts(store, parts, revision),
+    // A worker that scans every key counts them itself.
+    count: isFullScan ? undefined : countParts(store, parts, revision),
     chunkBytes,
     changes: changes.pack(),
   };
 }
 
-/** Reads a range that was handed over, from the state that the backend had then or any later one that `changes` leads to. */
+/**
+ * Reads an offloaded range. `base` is the backend's state when the task was created, or a later state that contains no
+ * write newer than the task.
+ */
 export function rangeTaskJob(range: RangeTask, base: Reader, visitor: RangeOptions['visitor']): RangeJob {
   const { currentRev, compactRev, parts, count } = range;
   const reader = packedState(base, [range.changes]);
@@ -93,7 +96,7 @@ class Changes {
     this.#layers = layers;
   }
 
-  /** The rows from `start` up to `end`, and those of `rev` that they point to. False: they are too many. */
+  /** Adds the rows in [start, end), and the `rev` rows that they point to. Returns false if there are too many. */
   add(table: 'cur' | 'hist', start: Uint8Array, end: Uint8Array | undefined): boolean {
     for (const layer of this.#layers.toReversed()) {
       const cursor = layer.tables.get(table)?.cursor();

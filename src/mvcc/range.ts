@@ -1,4 +1,7 @@
-/** Range: the keys of an interval at a revision, filtered, sorted and cut as a RangeRequest says. See etcd-behaviour §2.3. */
+/**
+ * Range: the keys of an interval at a revision, filtered, sorted and limited as a RangeRequest specifies. See
+ * etcd-behaviour §2.3.
+ */
 import { assert, must, unreachable } from '../base/assert.ts';
 import { EMPTY, copyBytes, successor } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
@@ -40,7 +43,7 @@ export interface RangeResult {
   /** Live keys in the interval, whatever limit and filters leave of them. */
   readonly count: number;
   readonly more: boolean;
-  /** The store's current revision when the range was read: what the answer's header says. */
+  /** The store's current revision when the range was read, for the response header. */
   readonly revision: number;
 }
 
@@ -85,7 +88,10 @@ export function visitKeyValue(reader: Reader, version: KeyVersion, visitor: Valu
   assert(found, 'indexed version has no row', { main: version.main, sub: version.sub });
 }
 
-/** Range within the call. `borrower`: as in RangeOptions, but a single key without its value may be in the result all the same. */
+/**
+ * Reads a range in one step. `visitor` is as in RangeOptions, except that a keys-only read of a single key may still
+ * return it in the result.
+ */
 export function rangeNow(source: RangeSource, query: RangeQuery, visitor?: ValueVisitor): RangeResult {
   if (query.rangeEnd.length === 0 && !hasFilters(query)) {
     const at = readRevision(source, query.revision);
@@ -117,29 +123,32 @@ interface Selected {
   readonly version: KeyVersion;
 }
 
-/** So many keys are found before their values are fetched, because each switch between the two makes LMDB seek again. */
+/** Values are fetched in bursts of this many keys, because each switch between index and values makes LMDB seek again. */
 const BURST_KEYS = 64;
-/** The objects of a key that waits to be put in order take about so much. */
+/** The approximate memory of one key that waits to be sorted. */
 const SELECTED_BYTES = 200;
 
 /** Gets KeyValues one by one. */
 export interface KeyValueTaker extends ValueVisitor {
-  /** Asked before each of them, in the order of keys only: false ends the range there, and makes its `count` and `more` meaningless. */
+  /**
+   * Called before each KeyValue, and only for ranges in key order. Returning false ends the range there, and makes its
+   * `count` and `more` meaningless.
+   */
   takesMore?(): boolean;
 }
 
 export interface RangeOptions {
-  /** Gets the KeyValues one by one, in place of the result; values are then never objects of their own. */
+  /** Receives the KeyValues one by one, without copies, instead of the result. */
   readonly visitor?: KeyValueTaker | undefined;
-  /** In key order: what is read in place of the query's interval. At least one. */
+  /** Intervals to read instead of the query's, in key order. At least one. */
   readonly parts?: readonly Part[] | undefined;
-  /** Of the whole range, where that is known. */
+  /** The count of the entire range, if it is already known. */
   readonly count?: number | undefined;
 }
 
 /**
- * Range in slices. What it reads is fixed by its first step: when that does not finish it, the job pins the state, so that
- * later steps see no later write.
+ * Reads a range in slices, from the state at its first step. If that step does not finish the job, it pins the state,
+ * so that later steps see no later write.
  */
 export class RangeJob implements Job<RangeResult> {
   readonly #source: RangeSource;
@@ -157,7 +166,7 @@ export class RangeJob implements Job<RangeResult> {
   #phase: 'scan' | 'load' | 'sort' | 'fetch' | 'done' = 'scan';
   /** Keys chosen, to be sorted or fetched. */
   readonly #selected: Selected[] = [];
-  /** Indexes of #selected. In the phase fetch they are those of the answer, in its order. */
+  /** Indexes of #selected. In the fetch phase they are those of the result, in its order. */
   #indexes: number[] = [];
   /** How many of #indexes the current phase is done with. */
   #at = 0;
@@ -168,18 +177,21 @@ export class RangeJob implements Job<RangeResult> {
   #fullCount: number | undefined;
   /** Live keys at the beginning of the scan that are only counted. */
   #skipped = 0;
-  /** The answer has the order of the scan: what is found is fetched as the scan goes, and not kept. */
+  /** The result is in scan order, so keys are fetched during the scan and not retained. */
   readonly #isPlain: boolean;
-  /** Plain, and nothing has to be known of a key but where its KeyValue is: those go through #burstRows. */
+  /** A plain scan that needs only the location of each KeyValue. The locations go through #burstRows. */
   readonly #isBare: boolean;
   readonly #visitor: KeyValueTaker | undefined;
-  /** The borrower takes no more. */
+  /** The visitor takes no more KeyValues. */
   #isCut = false;
-  /** Found by a plain scan, and not fetched yet. Of #burstRows only the first #burstRowCount are: each burst writes over those of the last. */
+  /**
+   * Rows that the scan has found but not yet fetched. Only the first #burstRowCount are valid; each burst reuses the
+   * arrays.
+   */
   readonly #burstRows: Uint8Array[] = [];
   #burstRowCount = 0;
   readonly #burst: Selected[] = [];
-  /** How many keys have passed. */
+  /** How many keys have passed the filters. */
   #chosen = 0;
   #more = false;
   readonly #kvs: Uint8Array[] = [];
@@ -195,7 +207,10 @@ export class RangeJob implements Job<RangeResult> {
     this.#fullCount = options.count;
   }
 
-  /** What it holds in order to sort or to reverse, without its result. That grows with the interval, whatever the limit is. */
+  /**
+   * The memory used for sorting or reversing, excluding the result. It grows with the interval, regardless of the
+   * limit.
+   */
   get heldBytes(): number {
     return this.#selected.length * SELECTED_BYTES + (this.#values?.bytes ?? 0);
   }
@@ -220,7 +235,7 @@ export class RangeJob implements Job<RangeResult> {
     this.#scan = undefined;
     this.#snapshot?.release();
     this.#snapshot = undefined;
-    // Without a borrower the result is made of those very bytes.
+    // Without a visitor, the result refers to the memory of #values.
     if (this.#visitor !== undefined) this.#values?.free();
   }
 
@@ -256,7 +271,7 @@ export class RangeJob implements Job<RangeResult> {
   #pin(): void {
     this.#snapshot = this.#source.pin();
     if (this.#scan === undefined) return;
-    // The source counts its present state only: later, when the limit is reached, is too late to ask.
+    // The source can count only against its current state, so ask now rather than when the limit is reached.
     if (this.#order.selectMax !== Infinity) this.#fullCount ??= this.#countWith(this.#scan);
     this.#scan.moveTo(this.#snapshot);
   }
@@ -451,7 +466,7 @@ export class RangeJob implements Job<RangeResult> {
     return meter.units;
   }
 
-  /** What #values lends stays as it is, while the reader may use its memory again. */
+  /** Bytes from #values stay valid. Bytes from the reader must be copied, because it may reuse its memory. */
   #keep(kv: Uint8Array): void {
     this.#kvs.push(this.#values === undefined ? copyBytes(kv) : kv);
   }
@@ -464,7 +479,7 @@ interface Order {
   /** What they are sorted by, unless that is the value. */
   readonly field: ((version: KeyVersion) => number) | undefined;
   readonly reverse: boolean;
-  /** Keys beyond these are only counted: one more than the limit tells that there is more. */
+  /** Further keys are only counted. Selecting one more than the limit detects `more`. */
   readonly selectMax: number;
 }
 

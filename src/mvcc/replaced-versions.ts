@@ -1,6 +1,7 @@
 /**
- * Saves a search for each version of a key when the question is whether a later one has replaced it. One walk over table `hist` marks the
- * replaced versions in a bitmap of fixed size. Several versions share a bit, so only a version without a mark is known not to be replaced.
+ * A filter that says whether a version may have been replaced by a later one, which saves a search per version. One
+ * scan of table `hist` marks the replaced versions in a fixed-size bitmap. Versions share bits, so there are false
+ * positives but no false negatives.
  */
 import type { ValueVisitor } from './backend.ts';
 import { HIST_INVERTED_BYTES, histMain, histSub } from './key-index.ts';

@@ -1,4 +1,4 @@
-/** The walk over table `rev` that HashKV is made of. See etcd-behaviour §2.11. */
+/** The scan of table `rev` that computes HashKV. See etcd-behaviour §2.11. */
 import { assert } from '../base/assert.ts';
 import { utf8Encode } from '../base/utf8.ts';
 import type { Cursor } from './backend.ts';
@@ -12,7 +12,7 @@ import { RowVersion } from './row-version.ts';
 
 const BUCKET = utf8Encode('key');
 const FIRST_KEY = new Uint8Array([0]);
-/** A search in table `hist` takes as long as a walk over so many of its rows. */
+/** One search in table `hist` takes as long as scanning this many of its rows. */
 const ROWS_PER_SEARCH = 8;
 
 /** What is hashed: the rows of revisions up to hashRevision, those at or before compactRevision only if they are kept. */
@@ -23,28 +23,28 @@ export interface HashBounds {
 
 export interface HasherOptions {
   readonly tombstonesAreKept: boolean;
-  /** One that has had no bytes yet. */
+  /** Must not have received any bytes yet. */
   readonly checksum?: RunningChecksum | undefined;
 }
 
 /**
- * Rows at or before the compact revision count only if a compaction at the hashed revision would keep them as a live
- * version. When such a compaction would keep nothing at all, etcd leaves this rule out: then all rows count that the last
- * compaction left, save tombstones. Rows that an unfinished compaction will delete never count.
+ * A row at or before the compact revision is hashed only if a compaction at the hashed revision would keep it as a live
+ * version. If such a compaction would keep nothing at all, etcd skips this rule, and hashes all rows that the last
+ * compaction left, except tombstones. Rows that an unfinished compaction will delete are never hashed.
  *
- * Every call of work may read through another reader, as long as all of them agree about what is hashed.
+ * Each call of work() may use a different reader, as long as all readers agree on the rows that are hashed.
  */
 export class RevisionHasher {
   readonly #bounds: HashBounds;
-  /** Whether a compaction at the hashed revision keeps a tombstone: then it keeps something. */
+  /** Whether a tombstone that a compaction at the hashed revision keeps counts as keeping something. */
   readonly #tombstonesAreKept: boolean;
-  /** Where that makes a difference: the hash of the rows after the compact revision, as if tombstones were kept. */
+  /** Set if #tombstonesAreKept affects the result: the hash of only the rows after the compact revision. */
   #withTombstones: RunningChecksum | undefined;
   #phase: 'liveness' | 'rows' | 'done';
   /** The newest versions at this revision are those that are kept. */
   #keepRevision: number;
   #liveness: LiveScan | undefined;
-  /** It is made once searches have taken about as long as making it will. */
+  /** Built once the searches have taken about as long as building it will. */
   #replaced: ReplacedVersions | undefined;
   #searches = 0;
   /** Rows of `rev` before this are done. */
@@ -92,7 +92,7 @@ export class RevisionHasher {
   #findKept(reader: ScanReader, units: number): number {
     const { hashRevision } = this.#bounds;
     const fresh = this.#liveness === undefined;
-    // No revision is current to a scan of the past: it stays right while the store moves on.
+    // Infinity forces a scan of the history, which stays valid while the store changes.
     this.#liveness ??= liveScan(reader, FIRST_KEY, undefined, hashRevision, Infinity);
     if (!fresh) this.#liveness.moveTo(reader);
     for (let done = 1; done <= units; done++) {
@@ -140,7 +140,7 @@ export class RevisionHasher {
     return done;
   }
 
-  /** Of a row at or before the compact revision. */
+  /** Whether a row at or before the compact revision is hashed. */
   #isKept(history: Cursor, row: Cursor): boolean {
     const version = this.#version;
     row.visitKey(version);

@@ -27,7 +27,7 @@ export function putRevision(out: Uint8Array, main: number, sub: number): void {
   putUint64BE(out, 9, sub);
 }
 
-/** Reads a key of table `rev` that is only lent. */
+/** Decodes a key of table `rev` without copying it. */
 export class Revision implements ValueVisitor {
   main = 0;
   sub = 0;

@@ -1,14 +1,14 @@
 /**
- * Rows copied end to end into blocks of memory, each known by a number: its address. Rows wait for their flush for up to a second.
- * As objects they would be copied by two collections of the young generation, and then take memory until a full collection.
+ * Packs rows into blocks of memory, and identifies each by a numeric address. Rows wait up to a second for their flush.
+ * As objects they would be copied by two young-generation collections, and then use memory until a full collection.
  */
 import { assert } from '../base/assert.ts';
 import { getUint32LE, putUint32LE } from '../base/bytes.ts';
 import { DELETED } from './row-bytes.ts';
 
-/** An address is the number of a block, then so many bits for the place in it. */
-const PLACE_BITS = 16;
-const PLACE_MASK = 0xffff;
+/** An address is a block number followed by this many bits of offset. */
+const OFFSET_BITS = 16;
+const OFFSET_MASK = 0xffff;
 const BLOCKS_MAX = 0x1_0000;
 /** Blocks begin small, because a layer that a reader has pinned may end after one write. */
 const BLOCK_BYTES_MIN = 512;
@@ -22,7 +22,7 @@ const DELETED_CODE = SHORT_BYTES_MAX + 1;
 /** The code of a long value is this plus its index in #longValues. */
 const FIRST_LONG_CODE = DELETED_CODE + 1;
 
-/** Nothing in it is ever changed or moved, so the views that it gives stay good. */
+/** Rows are never changed or moved, so the views that the arena returns stay valid. */
 export class RowArena {
   readonly #blocks: Uint8Array[] = [];
   /** The buffer of each block. Asking a block for it takes longer than making a view. */
@@ -47,16 +47,16 @@ export class RowArena {
     putUint32LE(block, at, key.length);
     putUint32LE(block, at + 4, code);
     block.set(key, at + HEADER_BYTES);
-    return (number << PLACE_BITS) | at;
+    return (number << OFFSET_BITS) | at;
   }
 
   key(address: number): Uint8Array {
-    return this.#view(address, HEADER_BYTES, getUint32LE(this.#block(address), address & PLACE_MASK));
+    return this.#view(address, HEADER_BYTES, getUint32LE(this.#block(address), address & OFFSET_MASK));
   }
 
   value(address: number): Uint8Array {
     const block = this.#block(address);
-    const at = address & PLACE_MASK;
+    const at = address & OFFSET_MASK;
     const code = getUint32LE(block, at + 4);
     if (code <= SHORT_BYTES_MAX) return this.#view(address, HEADER_BYTES + getUint32LE(block, at), code);
     return code === DELETED_CODE ? DELETED : (this.#longValues[code - FIRST_LONG_CODE] as Uint8Array);
@@ -76,8 +76,8 @@ export class RowArena {
       const middle = (low + high) >>> 1;
       const address = addresses[middle] as number;
       const block = this.#block(address);
-      const otherBytes = getUint32LE(block, address & PLACE_MASK) | 0;
-      const start = (address & PLACE_MASK) + HEADER_BYTES;
+      const otherBytes = getUint32LE(block, address & OFFSET_MASK) | 0;
+      const start = (address & OFFSET_MASK) + HEADER_BYTES;
       const length = otherBytes < keyBytes ? otherBytes : keyBytes;
       let at = lowShared < highShared ? lowShared : highShared;
       while (at < length && block[start + at] === key[at]) at++;
@@ -95,15 +95,15 @@ export class RowArena {
   }
 
   #block(address: number): Uint8Array {
-    return this.#blocks[address >>> PLACE_BITS] as Uint8Array;
+    return this.#blocks[address >>> OFFSET_BITS] as Uint8Array;
   }
 
   #view(address: number, offset: number, length: number): Uint8Array {
-    const buffer = this.#buffers[address >>> PLACE_BITS] as ArrayBuffer;
-    return new Uint8Array(buffer, (address & PLACE_MASK) + offset, length);
+    const buffer = this.#buffers[address >>> OFFSET_BITS] as ArrayBuffer;
+    return new Uint8Array(buffer, (address & OFFSET_MASK) + offset, length);
   }
 
-  /** A row that is too long for a usual block fills one of its own, so the place of every row fits into PLACE_BITS. */
+  /** A row that is too long for a normal block gets its own, so every row's offset fits into OFFSET_BITS. */
   #addBlock(rowBytes: number): void {
     assert(this.#blocks.length < BLOCKS_MAX, 'more rows than addresses');
     this.#blockBytes = Math.max(Math.min(2 * this.#blockBytes, BLOCK_BYTES_MAX), BLOCK_BYTES_MIN, rowBytes);

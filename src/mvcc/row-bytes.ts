@@ -1,7 +1,7 @@
 import { Slab } from '../base/slab.ts';
 
-/** Keys and values of rows are cut from this. Each put makes several, and in a slab they cost half. */
+/** The slab for row keys and values. Each put allocates several, and a slab halves their cost. */
 export const ROWS = new Slab(16_384, 256);
 
-/** Stands for a deleted row; told from an empty value by identity. */
+/** Marks a deleted row. Only its identity distinguishes it from an empty value. */
 export const DELETED: Uint8Array = new Uint8Array(0);

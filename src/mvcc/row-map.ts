@@ -60,7 +60,10 @@ export class RowMap implements SortedRows {
     return address === undefined ? undefined : { key: arena.key(address), value: arena.value(address) };
   }
 
-  /** Looks at the ends first: new revisions come behind all rows, and the many old ones that a long read asks for come before them. */
+  /**
+   * Checks both ends first: new revisions sort after all rows, and the old revisions that a long read asks for sort
+   * before them.
+   */
   #find(key: Uint8Array): void {
     const wasBeforeAll = this.#foundChunk === 0 && this.#foundAt === ~0;
     if (wasBeforeAll && this.#arena.search(this.#firsts, key, 0, 1) === ~0) return;

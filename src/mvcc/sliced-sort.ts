@@ -12,7 +12,7 @@ export class SlicedSort<T> {
   #left = 0;
   #right = 0;
 
-  /** Takes the array over. */
+  /** Takes ownership of `items`. */
   constructor(items: T[], compare: (a: T, b: T) => number) {
     this.#from = items;
     this.#compare = compare;

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import type { ValueVisitor, Table } from './backend.ts';
 import type { ScanCursor, ScanReader } from './overlay.ts';
 
-/** What was readable when it was pinned, whatever was written and flushed since. Release it, and soon. */
+/** The state at the time it was pinned, unaffected by later writes and flushes. Release it promptly. */
 export class Snapshot implements ScanReader {
   readonly #reader: ScanReader;
   readonly #flushes: () => number;

@@ -16,8 +16,8 @@ export interface RowCursor {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /**
-   * If the current row is deleted: no key before this one is live, neither here nor in what lies below. undefined where that is not
-   * known. Who reads where many keys were deleted need not pass each of them.
+   * For a deleted row: the exclusive end of a range that is deleted in this layer and all below it; undefined if
+   * unknown. It lets a scan skip many deleted keys at once.
    */
   readonly deletedUntil?: Uint8Array | undefined;
   /** Goes to the first row with key >= `key` and returns whether there is one. */

@@ -1,6 +1,6 @@
 /**
- * The changes of a large write while it is carried out: layers of their own over a fixed state, which nobody else reads. The write
- * buffer makes them part of what is readable in one step, WriteBuffer.publish, or they are given up and were never there.
+ * Holds the changes of a large write in progress, in private layers over a pinned state. WriteBuffer.publish makes them
+ * visible atomically. If the write is aborted, they are discarded.
  */
 import { assert } from '../base/assert.ts';
 import type { ValueVisitor, Table } from './backend.ts';
@@ -11,15 +11,16 @@ import type { Snapshot } from './snapshot.ts';
 
 export class Stage implements ScanReader {
   /**
-   * Newest first. Rows that come in key order are packed in the lower one, the others are in the upper one. A key is only put into the
-   * upper one when the lower one has it or a later one, and so of two rows with the same key the upper one's is the newer.
+   * Newest first. Rows that arrive in key order are packed into the lower layer, and all others go to the upper one. A
+   * key goes to the upper layer only if the lower one already has it or a later key. So if both have a key, the upper
+   * row is the newer.
    */
   readonly layers: readonly [Layer, Layer];
   /** The state that the write began with, and what was written since. */
   readonly #state: Snapshot;
   #isOver = false;
 
-  /** `pin`: fixes what is readable now, with layers above it. */
+  /** `pin` pins the current state, with the given layers on top. */
   constructor(pin: (above: readonly Layer[]) => Snapshot) {
     this.layers = [new Layer(), new Layer()];
     this.#state = pin(this.layers);
@@ -68,7 +69,7 @@ export class Stage implements ScanReader {
     this.layers[1].noteDeleted(table, first, last);
   }
 
-  /** Nothing is read or written through it afterwards. */
+  /** The stage must not be read or written afterwards. */
   close(): void {
     assert(!this.#isOver, 'a write ended twice');
     this.#isOver = true;

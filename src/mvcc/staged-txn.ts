@@ -1,6 +1,6 @@
 /**
- * A large write transaction, carried out in slices with any time in between. Its changes are in a stage: until publish nobody sees any of
- * them, and from then on everybody all. Watchers read them from history.
+ * A large write transaction that runs in slices, with any amount of time between them. Its changes are held in a Stage,
+ * and are invisible until publish() makes all of them visible at once. Watchers read them from history.
  */
 import { EMPTY, compareBytes } from '../base/bytes.ts';
 import type { ValueVisitor } from './backend.ts';
@@ -16,14 +16,14 @@ import type { Snapshot } from './snapshot.ts';
 import { type TxnHost, WriteTxn } from './write-txn.ts';
 import { type Work, workOf } from '../ports/job.ts';
 
-/** Keys between two looks whether the slice is over. */
+/** Keys processed between two yields. */
 const KEYS_PER_STEP = 64;
 const COUNT_ROWS_PER_STEP = 256;
 
 export interface StagedHost extends TxnHost {
   readonly buffer: Stage;
   readonly counts: CountIndex;
-  /** The transaction is over without a trace. */
+  /** The transaction was aborted, and its changes are to be discarded. */
   givenUp(): void;
 }
 
@@ -39,13 +39,13 @@ export class StagedTxn extends WriteTxn {
     this.#host = host;
   }
 
-  /** The first and the last key in order that it has changed; undefined where it has changed none. */
+  /** The smallest and the largest key that it has changed; undefined if it has changed none. */
   get span(): { readonly first: Uint8Array; readonly last: Uint8Array } | undefined {
     return this.#first === undefined || this.#last === undefined ? undefined : { first: this.#first, last: this.#last };
   }
 
   protected override noteChange(key: Uint8Array, previous: KeyVersion | undefined): void {
-    // What this transaction has written itself is no previous version to anybody else.
+    // A version that this transaction wrote is not the previous version for watchers, so they must look it up.
     if (previous?.main === this.revision) this.previous.add(PREV_UNKNOWN, 0);
     else this.previous.add(previous?.main ?? PREV_NONE, previous?.sub ?? 0);
     if (this.#last === undefined || compareBytes(key, this.#last) > 0) this.#last = key;
@@ -56,13 +56,13 @@ export class StagedTxn extends WriteTxn {
     return this.#host.buffer.share();
   }
 
-  /** As range, in slices. `borrower`: see RangeJob. */
+  /** As range, in slices. For `visitor` see RangeOptions. */
   rangeWork(query: RangeQuery, visitor?: ValueVisitor): Work<RangeResult> {
     this.countRange();
     return workOf(new RangeJob(this, query, { visitor }), KEYS_PER_STEP);
   }
 
-  /** As deleteRange, in slices. `borrower` gets the KeyValues that are deleted, in key order; that counts as a range, too. */
+  /** As deleteRange, in slices. `visitor` gets the deleted KeyValues in key order, which also counts as a range. */
   *deleteRangeWork(key: Uint8Array, rangeEnd: Uint8Array, visitor?: ValueVisitor): Work<number> {
     if (visitor !== undefined) this.countRange();
     if (rangeEnd.length === 0) {
@@ -98,7 +98,7 @@ export class StagedTxn extends WriteTxn {
     }
   }
 
-  /** The keys attached to a lease, in key order, so many at a time. */
+  /** The keys attached to a lease, in key order, in batches. */
   *leaseKeys(lease: bigint): Generator<readonly Uint8Array[]> {
     for (let from: Uint8Array | undefined; ;) {
       const keys = leaseKeysFrom(this.reader, lease, from, KEYS_PER_STEP);
@@ -108,7 +108,7 @@ export class StagedTxn extends WriteTxn {
     }
   }
 
-  /** The last part of the work: afterwards publish takes no time. */
+  /** Saves the count index in slices, so that publish() takes constant time. */
   *finish(): Work<void> {
     while (!this.#host.counts.save(this.#host.buffer, COUNT_ROWS_PER_STEP)) yield COUNT_ROWS_PER_STEP;
   }

@@ -45,7 +45,7 @@ const COMPACTION_HASHES_MAX = 10;
 
 export class MvccStore implements RangeSource {
   readonly buffer: WriteBuffer;
-  /** Asked of the store by clients and the log. */
+  /** Counts the operations of clients and log entries. */
   readonly totals = new OperationTotals();
   #currentRev = FIRST_REVISION;
   /** What the meta row says or will say after the next flush. */
@@ -57,10 +57,10 @@ export class MvccStore implements RangeSource {
   #txn: WriteTxn | undefined;
   /** Whether a compaction job is under way: there is at most one. */
   #compacting = false;
-  /** Whether the history since the compaction before is whole: nothing of it was deleted by a compaction cut short. */
+  /** Whether the history since the previous compaction is complete: no interrupted compaction has deleted part of it. */
   #hashesNextCompaction = false;
   readonly #compactionHashes: CompactionHash[] = [];
-  /** Of the last large write, until its events were read. */
+  /** The previous versions of the last large write's keys, kept until its events have been read. */
   #previous: { readonly revision: number; readonly versions: PreviousVersions } | undefined;
 
   /** Opens the store that the buffer's backend holds; an empty backend is an empty store. */
@@ -74,7 +74,7 @@ export class MvccStore implements RangeSource {
     });
   }
 
-  /** The buffer was restarted with another state. Not within a write transaction, nor while a compaction job is under way. */
+  /** Call after WriteBuffer.restart. Not during a write transaction or a compaction job. */
   reload(): void {
     assert(this.#txn === undefined && !this.#compacting, 'the state is replaced while it is written to');
     this.#hashesNextCompaction = false;
@@ -174,7 +174,7 @@ export class MvccStore implements RangeSource {
     return txn;
   }
 
-  /** How many keys are live in [start, end), where they are about `max` at most; else some number above it. Bounded work. */
+  /** Counts the live keys of [start, end) up to about `max`, with bounded work: see CountIndex.countUpTo. */
   countUpTo(start: Uint8Array, end: Uint8Array | undefined, max: number): number {
     return this.#counts.countUpTo(this.buffer, start, end, max);
   }
@@ -184,7 +184,9 @@ export class MvccStore implements RangeSource {
     return this.#counts.isAbove(start, end, count);
   }
 
-  /** Throws Compacted or FutureRev. For ranges known to be small; rangeJob is for the others, and tells of `borrower`. */
+  /**
+   * Throws Compacted or FutureRev. Only for ranges known to be small. For the others, and for `visitor`, see rangeJob.
+   */
   range(query: RangeQuery, visitor?: ValueVisitor): RangeResult {
     this.totals.ranges++;
     return rangeNow(this, query, visitor);
@@ -198,15 +200,15 @@ export class MvccStore implements RangeSource {
   }
 
   /**
-   * Range in slices. Its first step fixes the revision, and throws Compacted or FutureRev. `borrower` gets the KeyValues
-   * one by one; then they are not in the result. `parts`: see RangeJob.
+   * Reads a range in slices. The first step fixes the revision, and may throw Compacted or FutureRev. If `visitor` is
+   * given, it gets the KeyValues one by one, and the result has none. For `parts` see RangeOptions.
    */
   rangeJob(query: RangeQuery, visitor?: ValueVisitor, parts?: readonly Part[]): RangeJob {
     this.totals.ranges++;
     return new RangeJob(this, query, { visitor, parts });
   }
 
-  /** A range for somebody who reads the backend by itself; undefined where too much of it is not there yet. Otherwise as rangeJob. */
+  /** As rangeJob, but as a task for a worker thread. undefined if too much of the range is unflushed. */
   offloadRange(query: RangeQuery, parts?: readonly Part[]): RangeTask | undefined {
     const range = offloadRange(this, query, parts ?? wholeOf(query));
     if (range !== undefined) this.totals.ranges++;
@@ -224,7 +226,7 @@ export class MvccStore implements RangeSource {
     return new RangeStream(this, query, chunkBytes);
   }
 
-  /** See version-lookup.ts; this and the next two. */
+  /** For this method and the next two, see version-lookup.ts. */
   kvAt(main: number, sub: number): Uint8Array | undefined {
     return kvAt(this.buffer, main, sub);
   }
@@ -247,7 +249,7 @@ export class MvccStore implements RangeSource {
     return leaseSpan(this.buffer, lease);
   }
 
-  /** All keys attached to a lease, in key order, in slices; fixed by its first step. */
+  /** All keys attached to a lease, in key order, read in slices from the state at the first step. */
   leaseKeysJob(lease: bigint): Job<Uint8Array[]> {
     return new WorkJob(leaseKeysWork(() => this.pin(), lease));
   }
@@ -265,9 +267,10 @@ export class MvccStore implements RangeSource {
   }
 
   /**
-   * Deletes the rows of the compaction accepted last, in slices; its result is the revision compacted at. undefined when
-   * there is nothing to do. At most one at a time; ask again after it ends, and after opening the store: a compaction may
-   * have been accepted meanwhile, or not finished before. What it deletes gathers in the write buffer: flush as it goes.
+   * Returns a job that deletes the rows of the last accepted compaction; its result is the compact revision. undefined
+   * if there is nothing to do or a job is already running. Call again when a job ends and after opening the store,
+   * because a compaction may have been accepted meanwhile or left unfinished. The deletes accumulate in the write
+   * buffer, so flush as the job runs.
    */
   compactionJob(): Job<number> | undefined {
     if (this.#compacting || this.#finishedCompactRev === this.#compactRev) return undefined;
@@ -296,8 +299,8 @@ export class MvccStore implements RangeSource {
   }
 
   /**
-   * HashKV at a revision (0: the current one), in slices. Its first step throws Compacted or FutureRev. Asked for a revision
-   * that one of compactionHashes is of, the answer is that hash, with the compact revision of then; as etcd's is.
+   * HashKV at a revision (0: the current one), in slices. The first step may throw Compacted or FutureRev. As in etcd,
+   * a revision in compactionHashes yields the stored hash, with the compact revision of that time.
    */
   hashKvJob(revision: number): Job<HashKv> {
     return new HashKvJob(this, revision, this.#compactionHashes);
@@ -316,7 +319,7 @@ export class MvccStore implements RangeSource {
     return readHistory(this, fromRevision, { rowsMax, bytesMax, revisionRowsMax });
   }
 
-  /** Some changes of one revision, for those that history leaves out. */
+  /** Some changes of one revision that is too large for history(). */
   historyPart(revision: number, fromSub: number, rowsMax: number): RevisionPart {
     const previous = this.#previous?.revision === revision ? this.#previous.versions : undefined;
     const part = readRevisionPart(this.buffer, revision, fromSub, rowsMax, previous);

@@ -1,4 +1,4 @@
-/** KeyValues that are held in memory to be sorted by their values. Each is compared many times, so its value is looked for only once. */
+/** Holds KeyValues in memory to sort them by value. Each is compared many times, so its value is located only once. */
 import { EMPTY } from '../base/bytes.ts';
 import type { ValueVisitor } from './backend.ts';
 import { KeyValueHead } from './key-value.ts';
@@ -6,14 +6,14 @@ import { KeyValueHead } from './key-value.ts';
 /** Blocks begin small, because most sorted ranges are short. */
 const BLOCK_BYTES_MIN = 1024;
 const BLOCK_BYTES_MAX = 64 * 1024;
-/** So many bytes fit into one of V8's small integers. */
+/** This many bytes fit into one of V8's small integers. */
 const LEAD_BYTES = 3;
-/** Values are compared so many bytes at a time. */
+/** Values are compared this many bytes at a time. */
 const WORD_BYTES = 8;
 /** The map of leads stops growing at this size, because a Map grows in one step that nothing can interrupt. */
 const LEADS_MAX = 4096;
 
-interface Place {
+interface Location {
   /** The encoded KeyValue is in `block`, from `start` to `end`. A view for each would keep the garbage collector busy. */
   readonly block: Uint8Array;
   readonly start: number;
@@ -26,14 +26,14 @@ interface Place {
 }
 
 /**
- * Copies the KeyValues that it is lent into blocks, and numbers them from 0. What most comparisons need stands in arrays of
- * numbers, which stay in the processor's cache where objects would not.
+ * Copies the KeyValues that it visits into blocks, and numbers them from 0. The data that most comparisons need is in
+ * arrays of numbers, which stay in the CPU cache better than objects.
  */
 export class ValueOrder implements ValueVisitor {
-  readonly #places: Place[] = [];
+  readonly #locations: Location[] = [];
   /** The lead of a value is its first bytes as a number. */
   readonly #leads: number[] = [];
-  /** Each has the number of another that was found to have the same value, or else its own. These links form no other circles. */
+  /** Union-find parent links: the number of another KeyValue known to have the same value, or else its own number. */
   readonly #same: number[] = [];
   readonly #firstByLead = new Map<number, number>();
   readonly #head = new KeyValueHead();
@@ -50,10 +50,10 @@ export class ValueOrder implements ValueVisitor {
   }
 
   take(bytes: Uint8Array, start: number, end: number): void {
-    const place = this.#copy(bytes, start, end);
-    const lead = leadOf(place);
-    const number = this.#places.length;
-    this.#places.push(place);
+    const location = this.#copy(bytes, start, end);
+    const lead = leadOf(location);
+    const number = this.#locations.length;
+    this.#locations.push(location);
     this.#leads.push(lead);
     this.#same.push(number);
     // Equal values have to be read to their ends once. That is quickest now, while this one is in the processor's cache.
@@ -63,11 +63,14 @@ export class ValueOrder implements ValueVisitor {
   }
 
   lend(number: number, visitor: ValueVisitor): void {
-    const { block, start, end } = this.#places[number] as Place;
+    const { block, start, end } = this.#locations[number] as Location;
     visitor.take(block, start, end);
   }
 
-  /** Frees the blocks, which would bring on a full garbage collection if they waited for one. What was lent from them is gone, too. */
+  /**
+   * Frees the blocks now, because leaving them to V8 would trigger a full collection. Invalidates all bytes that were
+   * visited.
+   */
   free(): void {
     for (const block of this.#blocks.splice(0)) block.transfer(0);
   }
@@ -79,12 +82,12 @@ export class ValueOrder implements ValueVisitor {
     const a = this.#representative(first);
     const b = this.#representative(second);
     if (a === b) return 0;
-    const difference = compareValues(this.#places[a] as Place, this.#places[b] as Place);
+    const difference = compareValues(this.#locations[a] as Location, this.#locations[b] as Location);
     if (difference === 0) this.#same[b] = a;
     return difference;
   }
 
-  /** The one that stands for all that are known to have this value (union-find, with path halving). */
+  /** The representative of all KeyValues known to have this value (union-find with path halving). */
   #representative(number: number): number {
     const same = this.#same;
     let at = number;
@@ -95,7 +98,7 @@ export class ValueOrder implements ValueVisitor {
     return at;
   }
 
-  #copy(bytes: Uint8Array, from: number, to: number): Place {
+  #copy(bytes: Uint8Array, from: number, to: number): Location {
     const head = this.#head;
     head.read(bytes, from, to);
     this.#reserve(to - from + WORD_BYTES);
@@ -111,7 +114,8 @@ export class ValueOrder implements ValueVisitor {
   #reserve(bytes: number): void {
     if (this.#used + bytes <= this.#block.length) return;
     this.#blockBytes = Math.min(2 * this.#blockBytes, BLOCK_BYTES_MAX);
-    // A large one gets a block of its size, because the rest of a usual block might be too small for the next.
+    // A large KeyValue gets a block of its own size, because the rest of a normal block might be too small for the
+    // next.
     this.#words = new BigInt64Array(wordsFor(4 * bytes > this.#blockBytes ? bytes : this.#blockBytes));
     this.#block = new Uint8Array(this.#words.buffer);
     this.#blocks.push(this.#words.buffer);
@@ -124,21 +128,21 @@ function wordsFor(bytes: number): number {
   return Math.ceil(bytes / WORD_BYTES);
 }
 
-function leadOf({ block, valueStart, valueLength }: Place): number {
+function leadOf({ block, valueStart, valueLength }: Location): number {
   let lead = 0;
   for (let i = 0; i < LEAD_BYTES; i++) lead = (lead << 8) | (i < valueLength ? (block[valueStart + i] as number) : 0);
   return lead;
 }
 
-function compareValues(a: Place, b: Place): number {
+function compareValues(a: Location, b: Location): number {
   const length = Math.min(a.valueLength, b.valueLength);
   const aWords = a.words;
   const bWords = b.words;
   const aFirst = (a.valueStart / WORD_BYTES) | 0;
   const bFirst = (b.valueStart / WORD_BYTES) | 0;
-  const whole = (length / WORD_BYTES) | 0;
+  const wordCount = (length / WORD_BYTES) | 0;
   let equal = 0;
-  while (equal < whole && aWords[aFirst + equal] === bWords[bFirst + equal]) equal++;
+  while (equal < wordCount && aWords[aFirst + equal] === bWords[bFirst + equal]) equal++;
   for (let i = equal * WORD_BYTES; i < length; i++) {
     const difference = (a.block[a.valueStart + i] as number) - (b.block[b.valueStart + i] as number);
     if (difference !== 0) return difference;

@@ -1,4 +1,4 @@
-/** Single versions of keys: what a reader of the tables finds of them. */
+/** Looks up single versions of keys in the tables. */
 import { EMPTY } from '../base/bytes.ts';
 import type { Reader } from './backend.ts';
 import { type MvccEvent, PREV_NONE, PREV_UNKNOWN } from './event.ts';
@@ -6,7 +6,7 @@ import { SUB_MAX, decodeHist, histIsTombstone, histKey, histSameKey, type KeyVer
 import type { ScanReader } from './overlay.ts';
 import { encodeRevision } from './revision.ts';
 
-/** Of an event, what tells where the value before it is. */
+/** The fields of an event that locate its previous value. */
 export type ChangedKey = Pick<MvccEvent, 'key' | 'main' | 'createRevision' | 'prevMain' | 'prevSub'>;
 
 /** The encoded KeyValue that was put at a revision; undefined if there is none (any more). */
@@ -25,8 +25,9 @@ export function versionAt(reader: ScanReader, key: Uint8Array, revision: number)
 }
 
 /**
- * The encoded prev_kv of an event: the key as it was one revision before. undefined for a create, and when that revision
- * is compacted, even if its bytes are still there: that depends on how far this member's compaction is.
+ * The encoded prev_kv of an event: the key as it was one revision earlier. undefined for a create. Also undefined if
+ * that revision is compacted, even if its bytes still exist, so that the result does not depend on the compaction's
+ * progress.
  */
 export function prevKvOf(reader: ScanReader, compactRev: number, event: ChangedKey): Uint8Array | undefined {
   if (event.prevMain === PREV_NONE || event.main - 1 < compactRev) return undefined;

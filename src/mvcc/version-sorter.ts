@@ -1,8 +1,8 @@
 /**
- * Sorts versions by key, and those of one key from the newest to the oldest: the order of table `hist`.
+ * Sorts versions by key, and those of one key from newest to oldest: the order of table `hist`.
  *
- * They lie packed in one piece of memory. A few bytes of a key and the version's number go into one integer of 64 bits, and the
- * engine sorts arrays of those without calling back; where the bytes are alike the next ones decide.
+ * The versions are packed into one buffer. A few key bytes and the version's number are combined into a 64-bit integer,
+ * and V8 sorts arrays of those without a comparison callback. Ties are then sorted by the following key bytes.
  */
 import { EMPTY, equalBytes } from '../base/bytes.ts';
 import { POINTER_BYTES, putPointer, type KeyVersion } from './key-index.ts';
@@ -12,15 +12,18 @@ const HEAD_BYTES = POINTER_BYTES + 1;
 const FIRST_BYTES = 1024 * 1024;
 const FIRST_VERSIONS = 16 * 1024;
 
-/** Bytes of a key in one integer. Each counts as its value plus one, so that a key sorts before those that it begins. */
+/**
+ * Key bytes per integer. Each is stored as its value plus one, so that a key sorts before the keys that it is a prefix
+ * of.
+ */
 const DIGITS = 4;
 const BASE = 257;
 /** The lower 31 bits of the integer are the version's number, inverted: later ones come first. The digits take the 33 above. */
 const NUMBERS = 0x8000_0000;
-/** So few are sorted by comparing them. */
+/** Up to this many versions are sorted by insertion sort. */
 const FEW = 24;
 
-/** One version after the other. Key and pointer are views into memory that stays as it is until the next `add`. */
+/** Iterates over the sorted versions. Key and pointer are views that stay valid until the next `add`. */
 export interface SortedVersions {
   /** False when there are no more. */
   next(): boolean;
@@ -65,7 +68,7 @@ export class VersionSorter {
     this.#order = undefined;
   }
 
-  /** The memory stays, for the next versions. */
+  /** Keeps the memory for the next versions. */
   clear(): void {
     this.#count = 0;
     this.#order = undefined;
@@ -192,7 +195,7 @@ function numberOf(words: Uint32Array, at: number): number {
   return NUMBERS - 1 - ((words[2 * at] as number) % NUMBERS);
 }
 
-/** Adds the ranges within a sorted one that are still to be sorted: those with the same digits whose keys go on. */
+/** Pushes the subranges of a sorted range that still need sorting: those with equal digits whose keys are longer. */
 function pushAlike(open: Range[], words: Uint32Array, { from, to, depth }: Range): void {
   const digitsOf = (at: number): number =>
     (words[2 * at + 1] as number) * 2 + ((words[2 * at] as number) >= NUMBERS ? 1 : 0);

@@ -1,16 +1,16 @@
-/** What is done with values that are only lent. */
+/** Zero-copy visitors of stored values. */
 import { EMPTY } from '../base/bytes.ts';
 import { VIEWED_BYTES_MIN, crc32cOfView, crc32cRange } from '../base/crc32c.ts';
 import type { ValueVisitor, Cursor } from './backend.ts';
 
-/** Goes on with a CRC-32C over all that it gets. */
+/** A running CRC-32C over all bytes that it visits. */
 export interface RunningChecksum extends ValueVisitor {
   readonly value: number;
 }
 
 export class Checksum implements RunningChecksum {
   #crc = 0;
-  /** A view of what the last value was lent from. Most values lie in the same memory as the one before. */
+  /** A view of the previous value's buffer. Most values lie in the same buffer as the one before. */
   #viewed = EMPTY;
   #view = new DataView(EMPTY.buffer);
 
@@ -37,7 +37,7 @@ export function hashRow(row: Cursor, checksum: RunningChecksum): void {
   row.visitValue(checksum);
 }
 
-/** Copying so many bytes counts as one unit of a job's work. */
+/** Copying this many bytes counts as one unit of a job's work. */
 export const BYTES_PER_UNIT = 4096;
 
 /** Passes values on and counts the work that they make, so that a step with large ones is no longer than a step with small ones. */

@@ -16,7 +16,7 @@ import { Stage } from './stage.ts';
 
 /** Every read looks at each layer: above this many, those of like size are merged. */
 const FROZEN_LAYERS_MAX = 4;
-/** A layer with more rows or bytes is left as it is: merging it would take longer than anybody should wait. */
+/** Larger layers are not merged, because that would block the event loop for too long. */
 const MERGED_ROWS_MAX = 8192;
 const MERGED_BYTES_MAX = 8 * 1024 ** 2;
 
@@ -146,7 +146,7 @@ export class WriteBuffer implements ScanReader {
     });
   }
 
-  /** Begins a large write: what goes into the stage is readable to nobody else until it is published. */
+  /** Begins a large write. The stage's changes are invisible to other readers until it is published. */
   stage(): Stage {
     return new Stage((above) => this.#pin(above));
   }
@@ -159,7 +159,7 @@ export class WriteBuffer implements ScanReader {
     this.#restack();
   }
 
-  /** Fixes what is readable now for as long as the snapshot is held. Costs next to nothing unless writes follow. */
+  /** Pins the current state until the snapshot is released. Nearly free unless writes follow. */
   pin(): Snapshot {
     return this.#pin([]);
   }
@@ -210,7 +210,7 @@ export class WriteBuffer implements ScanReader {
     this.refreshBase();
   }
 
-  /** Goes over to a new view of the backend; for the owner to call after a defragmentation. */
+  /** Switches to a new view of the backend. The owner calls this after a defragmentation. */
   refreshBase(): void {
     const old = this.#base;
     this.#base = this.#openView();
@@ -219,8 +219,8 @@ export class WriteBuffer implements ScanReader {
   }
 
   /**
-   * The backend holds another state from now on: forgets all that is pending, and reads that state. Snapshots that were
-   * pinned before go on reading what they were pinned at. Not during a flush.
+   * Call after the backend's contents were replaced. Discards all pending changes and reads the new state. Snapshots
+   * pinned earlier keep their state. Not during a flush.
    */
   restart(): void {
     assert(this.#flushing === undefined, 'the state is replaced during a flush');
@@ -230,7 +230,7 @@ export class WriteBuffer implements ScanReader {
     this.refreshBase();
   }
 
-  /** Gives the view up. All pins are released before, and nothing is read afterwards. */
+  /** Releases the view. All snapshots must have been released, and nothing may be read afterwards. */
   close(): void {
     assert(this.#pins.size === 0, 'closed while pinned', { pins: this.#pins.size });
     this.#base.release();
@@ -241,7 +241,7 @@ export class WriteBuffer implements ScanReader {
     this.#compactLayers();
   }
 
-  /** Starts a new active layer, so that nobody else reads it. */
+  /** Starts a new active layer, which no snapshot reads. */
   #freeze(): void {
     if (this.#active.rows > 0) this.#frozen.unshift(this.#active);
     this.#active = new Layer();

@@ -49,14 +49,14 @@ export interface DeletedKeys {
 }
 
 /**
- * A write transaction. One at a time; within one synchronous piece of work. Its reads see its own writes. There is no way
- * back: the caller checks what could fail before the first write.
+ * A write transaction. Only one is open at a time, and it runs synchronously (StagedTxn is the exception). Its reads
+ * see its own writes. There is no rollback, so the caller checks everything that could fail before the first write.
  */
 export class WriteTxn implements RangeSource {
   readonly #host: TxnHost;
   readonly #begin: number;
   readonly compactRev: number;
-  /** What watchers are told; undefined where they read it from history. */
+  /** The events for watchers; undefined if watchers read them from history. */
   readonly #events: MvccEvent[] | undefined;
   #changes = 0;
   #ended = false;
@@ -73,7 +73,7 @@ export class WriteTxn implements RangeSource {
     return this.#host.buffer;
   }
 
-  /** The revision a read in the transaction sees, and its answer's header says: one more once something was written. */
+  /** The revision that reads see and response headers report. It is one higher once the transaction has written. */
   get revision(): number {
     return this.#changes === 0 ? this.#begin : this.#begin + 1;
   }
@@ -105,7 +105,7 @@ export class WriteTxn implements RangeSource {
     return POINTERS.find(this.#host.buffer, key);
   }
 
-  /** As getVersion, for who is to be counted as a range. */
+  /** As getVersion, but counted as a range in the metrics. */
   versionOf(key: Uint8Array): KeyVersion | undefined {
     this.#tally.ranges++;
     return this.getVersion(key);
@@ -131,7 +131,7 @@ export class WriteTxn implements RangeSource {
     const createRevision = previous?.createRevision ?? main;
     const version = { main, sub, createRevision, version: (previous?.version ?? 0) + 1, lease };
     const kv = encodeKeyValue(key, createRevision, main, version.version, value, lease);
-    // First the row that was just looked up: the buffer remembers the place by the key object.
+    // Write `cur` first: the buffer remembers the position of the key object that was just looked up.
     buffer.put('cur', ownKey, encodePointer(version));
     buffer.put('rev', encodeRevision(main, sub), kv);
     buffer.put('hist', histKey(ownKey, main, sub), encodeHist(version));
@@ -159,8 +159,8 @@ export class WriteTxn implements RangeSource {
   }
 
   /**
-   * Deletes the first `keysMax` keys of [start, end); `next` is where to go on, undefined when none is left. `borrower` gets the KeyValue of
-   * each before.
+   * Deletes the first `keysMax` keys of [start, end). `next` is the key to continue at, or undefined if none is left.
+   * `visitor` gets each KeyValue before it is deleted.
    */
   protected deleteSome(
     start: Uint8Array,
@@ -181,14 +181,16 @@ export class WriteTxn implements RangeSource {
     return { deleted: found.length, last: last?.key, next };
   }
 
-  /** For a range that is read in slices. */
+  /** Counts a range that is read in slices. */
   countRange(): void {
     this.#tally.ranges++;
   }
 
   /**
-   * Deletes each of these keys, which must be in order and live. Neighbours are found faster than by looking each of them up. Returns the
-   * first of the last ones between which no other key is live; undefined where none is back to `previous`, deleted before.
+   * Deletes these keys, which must be sorted and live. Adjacent keys are found without a seek.
+   *
+   * Returns the first key of the final run, a run being keys with no other live key between them. Returns undefined if
+   * that run extends back to `previous`, the key that was deleted before these.
    */
   protected deleteKeys(keys: readonly Uint8Array[], previous: Uint8Array | undefined): Uint8Array | undefined {
     this.#assertOpen();
@@ -215,7 +217,7 @@ export class WriteTxn implements RangeSource {
     this.#tally.deletes++;
   }
 
-  /** What was read so far counts as a transaction of its own: the comparisons of a txn do. */
+  /** Counts the reads so far, which are a txn's comparisons and checks, as a separate transaction in the metrics. */
   endReads(): void {
     this.#host.totals.addReads(this.#tally.ranges);
     this.#tally.ranges = 0;
@@ -228,10 +230,13 @@ export class WriteTxn implements RangeSource {
     return this.#events ?? [];
   }
 
-  /** Called for each change where no events are made of them. Keeps `key`. `previous`: of this transaction, maybe. */
+  /**
+   * Called for each change if no events are created. It may keep `key`. `previous` may be a version of this
+   * transaction.
+   */
   protected noteChange(_key: Uint8Array, _previous: KeyVersion | undefined): void {}
 
-  /** The transaction is over, one way or the other. */
+  /** Ends the transaction, committed or aborted, and adds its operations to the totals. */
   protected addTally(): void {
     this.#assertOpen();
     this.#ended = true;

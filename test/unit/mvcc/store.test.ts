@@ -132,7 +132,7 @@ describe('MvccStore', () => {
     expect(after.store).toEqual(after.model);
   });
 
-  test('answers with what a compaction has hashed, until ten later ones have', () => {
+  test('responds with what a compaction has hashed, until ten later ones have', () => {
     const rig = StoreRig.inMemory();
     for (let i = 0; i < 12; i++) {
       put(rig, 'a', String(i));
