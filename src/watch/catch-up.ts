@@ -14,7 +14,7 @@ export const ROUND_ROWS_MAX = 1000;
 const ROUND_BYTES_MAX = 4 << 20;
 /** Bounds the memory of a round in which every event matches many groups. */
 const ROUND_REFERENCES_MAX = 50_000;
-/** Writing this many bytes counts as one unit of work, and so does looking at this many watchers. */
+/** Writing this many bytes counts as one unit of work, and so does checking this many watchers. */
 const UNIT_BYTES = 1024;
 const WATCHERS_SEEN_PER_UNIT = 64;
 
@@ -23,12 +23,12 @@ interface Match {
   readonly groups: readonly RangeGroup[];
 }
 
-/** A stretch of history, matched once, on its way to the watchers that need it. */
+/** A batch of history, matched once and being delivered to the watchers that need it. */
 interface Round {
   readonly number: number;
-  /** What takes part has every event below it once served. */
+  /** Once served, a participating watcher has every event below this revision. */
   readonly to: number;
-  /** By position. Those with `round` still equal to `number` wait to be served, from `at` on. */
+  /** Sorted by nextRev. Those from index `at` on whose `round` still equals `number` are yet to be served. */
   readonly watchers: readonly Watcher[];
   at: number;
   readonly groups: readonly RangeGroup[];
@@ -42,10 +42,12 @@ export interface CatchUpOptions {
 }
 
 /**
- * Brings watchers that are behind up to the present, in rounds: each reads one stretch of history for all watchers whose
- * position lies within it. Rounds start in turn at the last and at the foremost watcher: from the back, every event is
- * read once for all that need it, and nobody waits for ever; from the front, those who are nearly there need not wait for
- * those who are far behind.
+ * Brings unsynced watchers up to the current revision, in rounds. Each round reads one batch of history for all
+ * watchers whose nextRev lies within it.
+ *
+ * Rounds start alternately at the watcher that is furthest behind and near the one that is least behind. The first kind
+ * reads each event once for all watchers that need it, and prevents starvation. The second kind keeps nearly synced
+ * watchers from waiting for those that are far behind.
  */
 export class CatchUp {
   readonly #history: WatchHistory;
@@ -53,12 +55,12 @@ export class CatchUp {
   readonly #registry: WatcherRegistry;
   readonly #fanOut: FanOut;
   readonly #responseBytesMax: number;
-  readonly #largeParts: LargeRoundDeps;
+  readonly #largeDeps: LargeRoundDeps;
   #round: Round | undefined;
-  /** In the place of #round, for a revision with too many events for a slice. */
+  /** Replaces #round for a revision with too many events for one slice. */
   #large: LargeRound | undefined;
   #rounds = 0;
-  /** What would be next is being read. Until it is there, there is nothing to do. */
+  /** The next batch is being read on another thread. There is nothing to do until it arrives. */
   isWaiting = false;
 
   constructor(
@@ -76,10 +78,10 @@ export class CatchUp {
     const onSent = (events: number): void => {
       fanOut.eventsSent += events;
     };
-    this.#largeParts = { history, encoder, registry, fragmentBytes, eventsPerStep: revisionEventsMax, onSent };
+    this.#largeDeps = { history, encoder, registry, fragmentBytes, eventsPerStep: revisionEventsMax, onSent };
   }
 
-  /** Works for about `unitsMax` units, and one stretch of history more. Returns whether there is more to do. */
+  /** Works for about `unitsMax` units, plus at most one batch of history. Returns whether there is more to do. */
   slice(unitsMax: number, currentRev: number): boolean {
     const { unsynced } = this.#registry;
     let units = unitsMax;
@@ -97,14 +99,14 @@ export class CatchUp {
     return unsynced.size > 0;
   }
 
-  /** Forgets the round under way: those it had not served yet are where they were before it. */
+  /** Drops the current round. Watchers that it has not served keep their position. */
   abandon(): void {
     for (const group of this.#round?.groups ?? []) group.matched = undefined;
     this.#round = undefined;
     this.#large = undefined;
   }
 
-  /** Reads and matches the next stretch. Returns the units used. */
+  /** Reads and matches the next batch. Returns the units used. */
   #begin(rowsMax: number, currentRev: number): number {
     this.#cancelCompacted();
     const { unsynced } = this.#registry;
@@ -118,8 +120,8 @@ export class CatchUp {
     const { from, chunk } = next;
     assert(chunk.nextRev >= from, 'history goes back', { from, nextRev: chunk.nextRev });
     if (chunk.nextRev === from) {
-      this.#large = new LargeRound(this.#largeParts, this.#rounds, from);
-      return 1 + this.#largeParts.eventsPerStep;
+      this.#large = new LargeRound(this.#largeDeps, this.#rounds, from);
+      return 1 + this.#largeDeps.eventsPerStep;
     }
     const { matches, to } = this.#match(chunk, from, currentRev);
     const lastHeaderRev = to > currentRev ? currentRev : undefined;
@@ -144,13 +146,15 @@ export class CatchUp {
     return 1 + chunk.events.length + Math.floor(unsynced.size / WATCHERS_SEEN_PER_UNIT);
   }
 
-  /** The stretch whose turn it is, else the other one. undefined: both are still being read. */
+  /**
+   * Reads the batch for this round's starting point, or else for the other one. undefined if both are still being read.
+   */
   #read(rowsMax: number, currentRev: number): { from: number; chunk: HistoryChunk } | undefined {
     const wantsPrev = this.#isPrevWanted();
     for (const isFromBack of [this.#rounds % 2 === 1, this.#rounds % 2 === 0]) {
       const from = this.#start(rowsMax, isFromBack);
       assert(from <= currentRev, 'a watcher catches up with the future', { from, currentRev });
-      const chunk = this.#history.read(from, rowsMax, ROUND_BYTES_MAX, this.#largeParts.eventsPerStep, wantsPrev);
+      const chunk = this.#history.read(from, rowsMax, ROUND_BYTES_MAX, this.#largeDeps.eventsPerStep, wantsPrev);
       if (chunk !== undefined) return { from, chunk };
     }
     return undefined;
@@ -161,7 +165,7 @@ export class CatchUp {
     return false;
   }
 
-  /** Which groups the events belong to, and up to which revision: fewer than were read if there are too many references. */
+  /** Matches events to groups. `to` is the first revision not covered; it is lowered if there are too many references. */
   #match(chunk: HistoryChunk, from: number, currentRev: number): { matches: Match[]; to: number } {
     const matches: Match[] = [];
     const to = Math.min(chunk.nextRev, currentRev + 1);
@@ -179,13 +183,13 @@ export class CatchUp {
       if (groups.length === 0) continue;
       references += groups.length;
       const shared = new SharedEvent(event, this.#history);
-      if (encoded !== undefined) shared.know(encoded.withPrev(i), encoded.field(i));
+      if (encoded !== undefined) shared.setField(encoded.withPrev(i), encoded.field(i));
       matches.push({ event: shared, groups });
     }
     return { matches, to };
   }
 
-  /** Gives the stretch to those who need it, as far as the units go. Returns the units used. */
+  /** Delivers the batch to the round's watchers until the units are used up. Returns the units used. */
   #serve(round: Round, unitsMax: number, currentRev: number): number {
     let units = 0;
     for (; round.at < round.watchers.length && units < unitsMax; round.at++) {
@@ -216,7 +220,7 @@ export class CatchUp {
     }
   }
 
-  /** Where the next round reads from: see the class. */
+  /** The revision at which the next round starts: see the class comment. */
   #start(rowsMax: number, isFromBack: boolean): number {
     let lowest = Infinity;
     let highest = 0;

@@ -1,6 +1,6 @@
 /**
- * A stretch of history as another thread reads it: each event with the field of a WatchResponse that it becomes, all of them in two
- * buffers, which can be handed over without a copy.
+ * A batch of history as a worker thread reads it. Each event is already encoded as a field of a WatchResponse. The
+ * batch consists of two buffers, which can be transferred between threads without a copy.
  */
 import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../base/wire.ts';
 import type { ValueVisitor } from '../mvcc/backend.ts';
@@ -15,28 +15,28 @@ import { DELETE_TYPE, EVENTS_TAG, KV_TAG, PREV_KV_TAG } from './shared-event.ts'
 
 export interface HistoryQuery {
   readonly fromRev: number;
-  /** Later ones are not looked at. */
+  /** Later revisions are not read. */
   readonly lastRev: number;
   readonly compactRev: number;
   readonly limits: HistoryLimits;
-  /** Whether the fields have the values before, as long as the stretch has room for them. */
+  /** Whether the fields include prev_kv, as long as the batch stays within its byte limit. */
   readonly withPrev: boolean;
 }
 
 export interface EncodedHistory {
   readonly fields: Uint8Array;
-  /** Of each event so many numbers, in the order of FACT. */
+  /** FACTS numbers per event, laid out as in FACT. */
   readonly facts: Float64Array;
   readonly nextRev: number;
 }
 
-/** The last six are places in `fields`. */
+/** The last six are offsets into `fields`. */
 const FACT = {
   main: 0,
   sub: 1,
   type: 2,
   created: 3,
-  /** 1: the field has the value before, if there was one. */
+  /** 1 if the field includes prev_kv, provided that a previous value exists. */
   withPrev: 4,
   field: 5,
   fieldEnd: 6,
@@ -65,7 +65,7 @@ export function decodeHistory({ fields, facts, nextRev }: EncodedHistory): Histo
 }
 
 const FIRST_BYTES = 256 * 1024;
-/** What stands before the kv: the field's tag and length, the type, the tag and length of the kv. */
+/** The bytes before the kv: the field's tag and length, the event type, and the kv's tag and length. */
 const HEAD_BYTES_MAX = 14;
 
 class HistoryEncoder implements HistorySink, ValueVisitor {
@@ -77,7 +77,7 @@ class HistoryEncoder implements HistorySink, ValueVisitor {
   readonly #prefix = new Uint8Array(FIELD_PREFIX_BYTES_MAX);
   #used = 0;
   #main = 0;
-  /** How many facts there were before the revision under way. */
+  /** The length of `facts` before the current revision. */
   #factsBefore = 0;
 
   constructor(reader: ScanReader, query: HistoryQuery) {
@@ -118,12 +118,15 @@ class HistoryEncoder implements HistorySink, ValueVisitor {
     return this.#used - kv;
   }
 
-  /** Appends a value that the cursor lends. */
+  /** Appends the value that the cursor passes to this visitor. */
   take(bytes: Uint8Array, start: number, end: number): void {
     this.#append(bytes.subarray(start, end));
   }
 
-  /** False: there is no room for it. A revision is read to its end, however large what its events replaced. */
+  /**
+   * Returns false if prev_kv would exceed the byte limit. A revision is always read to its end, so its previous values
+   * could otherwise use unbounded memory.
+   */
   #addPrevious(key: Uint8Array, createRevision: number): boolean {
     const { bytesMax = Infinity } = this.#query.limits;
     if (this.#used >= bytesMax) return false;
@@ -137,7 +140,7 @@ class HistoryEncoder implements HistorySink, ValueVisitor {
     return true;
   }
 
-  /** The tag and length of a field whose `length` bytes begin at `end`. Returns where they begin themselves. */
+  /** Writes the tag and length in front of a field whose `length` bytes begin at `end`. Returns the offset of the tag. */
   #putPrefix(end: number, tag: number, length: number): number {
     const start = end - putFieldPrefix(this.#prefix, 0, tag, length);
     for (let at = start; at < end; at++) this.bytes[at] = this.#prefix[at - start] as number;
@@ -181,7 +184,7 @@ class EncodedEvent implements MvccEvent {
     this.key = fields.subarray(facts[at + FACT.key], facts[at + FACT.keyEnd]);
   }
 
-  /** Wanted only where the field is not what a watcher is to get. */
+  /** Needed only if a watcher cannot use the pre-encoded field. */
   get kv(): Uint8Array {
     return this.#fields.subarray(this.#facts[this.#at + FACT.kv], this.#facts[this.#at + FACT.kvEnd]);
   }

@@ -1,32 +1,34 @@
-/** The events of one response, encoded one by one into pieces of bounded size: nobody ever copies them as a whole. */
+/**
+ * The events of one response, encoded one by one into segments of bounded size, so that they are never copied at once.
+ */
 import { SegmentWriter } from '../base/segment-writer.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
 import { eventFieldBytes, writeEventField } from './shared-event.ts';
 
-/** What a fragment has besides its events: header, id, and that it is one. */
-const FRAGMENT_ROOM_BYTES = 96;
+/** The bytes of a fragment besides its events: the header, the watch id and the fragment flag. */
+const FRAGMENT_OVERHEAD_BYTES = 96;
 
-/** Part of a response; all of it, where the watcher did not ask for fragments. */
+/** Part of a response. Fragments are joined again for a watcher that did not ask for them. */
 export interface Fragment {
-  readonly pieces: readonly Uint8Array[];
+  readonly segments: readonly Uint8Array[];
   readonly events: number;
 }
 
 export class EventsBody {
   readonly #fragmentBytes: number;
   readonly #fragments: Fragment[] = [];
-  /** Writes the fragment under way; made with its first event. */
+  /** Writes the current fragment. Created for its first event. */
   #writer: SegmentWriter | undefined;
   #writerBytes = 0;
   #writerEvents = 0;
   #bytes = 0;
 
-  /** Responses to watchers that want fragments are cut below `fragmentBytes`, or between any two events that are larger. */
+  /** Each fragment stays below `fragmentBytes`, unless it consists of a single larger event. */
   constructor(fragmentBytes: number) {
-    this.#fragmentBytes = fragmentBytes - FRAGMENT_ROOM_BYTES;
+    this.#fragmentBytes = fragmentBytes - FRAGMENT_OVERHEAD_BYTES;
   }
 
-  /** About what it takes in memory. */
+  /** Approximate memory use. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -42,7 +44,7 @@ export class EventsBody {
     this.#bytes += length;
   }
 
-  /** After the last event. Empty when there was none. */
+  /** Call after the last event. The result is empty if there were no events. */
   finish(): readonly Fragment[] {
     this.#endFragment();
     return this.#fragments;
@@ -50,7 +52,7 @@ export class EventsBody {
 
   #endFragment(): void {
     if (this.#writer === undefined) return;
-    this.#fragments.push({ pieces: this.#writer.finish(), events: this.#writerEvents });
+    this.#fragments.push({ segments: this.#writer.finish(), events: this.#writerEvents });
     this.#writer = undefined;
     this.#writerBytes = 0;
     this.#writerEvents = 0;

@@ -3,13 +3,13 @@ import { encodeEvents, fragmentLength } from './watch-response-encoder.ts';
 import type { WatcherRegistry } from './watcher-registry.ts';
 import type { Watcher } from './watcher.ts';
 
-/** Larger responses are kept for one id only, so that a part does not hold many copies of a stretch of history. */
+/** Larger responses are cached only for watch id 0, so that a part does not hold many copies of a history batch. */
 const SHARED_BYTES_MAX = 64 << 10;
 
-/** Passing on what is encoded already takes so much less time. */
+/** Sending an already encoded response is this many times cheaper than encoding it. */
 const SENT_BYTES_PER_WRITTEN = 4;
 
-/** Hands what matched to the streams, or puts a watcher aside whose stream is over its limit. */
+/** Sends matched events to the streams. Stalls a watcher whose stream is over its backlog limit (backpressure). */
 export class FanOut {
   /** Events handed to streams since the start. */
   eventsSent = 0;
@@ -22,8 +22,8 @@ export class FanOut {
   }
 
   /**
-   * Sends the watcher its part of `matched`. Returns the bytes that had to be written for it, or what takes as long; or -1 if its stream was full
-   * and it stalled at exactly the first revision that was not sent.
+   * Sends the watcher its share of `matched`. Returns the cost in encoded bytes, or -1 if its stream was full. In that
+   * case the watcher has stalled at exactly the first revision that was not sent.
    */
   deliver(watcher: Watcher, matched: Matched): number {
     let bytesWritten = 0;
@@ -43,8 +43,8 @@ export class FanOut {
     const { headerField, eventFields, eventBytes } = part;
     const count = eventFields.length;
     if (watcher.fragment && count > 1) {
-      const wholeLength = headerField.length + watcher.idField.length + eventBytes;
-      if (wholeLength >= this.#fragmentBytes) return this.#sendFragments(watcher, part);
+      const unfragmentedLength = headerField.length + watcher.idField.length + eventBytes;
+      if (unfragmentedLength >= this.#fragmentBytes) return this.#sendFragments(watcher, part);
     }
     const slot = watcher.sharedSlot;
     const shared = slot < 0 ? undefined : part.responses[slot];

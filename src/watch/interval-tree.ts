@@ -18,7 +18,7 @@ interface Node<T extends Interval> {
   endMax: Uint8Array;
 }
 
-/** A set of intervals that answers "which of you contain this key?" in O(log n + answers). */
+/** A set of intervals that finds those containing a key in O(log n + matches). */
 export class IntervalTree<T extends Interval> {
   #root: Node<T> | undefined;
   #size = 0;

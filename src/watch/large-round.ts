@@ -1,6 +1,6 @@
 /**
- * One revision with more events than a slice can take, on its way to all watchers that stand just before it. Read, matched and encoded in
- * slices; then each watcher gets it as one response, or in fragments where it asked for them.
+ * Delivers one revision that has too many events for a slice to all watchers whose next revision it is. The events are
+ * read, matched and encoded in slices. Each watcher then gets one response, or fragments if it asked for them.
  */
 import type { MvccEvent } from '../mvcc/event.ts';
 import { DELETE, PUT } from '../mvcc/event.ts';
@@ -11,9 +11,9 @@ import type { WatcherRegistry } from './watcher-registry.ts';
 import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
 import type { RangeGroup, Watcher } from './watcher.ts';
 
-/** A previous value is looked up, which costs as much as so many events without. */
+/** An event that needs a prev_kv lookup costs as much as this many events without one. */
 const UNITS_PER_PREV = 4;
-/** All responses of a round together are no larger. Where they would be, some watchers wait for another round. */
+/** Limits the total size of a round's responses. Beyond it, some watchers are deferred to a later round. */
 const BODY_BYTES_MAX = 64 << 20;
 
 export interface LargeRoundDeps {
@@ -22,11 +22,11 @@ export interface LargeRoundDeps {
   readonly registry: WatcherRegistry;
   readonly fragmentBytes: number;
   readonly eventsPerStep: number;
-  /** Told of events that were handed to streams. */
+  /** Called with the number of events that were passed to a stream. */
   readonly onSent: (events: number) => void;
 }
 
-/** By variant: watchers of one group with the same variant get the same. */
+/** Indexed by variant: watchers of one group with the same variant share a body. */
 type Bodies = (EventsBody | undefined)[];
 
 export class LargeRound {
@@ -36,14 +36,14 @@ export class LargeRound {
   readonly #watchers: readonly Watcher[];
   readonly #bodies = new Map<RangeGroup, Bodies>();
   readonly #wantsPrev: boolean;
-  /** Where to read on; undefined once all is read. */
+  /** The next sub revision to read; undefined once all are read. */
   #nextSub: number | undefined = 0;
   readonly #found: RangeGroup[] = [];
   #bytes = 0;
   /** How many watchers are served. */
   #at = 0;
 
-  /** `number`: marks the watchers that take part. Whatever happens to one of them takes the mark away. */
+  /** Participating watchers get `number` as their `round`. Any change of a watcher's state clears that mark. */
   constructor(deps: LargeRoundDeps, number: number, revision: number) {
     this.#deps = deps;
     this.#number = number;
@@ -98,11 +98,11 @@ export class LargeRound {
       }
     }
     found.length = 0;
-    if (this.#bytes > BODY_BYTES_MAX && this.#bodies.size > 1) this.#putOff();
+    if (this.#bytes > BODY_BYTES_MAX && this.#bodies.size > 1) this.#deferLastGroup();
   }
 
-  /** Leaves the group that came last to another round. */
-  #putOff(): void {
+  /** Defers the group that was added last to a later round. */
+  #deferLastGroup(): void {
     const [group, bodies] = [...this.#bodies].at(-1) as [RangeGroup, Bodies];
     this.#bodies.delete(group);
     for (const body of bodies) this.#bytes -= body?.bytes ?? 0;
@@ -122,23 +122,23 @@ export class LargeRound {
     watcher.nextRev = this.#revision + 1;
     if (watcher.nextRev > currentRev) registry.toSynced(watcher);
     else watcher.round = 0;
-    return 1 + fragments.reduce((sum, { pieces }) => sum + pieces.length, 0);
+    return 1 + fragments.reduce((sum, { segments }) => sum + segments.length, 0);
   }
 
   #send(watcher: Watcher, fragments: readonly Fragment[]): void {
     const { encoder, onSent } = this.#deps;
     watcher.quiet = false;
-    const whole: readonly Fragment[] = watcher.fragment
+    const responses: readonly Fragment[] = watcher.fragment
       ? fragments
       : [
           {
-            pieces: fragments.flatMap(({ pieces }) => pieces),
+            segments: fragments.flatMap(({ segments }) => segments),
             events: fragments.reduce((sum, { events }) => sum + events, 0),
           },
         ];
-    for (const [at, { pieces, events }] of whole.entries()) {
-      const first = encoder.beforeEvents(this.#revision, watcher.idField, at < whole.length - 1);
-      watcher.stream.sendSegments([first, ...pieces], events);
+    for (const [at, { segments, events }] of responses.entries()) {
+      const first = encoder.beforeEvents(this.#revision, watcher.idField, at < responses.length - 1);
+      watcher.stream.sendSegments([first, ...segments], events);
       onSent(events);
     }
   }

@@ -3,7 +3,7 @@ import type { WatchResponseEncoder } from './watch-response-encoder.ts';
 import type { SharedEvent } from './shared-event.ts';
 import { NO_DELETE, NO_PUT, PREV_KV } from './variant.ts';
 
-/** One response but for the watch id: whole revisions, in order. */
+/** One response without its watch id: complete revisions, in order. */
 export interface Part {
   readonly firstRev: number;
   readonly headerField: Uint8Array;
@@ -14,11 +14,11 @@ export interface Part {
 }
 
 /**
- * The events that matched one group of watchers, and the responses made of them, shared by the watchers that want the
- * same.
+ * The events that matched one group of watchers, and the responses built from them. Watchers with the same position and
+ * variant share the responses.
  *
- * The header of the last response carries `lastHeaderRev`. Those before it carry their own last revision: a client that
- * resumes from the header of whatever it got last then misses nothing.
+ * The header of the last response carries `lastHeaderRev`. Earlier responses carry their own last revision, so a client
+ * that resumes from the last header it received misses nothing.
  */
 export class Matched {
   /** In order of (main, sub). Complete before the first partsFor. */
@@ -27,15 +27,15 @@ export class Matched {
   readonly #responseBytesMax: number;
   readonly #lastHeaderRev: number | undefined;
   /**
-   * Parts that begin with event `#first`, by variant. Those of one beginning only, so that watchers at many positions do not
-   * have as many copies of history kept for them: callers come in the order of their positions.
+   * The parts that begin with event `#first`, by variant. Only one starting point is cached, so that watchers at many
+   * positions do not retain as many copies of history. Callers ask in order of position.
    */
   readonly #parts: (readonly Part[] | undefined)[] = [];
   #first = 0;
 
   /**
-   * A response with `responseBytesMax` bytes of events takes no more revisions, one revision goes into it whole in any case.
-   * `lastHeaderRev` undefined: the last response, too, carries its own last revision.
+   * A response takes no further revision once it has `responseBytesMax` bytes of events. A revision is never split. If
+   * `lastHeaderRev` is undefined, the last response also carries its own last revision.
    */
   constructor(encoder: WatchResponseEncoder, responseBytesMax: number, lastHeaderRev: number | undefined) {
     this.#encoder = encoder;
@@ -43,7 +43,7 @@ export class Matched {
     this.#lastHeaderRev = lastHeaderRev;
   }
 
-  /** What the watcher is to get: the events from its nextRev on that pass its filters. */
+  /** The responses for this watcher: the events from its nextRev on that pass its filters. */
   partsFor(watcher: { readonly nextRev: number; readonly variant: number }): readonly Part[] {
     const first = this.#firstFrom(watcher.nextRev);
     if (first !== this.#first) {

@@ -5,12 +5,12 @@ import type { RevisionPart } from '../mvcc/history.ts';
 export interface HistoryChunk {
   /** All events from `fromRev` up to but without `nextRev`, in order of (main, sub). */
   readonly events: readonly MvccEvent[];
-  /** The first revision not covered. Where that is `fromRev` itself, it has too many events: see readPart. */
+  /** The first revision not covered. If it equals `fromRev`, that revision has too many events: see readPart. */
   readonly nextRev: number;
   readonly encoded?: EncodedFields | undefined;
 }
 
-/** What somebody else has made of the events of a chunk: by number, the field of a WatchResponse, and whether the value before is in it. */
+/** A chunk's events as a worker encoded them: by index, the WatchResponse field and whether it includes prev_kv. */
 export interface EncodedFields {
   readonly withPrev: (event: number) => boolean;
   readonly field: (event: number) => Uint8Array;
@@ -22,9 +22,11 @@ export interface WatchHistory {
   /** Reads below it are refused; the revision itself can still be read. */
   readonly compactRev: number;
   /**
-   * Whole revisions from `fromRev` on (compactRev <= fromRev <= currentRev): no more once about `unitsMax` events (where others read
-   * them, some hundreds) or `bytesMax` bytes are read, and none from the first on that has more than `revisionEventsMax` events.
-   * undefined: they are being read; the hub is to catch up once they are there. `wantsPrev`: the values before will be wanted, too.
+   * Reads complete revisions from `fromRev` on (compactRev <= fromRev <= currentRev). Stops after about `unitsMax`
+   * events (a few hundred if a worker reads them) or `bytesMax` bytes, and before the first revision with more than
+   * `revisionEventsMax` events. `wantsPrev` announces that prev_kv will be needed too.
+   *
+   * Returns undefined while a worker is reading them. The hub's catchUp must be called again once they have arrived.
    */
   read(
     fromRev: number,
@@ -33,11 +35,12 @@ export interface WatchHistory {
     revisionEventsMax: number,
     wantsPrev: boolean,
   ): HistoryChunk | undefined;
-  /** Up to `eventsMax` events of one revision, from sub revision `fromSub` on; in `nextSub` where to go on, if there are more. */
+  /** Up to `eventsMax` events of one revision, from sub revision `fromSub` on. `nextSub` says where to continue. */
   readPart(revision: number, fromSub: number, eventsMax: number): RevisionPart;
   /**
-   * The encoded mvccpb.KeyValue that the event replaced; undefined if there was none, and when the revision before the event is
-   * compacted, even if the row is still there: the answer must not depend on how far the compaction has come.
+   * The encoded mvccpb.KeyValue that the event replaced; undefined if there was none. Also undefined if the revision
+   * before the event is compacted, even if its row still exists: the result must not depend on the compaction's
+   * progress.
    */
   prevKv(event: MvccEvent): Uint8Array | undefined;
 }
@@ -49,15 +52,17 @@ export interface HeaderSource {
   readonly raftTerm: number;
 }
 
-/** One stream's way out. First in, first out; nothing given to it is dropped while the stream lives. */
+/** The send queue of one stream. It is FIFO, and drops nothing while the stream is open. */
 export interface WatchSink {
   /** Takes one encoded WatchResponse. The bytes are shared with other streams: they must never be written to. */
   send(bytes: Uint8Array): void;
-  /** As send, of one in pieces, end to end. */
-  sendSegments(pieces: readonly Uint8Array[]): void;
+  /** As send, for a response that consists of segments. */
+  sendSegments(segments: readonly Uint8Array[]): void;
   /** Bytes taken and not yet handed to the network. */
   readonly backlogBytes: number;
 }
 
-/** Says why a watch is refused (the text becomes its cancel_reason), or undefined to permit it. `rangeEnd` as it came. */
+/**
+ * Returns why a watch is rejected (its cancel_reason), or undefined to permit it. `rangeEnd` is as the client sent it.
+ */
 export type WatchAuthorizer = (key: Uint8Array, rangeEnd: Uint8Array) => string | undefined;

@@ -24,7 +24,10 @@ export class RangeIndex {
     this.#watchers++;
   }
 
-  /** The watcher must be in this index. The last of its group takes its place: safe while walking a group backwards. */
+  /**
+   * The watcher must be in this index. The group's last watcher takes its slot, so removal is safe while iterating
+   * backwards.
+   */
   remove(watcher: Watcher): void {
     const { group, groupSlot } = watcher;
     assert(group !== undefined && group.watchers[groupSlot] === watcher, 'a watcher is not in its group', {
@@ -52,7 +55,7 @@ export class RangeIndex {
     this.#ranges.stab(key, found);
   }
 
-  /** Every watcher, as an array of its own: the index may change meanwhile. */
+  /** A copy of the list of watchers, so the index may change during iteration. */
   all(): Watcher[] {
     const groups: RangeGroup[] = [...this.#keys.values()];
     this.#ranges.collect(groups);

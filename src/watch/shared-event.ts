@@ -22,8 +22,8 @@ export class SharedEvent {
     this.#history = history;
   }
 
-  /** Takes what field(withPrev) would make, where somebody has made it. */
-  know(withPrev: boolean, field: Uint8Array): void {
+  /** Caches the result of field(withPrev), which a worker has already encoded. */
+  setField(withPrev: boolean, field: Uint8Array): void {
     if (withPrev) this.#withPrev = field;
     else this.#plain = field;
   }
@@ -52,12 +52,12 @@ function encodeEventField(event: MvccEvent, prev: Uint8Array | undefined): Uint8
 
 export const DELETE_TYPE = Uint8Array.of(TYPE_TAG, DELETE);
 
-/** How long that field is at most. */
+/** An upper bound for the length of the event's field. */
 export function eventFieldBytes(event: MvccEvent, prev: Uint8Array | undefined): number {
   return FIELD_PREFIX_BYTES_MAX + eventLength(event, prev);
 }
 
-/** The same field, behind what `writer` has. */
+/** Appends the event's field to `writer`. */
 export function writeEventField(writer: SegmentWriter, event: MvccEvent, prev: Uint8Array | undefined): void {
   writer.begin(EVENTS_TAG, eventLength(event, prev));
   if (event.type === DELETE) writer.raw(DELETE_TYPE);
@@ -65,7 +65,7 @@ export function writeEventField(writer: SegmentWriter, event: MvccEvent, prev: U
   if (prev !== undefined) writer.field(PREV_KV_TAG, prev);
 }
 
-/** Of an encoded mvccpb.Event. */
+/** The length of the encoded mvccpb.Event. */
 function eventLength({ type, kv }: MvccEvent, prev: Uint8Array | undefined): number {
   const prevLength = prev === undefined ? 0 : 1 + varintLength(prev.length) + prev.length;
   return (type === 0 ? 0 : 2) + 1 + varintLength(kv.length) + kv.length + prevLength;

@@ -40,16 +40,16 @@ export interface WatchHubOptions {
   readonly fragmentBytes: number;
   /** A response from history takes no more revisions once it has this many bytes of events. */
   readonly responseBytesMax: number;
-  /** Revisions with more events are given to those that catch up in slices. */
+  /** Revisions with more events are delivered to unsynced watchers in slices. */
   readonly revisionEventsMax: number;
   /** A stream with more than this in its sink gets no more events until it has drained to half of it. */
   readonly streamBacklogBytesMax: number;
-  /** When all sinks together hold more than this, `streamBacklogBytesMin` takes the place of the limit above. */
+  /** When all sinks together hold more than this, `streamBacklogBytesMin` replaces the limit above. */
   readonly hubBacklogBytesMax: number;
   readonly streamBacklogBytesMin: number;
   /** Further watches are refused with "too many requests". */
   readonly watchersMax: number;
-  /** The keys and range ends of all watches may take so much memory; further watches are refused, too. */
+  /** Memory limit for the keys and range ends of all watches. Further watches are refused in the same way. */
   readonly keyBytesMax: number;
 }
 
@@ -71,14 +71,14 @@ export interface WatchHubStats {
   readonly slowWatchers: number;
   /** Events in sinks that have not drained since. */
   readonly pendingEvents: number;
-  /** Bytes in all sinks when last looked at. */
+  /** Bytes in all sinks, as last observed. */
   readonly backlogBytes: number;
   /** Total since the start. */
   readonly eventsSent: number;
 }
 
 export class WatchHub {
-  /** Called when owesHistory has become false. Must not call back at once. */
+  /** Called when owesHistory has become false. Must not call back into the hub synchronously. */
   onDelivered: (() => void) | undefined;
   readonly #history: WatchHistory;
   readonly #options: WatchHubOptions;
@@ -93,15 +93,18 @@ export class WatchHub {
   #currentRev: number;
   #backlogBytes = 0;
   #pendingEvents = 0;
-  /** Within a delivery: the sets it walks must not change under it. */
+  /** True during a delivery, when the sets that it iterates over must not change. */
   #busy = false;
-  /** What was asked for from within the delivery. Bounded: a stream closes once, and its transport stops reading when full. */
+  /**
+   * Operations requested during a delivery. Bounded: a stream closes once, and its transport stops reading when it is
+   * full.
+   */
   #deferred: (() => void)[] = [];
   readonly #found: RangeGroup[] = [];
 
   /**
-   * `wake` is called when there is work for catchUp where there was none; it must not call back at once. Whoever gives `history` is to
-   * wake the caller of catchUp, too, once there is what it did not have.
+   * `wake` is called when catchUp has new work. It must not call back into the hub synchronously. The provider of
+   * `history` must also wake the caller of catchUp when a pending read completes.
    */
   constructor(history: WatchHistory, headers: HeaderSource, options: WatchHubOptions, wake: () => void) {
     this.#history = history;
@@ -148,8 +151,8 @@ export class WatchHub {
   }
 
   /**
-   * As notify, for a revision with so many events that watchers read them from history, in slices. All of them are of keys from `first`
-   * to `last`: whoever watches others only is not held up.
+   * As notify, for a revision with so many events that watchers read them from history, in slices. All changed keys lie
+   * between `first` and `last`, so watchers of other keys stay synced.
    */
   notifyLarge(revision: number, first: Uint8Array, last: Uint8Array): void {
     assert(revision === this.#currentRev + 1, 'a revision was left out', { revision, currentRev: this.#currentRev });
@@ -162,7 +165,10 @@ export class WatchHub {
     });
   }
 
-  /** Whether a large revision is not yet with all that would have it by now, had it been small. Until then nothing may be compacted. */
+  /**
+   * Whether a watcher that was synced still waits for a large revision. Compaction must wait meanwhile, because the
+   * watcher would already have the events of a small revision.
+   */
   get owesHistory(): boolean {
     return this.#registry.owed > 0;
   }
@@ -173,23 +179,26 @@ export class WatchHub {
   }
 
   /**
-   * Serves watchers that are behind from history, for about `unitsMax` units (an event read, a response sent, 1 KiB
-   * written). Returns whether there is more to do now. Not from within an apply: history must stand at the last notified
-   * revision.
+   * Serves unsynced watchers from history for about `unitsMax` units (an event read, a response sent, or 1 KiB
+   * written). Returns whether there is more to do now. Must not be called during an apply: the store must be at the
+   * last notified revision.
    */
   catchUp(unitsMax: number): boolean {
     this.#run(() => this.#catchUp.slice(unitsMax, this.#currentRev), false);
     return this.behind && !this.#catchUp.isWaiting;
   }
 
-  /** Once every progress-notify interval: notices to quiet watchers that asked for them. */
+  /** Call once per progress-notify interval. Sends progress notifications to idle watchers that asked for them. */
   progressTick(): void {
     this.#run(() => {
       for (const stream of this.#streams) stream.progressTick();
     });
   }
 
-  /** The store was replaced by a later state (a snapshot): what lies between is served from its history, or cancelled. */
+  /**
+   * Call after a snapshot has replaced the store. Watchers get the skipped revisions from its history, or are
+   * cancelled.
+   */
   restored(): void {
     const before = this.#currentRev;
     const now = this.#history.currentRev;
@@ -230,13 +239,13 @@ export class WatchHub {
   #deliverTo(group: RangeGroup): void {
     const matched = group.matched as Matched;
     group.matched = undefined;
-    /** Backwards, because one that stalls leaves the group. */
+    /** Iterates backwards, because a watcher that stalls leaves the group. */
     for (let i = group.watchers.length - 1; i >= 0; i--) {
       this.#fanOut.deliver(group.watchers[i] as Watcher, matched);
     }
   }
 
-  /** Runs `operation` and then what was deferred meanwhile; wakes the caller of catchUp if there is something new for it. */
+  /** Runs `operation`, then the operations deferred meanwhile. Wakes the caller of catchUp if it has new work. */
   #run(operation: () => void, mayWake = true): void {
     if (this.#busy) {
       this.#deferred.push(operation);
@@ -255,7 +264,7 @@ export class WatchHub {
     } finally {
       this.#busy = false;
     }
-    // While history is being read for some, others may come who need not wait for it.
+    // While a history read is pending, new unsynced watchers may be servable without it.
     const isNew = behindBefore === 0 || (this.#catchUp.isWaiting && this.#registry.unsynced.size > behindBefore);
     if (mayWake && isNew && this.behind) this.#wake();
     if (owed && !this.owesHistory) this.onDelivered?.();

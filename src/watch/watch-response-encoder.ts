@@ -3,7 +3,7 @@ import { encodeWatchResponse, writeResponseHeader } from '../gen/rpc.ts';
 import type { ResponseHeader } from '../gen/rpc.ts';
 import type { HeaderSource } from './ports.ts';
 
-/** The watch_id of responses that are about no watcher: a failed create, an answer to a progress request. */
+/** The watch_id of responses that belong to no watcher: a failed create, or the reply to a progress request. */
 export const NO_WATCH_ID = -1n;
 
 const HEADER_TAG = (1 << 3) | 2;
@@ -14,7 +14,7 @@ const NOTHING = new Uint8Array(0);
 /** Encodes WatchResponses. */
 export class WatchResponseEncoder {
   readonly #source: HeaderSource;
-  /** The last header field made, and of what. */
+  /** The most recently encoded header field, and the header that it encodes. */
   #header: { readonly of: ResponseHeader; readonly field: Uint8Array } | undefined;
 
   constructor(source: HeaderSource) {
@@ -25,7 +25,7 @@ export class WatchResponseEncoder {
     return encodeWatchResponse({ header: this.#headerOf(revision), watchId: id, created: true });
   }
 
-  /** A watch that never came to be. */
+  /** The response to a rejected create request. */
   refused(reason: string, revision: number): Uint8Array {
     const header = this.#headerOf(revision);
     return encodeWatchResponse({ header, watchId: NO_WATCH_ID, created: true, canceled: true, cancelReason: reason });

@@ -14,7 +14,7 @@ export interface StreamHost {
   readonly registry: WatcherRegistry;
   readonly watchersMax: number;
   readonly keyBytesMax: number;
-  /** Over it a stream is full; it may change at any time. */
+  /** A stream with a larger backlog is full. The limit may change at any time. */
   streamBacklogBytesMax(): number;
   /** Runs `operation` now or, if called from within a delivery, right after it. */
   run(operation: () => void): void;
@@ -29,9 +29,8 @@ const FILTER_NODELETE = 1;
 const ZERO_KEY = new Uint8Array(1);
 
 /**
- * One Watch RPC: its watchers, and the order of what goes out. Everything is put into the sink at once or not at all, so
- * responses leave in the order in which they came to be; what a full sink does not take is not queued but read again from
- * history later.
+ * One Watch RPC and its watchers. A response is put into the sink immediately or not at all, so responses leave in the
+ * order of their creation. Events for a full sink are not queued; they are read from history later.
  */
 export class WatchStream implements WatcherStream {
   /** Watchers in state `stalled`. Changed by WatcherRegistry only. */
@@ -45,7 +44,7 @@ export class WatchStream implements WatcherStream {
   /** Set when the backlog passes its limit, cleared when it has fallen to half of it. */
   #full = false;
   #closed = false;
-  /** What the hub was told last. */
+  /** The backlog last reported to the hub. */
   #backlogBytes = 0;
   /** Events sent since the backlog was last seen empty. */
   #pendingEvents = 0;
@@ -61,7 +60,10 @@ export class WatchStream implements WatcherStream {
     return this.#watchers.size;
   }
 
-  /** Takes no more events for now. The transport should read no more requests meanwhile: their answers take memory, too. */
+  /**
+   * Whether the stream is under backpressure. The transport should then stop reading requests, whose responses use
+   * memory too.
+   */
   get full(): boolean {
     return this.#full;
   }
@@ -101,22 +103,22 @@ export class WatchStream implements WatcherStream {
     this.#send(response);
   }
 
-  /** For the hub: as sendEvents, of a response in pieces. */
-  sendSegments(pieces: readonly Uint8Array[], events: number): void {
+  /** For the hub: as sendEvents, for a response that consists of segments. */
+  sendSegments(segments: readonly Uint8Array[], events: number): void {
     if (this.#closed) return;
     this.#pendingEvents += events;
     this.#host.backlogChanged(0, events);
-    this.#sink.sendSegments(pieces);
+    this.#sink.sendSegments(segments);
     this.#sent();
   }
 
-  /** For the hub: what the watcher needs next is compacted away. Its id stays taken until the client cancels it, too. */
+  /** For the hub: the watcher's next revision is compacted. Its id stays in use until the client cancels it too. */
   cancelCompacted(watcher: Watcher): void {
     this.#host.registry.toCompacted(watcher);
     this.#send(this.#host.encoder.compacted(watcher.id, this.#host.history.compactRev));
   }
 
-  /** For the hub: a notice to every watcher that wants one, has all events, and had none since the last tick. */
+  /** For the hub: notifies each synced watcher that asked for progress and got no event since the last tick. */
   progressTick(): void {
     if (this.#closed) return;
     this.#observe();
@@ -158,7 +160,7 @@ export class WatchStream implements WatcherStream {
     else registry.toUnsynced(watcher, nextRev);
   }
 
-  /** Why the watch can not be, if it can not. */
+  /** The reason to reject the create request; undefined if it is valid. */
   #refusal(key: Uint8Array, request: WatchCreateRequest): string | undefined {
     if (request.startRevision < 0) return 'etcdserver: mvcc: required revision has been compacted';
     const end = endOf(request.rangeEnd);
@@ -187,7 +189,7 @@ export class WatchStream implements WatcherStream {
     this.#send(this.#host.encoder.canceled(id, this.#host.currentRev()));
   }
 
-  /** Answered only if every watcher has everything up to now; a compacted one never has. Else the client asks again. */
+  /** Responds only if every watcher is synced, which a compacted one never is. Otherwise the client has to ask again. */
   #progress(): void {
     const { encoder } = this.#host;
     const currentRev = this.#host.currentRev();
@@ -209,7 +211,7 @@ export class WatchStream implements WatcherStream {
     if (this.#backlogBytes > this.#host.streamBacklogBytesMax()) this.#full = true;
   }
 
-  /** Looks how far the sink has drained; if far enough, the stalled watchers start to catch up. */
+  /** Checks the sink's backlog. Once it has drained enough, the stalled watchers start to catch up. */
   #observe(): void {
     if (this.#closed) return;
     this.#account();

@@ -3,16 +3,16 @@ import { RangeIndex } from './range-index.ts';
 import type { Watcher, WatcherState } from './watcher.ts';
 
 /**
- * Where every watcher stands. A watcher is in exactly one place: the index of the synced, the index and set of those
- * catching up, the stalled set of its stream, or nowhere (compacted, closed).
+ * Tracks the state of every watcher. A watcher is in exactly one of: the synced index, the unsynced index and set, the
+ * stalled set of its stream, or none of these (compacted, closed).
  */
 export class WatcherRegistry {
   readonly synced = new RangeIndex();
   readonly unsyncedIndex = new RangeIndex();
   readonly unsynced = new Set<Watcher>();
   /**
-   * Watchers that were level when a large revision was applied, and are still being given it. Until there are none no compaction may
-   * take from them what they would have had at once, had it been small.
+   * The number of watchers that were synced when a large revision was applied and are still catching up. Compaction
+   * must wait until it is 0, or they could lose events that a small revision would have delivered immediately.
    */
   #owed = 0;
   #stalled = 0;
@@ -29,7 +29,7 @@ export class WatcherRegistry {
     return this.#keyBytes;
   }
 
-  /** Watchers that wait for events they should have. */
+  /** The number of watchers that are behind: unsynced or stalled. */
   get slow(): number {
     return this.unsynced.size + this.#stalled;
   }

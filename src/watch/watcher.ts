@@ -28,18 +28,18 @@ export interface WatcherStream {
   readonly full: boolean;
   readonly stalled: Set<Watcher>;
   sendEvents(response: Uint8Array, events: number): void;
-  sendSegments(pieces: readonly Uint8Array[], events: number): void;
+  sendSegments(segments: readonly Uint8Array[], events: number): void;
   cancelCompacted(watcher: Watcher): void;
 }
 
 /** The watchers of one range: matching is done once for all of them. */
 export class RangeGroup {
   readonly key: Uint8Array;
-  /** Empty: without bound. Of a single key: unused. */
+  /** Empty means unbounded. Unused for a single key. */
   readonly end: Uint8Array;
   /** In no particular order; never empty while the group is in the index. */
   readonly watchers: Watcher[] = [];
-  /** What matched in the delivery under way; undefined in between. */
+  /** The events that matched in the current delivery; undefined between deliveries. */
   matched: Matched | undefined;
 
   constructor(key: Uint8Array, end: Uint8Array) {
@@ -71,17 +71,17 @@ export class Watcher {
   /** Changed by WatcherRegistry only. */
   state: WatcherState = 'closed';
   /**
-   * Events below it were delivered or not asked for; all others from it on are still to come. Of a synced watcher it is
-   * only a lower bound: everything up to the hub's current revision is delivered.
+   * The watcher has all requested events below this revision, and none from it on. For a synced watcher it is only a
+   * lower bound: everything up to the hub's current revision is delivered.
    */
   nextRev: number;
-  /** Where it stands in an index; undefined when in none. */
+  /** Its group in an index; undefined if it is in no index. */
   group: RangeGroup | undefined;
-  /** Its place in group.watchers. */
+  /** Its index in group.watchers. */
   groupSlot = -1;
   /** The catch-up round it takes part in; 0: none. Every change of state ends it. */
   round = 0;
-  /** It was level when a large revision was applied, and does not have that yet. Changed by WatcherRegistry only. */
+  /** It was synced when a large revision was applied, and is still catching up. Changed by WatcherRegistry only. */
   isOwed = false;
   /** No event was sent since the last progress tick. */
   quiet = true;

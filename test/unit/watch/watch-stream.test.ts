@@ -26,7 +26,7 @@ describe('WatchStream, creating', () => {
     expect(stream.create({ k: 'a', watchId: 4n })[0]).toMatchObject({ watchId: 4n, created: true, canceled: false });
   });
 
-  it('answers with the current revision and the header of this member', () => {
+  it('responds with the current revision and the header of this member', () => {
     const world = new World();
     world.put('a');
     const [created] = world.open().create({ k: 'a' });
@@ -148,7 +148,7 @@ describe('WatchStream, creating', () => {
 });
 
 describe('WatchStream, cancelling', () => {
-  it('answers for a known id, is silent for an unknown one, and sends nothing afterwards', () => {
+  it('responds for a known id, is silent for an unknown one, and sends nothing afterwards', () => {
     const world = new World();
     const stream = world.open();
     stream.create({ k: 'a' });
@@ -206,7 +206,7 @@ describe('WatchStream, cancelling', () => {
 });
 
 describe('WatchStream, progress', () => {
-  it('answers a request with id -1 only if there is a watcher and all have everything', () => {
+  it('responds to a request with id -1 only if there is a watcher and all have everything', () => {
     const world = new World();
     world.put('a');
     const stream = world.open();
