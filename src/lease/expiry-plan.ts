@@ -1,21 +1,21 @@
 /**
- * When leases expire after a change of the primary. There may be a million of them, and a new leader has to answer at once: so
- * all of this is done on typed arrays, and leases themselves are only looked at one after the other as they lie in memory.
+ * Computes lease expiries after a change of primary. There may be a million leases, and a new leader must respond at
+ * once. So the work is done on typed arrays, and lease objects are only visited sequentially, in memory order.
  */
 
-/** How many leases may expire in any one second after a change of the primary; the rest is put off. */
+/** How many leases may expire in any one second after a change of primary. The others are postponed. */
 export const PROMOTED_EXPIRIES_PER_SECOND = 1000;
 
 export interface ExpiryPlan {
-  /** Which lease comes first, second and so on. */
+  /** Lease indices, sorted by expiry. */
   readonly order: Uint32Array;
   /** In that order. */
   readonly expiriesMs: Float64Array<ArrayBuffer>;
 }
 
 /**
- * Gives each lease its seconds from `fromMs` on. Expiries are put off so that no second has more than PROMOTED_EXPIRIES_PER_SECOND of
- * them: leases that were granted over a day would otherwise all end in the same instant.
+ * Lease i expires `seconds[i]` after `fromMs`, or later, so that no second has more than PROMOTED_EXPIRIES_PER_SECOND
+ * expiries. Otherwise leases that were granted over a day would all expire at the same instant.
  */
 export function planExpiries(seconds: Float64Array, fromMs: number): ExpiryPlan {
   const order = ascending(seconds);
@@ -28,12 +28,12 @@ export function planExpiries(seconds: Float64Array, fromMs: number): ExpiryPlan 
   return { order, expiriesMs };
 }
 
-/** Values of a digit: seconds of up to 48 days have two digits. */
+/** With this radix, a TTL of up to 48 days has two digits. */
 const RADIX = 2048;
 
 /**
- * The indices of whole numbers from 0 on, by number; equal ones stay in their order. A radix sort, from the lowest digit on, in plain loops:
- * callbacks and iterators of typed arrays take ten times as long.
+ * Returns the indices of non-negative integers, stably sorted by value. An LSD radix sort in plain loops, because
+ * callbacks and iterators on typed arrays take ten times as long.
  */
 function ascending(numbers: Float64Array): Uint32Array {
   const size = numbers.length;
@@ -45,13 +45,13 @@ function ascending(numbers: Float64Array): Uint32Array {
     max = Math.max(max, numbers[i] as number);
   }
   for (let unit = 1; unit <= max; unit *= RADIX) {
-    const places = placesByDigit(numbers, unit);
+    const offsets = offsetsByDigit(numbers, unit);
     for (let i = 0; i < size; i++) {
       const index = order[i] as number;
       const digit = digitOf(numbers[index] as number, unit);
-      const place = places[digit] as number;
-      places[digit] = place + 1;
-      next[place] = index;
+      const offset = offsets[digit] as number;
+      offsets[digit] = offset + 1;
+      next[offset] = index;
     }
     [order, next] = [next, order];
   }
@@ -59,16 +59,16 @@ function ascending(numbers: Float64Array): Uint32Array {
 }
 
 /** Where the first number with each digit goes. */
-function placesByDigit(numbers: Float64Array, unit: number): Uint32Array {
-  const places = new Uint32Array(RADIX + 1);
+function offsetsByDigit(numbers: Float64Array, unit: number): Uint32Array {
+  const offsets = new Uint32Array(RADIX + 1);
   for (let i = 0; i < numbers.length; i++) {
     const after = digitOf(numbers[i] as number, unit) + 1;
-    places[after] = (places[after] as number) + 1;
+    offsets[after] = (offsets[after] as number) + 1;
   }
   for (let digit = 1; digit < RADIX; digit++) {
-    places[digit] = (places[digit] as number) + (places[digit - 1] as number);
+    offsets[digit] = (offsets[digit] as number) + (offsets[digit - 1] as number);
   }
-  return places;
+  return offsets;
 }
 
 function digitOf(number: number, unit: number): number {

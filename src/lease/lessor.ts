@@ -1,13 +1,12 @@
 /**
- * Leases: what keeps keys alive until their owner stops asking.
+ * Leases keep keys alive until the client stops renewing them.
  *
- * Every member holds the same leases, because grant, revoke and checkpoint come out of the log. Time does not: only the
- * primary (the leader) has expiries, and only there are renewals known. It finds what expired and proposes to revoke it;
- * the keys go when that revoke is applied. A new primary does not know the renewals of the old one and therefore starts
- * every lease anew, later rather than early: **a lease never ends before its time, whoever leads.**
+ * Every member holds the same leases, because grants, revokes and checkpoints go through the log. Renewals and expiry
+ * times do not: only the primary (the leader) tracks them. The primary finds expired leases and proposes to revoke
+ * them, and the keys are deleted when the revoke is applied. A new primary does not know the old one's renewals, so it
+ * restarts every lease, erring on the late side: **a lease never expires early, whichever member leads.**
  *
- * All times are milliseconds of one monotonic clock, given in as `nowMs` and never going back.
- * Behaviour: etcd, section Lease.
+ * All times are milliseconds of one monotonic clock, passed in as `nowMs`. Behaviour: etcd, section Lease.
  */
 import { assert, must } from '../base/assert.ts';
 import { compareBytes, equalBytes } from '../base/bytes.ts';
@@ -23,7 +22,7 @@ export const TTL_SECONDS_MAX = 9_000_000_000;
 export interface LessorOptions {
   /** Shorter TTLs are raised to this: ceil(1.5 x election timeout). */
   readonly ttlSecondsMin: number;
-  /** How long an expired lease whose revoke was proposed is given before it is proposed again. */
+  /** How long to wait before the revoke of an expired lease is proposed again. */
   readonly revokeRetryMs: number;
   /** How often the remaining time of a long lease goes to the log; 0: never. */
   readonly checkpointIntervalMs: number;
@@ -38,11 +37,11 @@ export interface LeaseCheckpoint {
 
 export type Renewal =
   /**
-   * `clearCheckpoint`: a checkpoint of 0 must have gone through the log before the owner is told, or the next primary ends the
-   * lease too early.
+   * If `clearCheckpoint` is set, a checkpoint of 0 must go through the log before the client gets its response.
+   * Otherwise the next primary would expire the lease too early.
    */
   | { readonly status: 'renewed'; readonly ttlSeconds: number; readonly clearCheckpoint: boolean }
-  /** Its time is over and its revoke not applied yet: ask again when whenSettled says so. */
+  /** The lease has expired, but its revoke is not applied yet. Retry after whenSettled calls back. */
   | { readonly status: 'expired' }
   | { readonly status: 'notFound' }
   /** Only the primary renews. */
@@ -59,7 +58,7 @@ export interface LessorTotals {
   granted: number;
   revoked: number;
   renewed: number;
-  /** Leases that expired() gave out for the first time. */
+  /** Leases that expired() returned for the first time. */
   expired: number;
 }
 
@@ -68,20 +67,20 @@ interface Lease {
   readonly ttlSeconds: number;
   /** The last checkpoint that was applied; 0 if it is cleared. */
   remainingTtlSeconds: number;
-  /** A checkpoint was given out and may yet be applied. Only on the primary. */
+  /** checkpointsDue() returned a checkpoint that may still be applied. Only on the primary. */
   checkpointing: boolean;
   /** Infinity on a member that is not the primary. */
   expiryMs: number;
-  /** expired() gave it out. It can not be renewed any more. */
+  /** expired() has returned this lease. It can no longer be renewed. */
   revoking: boolean;
-  /** For the heaps. */
-  expiryPlace: number;
-  checkpointPlace: number;
+  /** The lease's indices in the two heaps. */
+  expirySlot: number;
+  checkpointSlot: number;
 }
 
 export class Lessor {
   readonly totals: LessorTotals = { granted: 0, revoked: 0, renewed: 0, expired: 0 };
-  /** Told of the TTL of every lease granted, as it holds. */
+  /** Called with the effective TTL of every granted lease. */
   onGranted: ((ttlSeconds: number) => void) | undefined;
 
   readonly #options: LessorOptions;
@@ -90,15 +89,15 @@ export class Lessor {
   readonly #leases = new Map<bigint, Lease>();
   /** On the primary: every lease, at its expiry or, once its revoke is under way, when to try again. Else empty. */
   readonly #expiries = new DeadlineHeap<Lease>({
-    get: (lease) => lease.expiryPlace,
-    set: (lease, place) => void (lease.expiryPlace = place),
+    get: (lease) => lease.expirySlot,
+    set: (lease, slot) => void (lease.expirySlot = slot),
   });
   /** On the primary: leases with more than a checkpoint interval to go. Else empty. */
   readonly #checkpoints = new DeadlineHeap<Lease>({
-    get: (lease) => lease.checkpointPlace,
-    set: (lease, place) => void (lease.checkpointPlace = place),
+    get: (lease) => lease.checkpointSlot,
+    set: (lease, slot) => void (lease.checkpointSlot = slot),
   });
-  /** Who waits for an expired lease to be revoked. */
+  /** Callbacks that wait for an expired lease to be revoked. */
   readonly #waiting = new Map<bigint, Set<() => void>>();
   #primary = false;
 
@@ -192,7 +191,7 @@ export class Lessor {
     }
     let waiting = this.#waiting.get(id);
     if (waiting === undefined) this.#waiting.set(id, (waiting = new Set()));
-    /** Its own function, so that the same `run` can wait twice. */
+    /** A wrapper, so that the same `run` can be registered twice. */
     const once = (): void => run();
     const set = waiting.add(once);
     return () => {
@@ -216,8 +215,8 @@ export class Lessor {
   }
 
   /**
-   * Becomes the primary: from now on leases expire here. Each gets its checkpointed time, or its whole TTL, and `extendMs`
-   * on top, so that owners who renewed at the old primary have time to find the new one.
+   * Makes this member the primary, on which leases expire. Each lease gets its checkpointed time or else its full TTL,
+   * plus `extendMs`, so that clients that renewed at the old primary have time to find the new one.
    */
   promote(extendMs: number, nowMs: number): void {
     this.#primary = true;
@@ -228,7 +227,7 @@ export class Lessor {
     const { order, expiriesMs } = planExpiries(seconds, nowMs + extendMs);
     this.#expiries.replaceAll(leases, order, expiriesMs);
     for (const lease of leases) {
-      lease.expiryMs = expiriesMs[lease.expiryPlace] as number;
+      lease.expiryMs = expiriesMs[lease.expirySlot] as number;
       lease.revoking = false;
       lease.checkpointing = false;
       this.#scheduleCheckpoint(lease, nowMs);
@@ -248,8 +247,8 @@ export class Lessor {
   }
 
   /**
-   * Up to `max` leases to revoke now, longest expired first. One that was given out can not be renewed, and comes again
-   * after `revokeRetryMs` unless it has been revoked meanwhile.
+   * Up to `max` leases to revoke now, longest expired first. A returned lease can no longer be renewed, and is returned
+   * again after `revokeRetryMs` unless it has been revoked by then.
    */
   expired(nowMs: number, max: number): bigint[] {
     const ids: bigint[] = [];
@@ -265,7 +264,7 @@ export class Lessor {
     return ids;
   }
 
-  /** Up to `max` checkpoints to put through the log now. Each lease comes again one interval later. */
+  /** Up to `max` checkpoints to propose now. Each lease is due again one interval later. */
   checkpointsDue(nowMs: number, max: number): LeaseCheckpoint[] {
     const due: LeaseCheckpoint[] = [];
     while (due.length < max) {
@@ -273,7 +272,7 @@ export class Lessor {
       if (lease === undefined) break;
       this.#scheduleCheckpoint(lease, nowMs);
       const remainingTtlSeconds = Math.ceil((lease.expiryMs - nowMs) / 1000);
-      /** Just renewed, or put off by a promotion: there is nothing to tell. */
+      /** A lease that has expired, was just renewed or was extended by a promotion needs no checkpoint. */
       if (remainingTtlSeconds <= 0 || remainingTtlSeconds >= lease.ttlSeconds) continue;
       lease.checkpointing = true;
       due.push({ id: lease.id, remainingTtlSeconds });
@@ -286,7 +285,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw etcdError('LeaseNotFound');
     lease.remainingTtlSeconds = remainingTtlSeconds;
-    // One that clears comes after all that were given out before the renewal.
+    // A clearing checkpoint follows all checkpoints that were proposed before the renewal.
     if (remainingTtlSeconds === 0) lease.checkpointing = false;
     if (this.#options.checkpointPersist()) this.#table.put(id, encodeRecord(lease));
   }
@@ -299,8 +298,8 @@ export class Lessor {
       checkpointing: false,
       expiryMs: Infinity,
       revoking: false,
-      expiryPlace: 0,
-      checkpointPlace: 0,
+      expirySlot: 0,
+      checkpointSlot: 0,
     };
   }
 
@@ -334,7 +333,7 @@ function byExpiry(a: Lease, b: Lease): number {
   return a.id < b.id ? -1 : 1;
 }
 
-/** What a new primary gives the lease. */
+/** The time that a new primary gives the lease. */
 function secondsLeft({ remainingTtlSeconds, ttlSeconds }: Lease): number {
   return remainingTtlSeconds > 0 ? remainingTtlSeconds : ttlSeconds;
 }
