@@ -1,4 +1,4 @@
-/** Time as the code above sees it: the simulator brings its own. */
+/** The source of time and timers. The simulator supplies its own. */
 export interface Clock {
   /** Milliseconds since the Unix epoch; may jump when the machine's clock is set. */
   wallMs(): number;
@@ -6,6 +6,6 @@ export interface Clock {
   monotonicMs(): number;
   /** Calls `run` once, `delayMs` from now or later. The returned function cancels it. */
   after(delayMs: number, run: () => void): () => void;
-  /** Calls `run` soon, after what is already due: how a long job lets others go first. */
+  /** Calls `run` after the events that are already due. Long jobs yield to the event loop this way. */
   soon(run: () => void): void;
 }

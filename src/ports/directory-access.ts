@@ -1,14 +1,17 @@
-/** What subcommands do with data directories that nobody serves. It takes a whole member, so whoever puts the program together gives it. */
+/**
+ * Operations of subcommands on the data directory of a stopped member. They need a complete member, so the program's
+ * entry point supplies the implementation.
+ */
 
 export interface OfflineDirectory {
   readonly dataDir: string;
   /** Empty: inside the data directory. */
   readonly walDir: string;
-  /** For a copy of the directory, which stays as it is. It must not be there, and is removed. */
+  /** Holds a working copy, so that the data directory stays unchanged. Must not exist, and is removed afterwards. */
   readonly workDir: string;
   /**
-   * Whether only that part of the log counts which it knows to be committed. The rest may be acknowledged all the same: a member writes
-   * down what is committed with the next entries. The only voter's log is committed to its end.
+   * Whether to use only the entries that the member knows to be committed. Later entries may have been acknowledged
+   * too, because a member persists its commit index only with the next entries. A sole voter's entire log is committed.
    */
   readonly committedOnly: boolean;
 }
@@ -33,21 +36,21 @@ export interface LoggedEntry {
   readonly data: Uint8Array;
 }
 
-/** A database as etcd has it, and what was committed after it was taken. */
+/** A database in etcd's format, and the entries committed after it was taken. */
 export interface DatabaseWithLog {
-  /** A folder for the work. It must hold nothing but the database, as `member/snap/db`. */
+  /** A working directory. It must hold only the database, as `member/snap/db`. */
   readonly workDir: string;
-  /** They follow each other, and the first follows what the database holds. */
+  /** Consecutive entries, starting right after the last one that the database has applied. */
   readonly entries: AsyncIterable<readonly LoggedEntry[]>;
-  /** The entry that brings this revision is the last one; undefined: all of them. */
+  /** Replay stops after the entry that creates this revision. undefined replays all entries. */
   readonly throughRevision: number | undefined;
 }
 
-/** All reject with an Error of one line. */
+/** All methods reject with an Error whose message is one line. */
 export interface DirectoryAccess {
-  /** Writes an etcd database of all that the directory holds, with its checksum behind it. */
+  /** Writes the directory's state as an etcd database, followed by its checksum. */
   saveDirectory(directory: OfflineDirectory, file: string): Promise<void>;
   summarize(directory: OfflineDirectory): Promise<DirectorySummary>;
-  /** Writes an etcd database of the state after the entries, with its checksum behind it. Resolves to its revision. */
+  /** Writes the state after the entries as an etcd database, followed by its checksum. Resolves to its revision. */
   saveReplayed(source: DatabaseWithLog, file: string): Promise<number>;
 }

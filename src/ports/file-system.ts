@@ -16,12 +16,12 @@ export interface FileSystem {
   rename(from: string, to: string): void;
   /** As `rename`, off the caller's thread. */
   renameAsync(from: string, to: string, done: IoDone): void;
-  /** Gives the file a second name, which must be free. Both are the same file from then on. */
+  /** Creates a hard link. `to` must not exist. */
   link(from: string, to: string): void;
   remove(path: string): void;
   /** The directory must be empty. */
   removeDir(path: string): void;
-  /** As `remove`, off the caller's thread: giving back what a large file took is slow. Nobody has it open. */
+  /** As `remove`, off the caller's thread, because freeing a large file's blocks is slow. The file must not be open. */
   removeAsync(path: string, done: IoDone): void;
   sizeOf(path: string): number;
   /** Makes renames, creations and removals in `dir` durable. */
@@ -41,8 +41,8 @@ export type OpenMode = 'read' | 'write' | 'create';
 
 export interface File {
   /**
-   * Keeps every other open file from locking the same bytes on disk, in this process and in others, until this one is closed. False:
-   * another has the lock. Throws where the file system has no locks. Only of files that were opened for writing.
+   * Takes an exclusive lock on the file, against this process and others, until this handle is closed. Returns false if
+   * another handle has the lock. Throws if the file system has no locks. The file must be open for writing.
    */
   tryLock(): boolean;
   /** Reads up to `into.length` bytes at `position`; returns how many were there. */

@@ -5,8 +5,8 @@
 import { assert } from '../base/assert.ts';
 
 /**
- * A long piece of pure work cut into steps, so that whoever runs it can let others go in between. The runner measures time;
- * the job measures its own work.
+ * Long-running pure work, split into steps so that the runner can handle other events in between. The runner measures
+ * time; the job counts units of work.
  */
 export interface Job<T> {
   /** Does about `units` of work (rows visited); returns whether the job is finished. Throws what the work throws. */
@@ -51,13 +51,13 @@ export class WorkJob<T> implements Job<T> {
     return this.#end.value;
   }
 
-  /** Runs what the work has in `finally`, where it is not finished. */
+  /** Runs the generator's `finally` blocks if it has not finished. */
   close(): void {
     this.#work.return(undefined as never);
   }
 }
 
-/** Does a job as a part of such work. */
+/** Runs a job inside a generator, and closes it afterwards. */
 export function* workOf<T>(job: Job<T>, unitsPerStep = 64): Work<T> {
   try {
     while (!job.step(unitsPerStep)) yield unitsPerStep;

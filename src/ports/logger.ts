@@ -8,7 +8,7 @@ export interface Logger {
   error(message: string, fields?: LogFields): void;
 }
 
-/** Keeps nothing: for tests and for code that runs before a logger exists. */
+/** Discards everything. For tests and for code that runs before a logger exists. */
 export const silentLogger: Logger = {
   debug: () => {},
   info: () => {},

@@ -1,4 +1,4 @@
-/** How one side of a server, its clients or its peers, is secured: what the options say, with the files still unread. */
+/** The TLS settings of a server's client side or peer side, as the flags give them. The files have not been read yet. */
 
 /** A file that an option names. */
 export interface NamedFile {
@@ -12,38 +12,38 @@ export interface KeyPairFiles {
   readonly key: NamedFile;
 }
 
-/** A certificate that is made at the start, unless there is one of an earlier start. */
+/** A certificate that is generated at startup, unless one from an earlier start exists. */
 export interface SelfSigned {
   /** Names and addresses it is for. */
   readonly hosts: readonly string[];
   /** Years of 365 days; at least 1. */
   readonly validityYears: number;
-  /** Also for showing it to those that this server dials. */
+  /** Whether it also serves as the client certificate of outgoing connections. */
   readonly isForDialing: boolean;
 }
 
 export type TlsVersion = 'TLSv1.2' | 'TLSv1.3';
 
 export interface TlsSettings {
-  /** What listeners show; undefined: nothing can listen. */
+  /** The server certificate. Without one there can be no TLS listener. */
   readonly own: KeyPairFiles | undefined;
-  /** What dialers show, if asked. */
+  /** The client certificate of outgoing connections, presented on request. */
   readonly dialing: KeyPairFiles | undefined;
-  /** `own` is made at the start; then the other side's certificates are not verified. */
+  /** If set, `own` is generated at startup, and the remote side's certificates are not verified. */
   readonly selfSigned: SelfSigned | undefined;
-  /** Authorities that vouch for the other side; undefined: those of the system. */
+  /** The CAs trusted to issue the remote side's certificate; undefined means the system's CAs. */
   readonly authorities: NamedFile | undefined;
-  /** Serial numbers in there are refused. */
+  /** A CRL. Certificates with a listed serial number are rejected. */
   readonly revoked: NamedFile | undefined;
-  /** Who connects must show a certificate that the authorities vouch for. */
+  /** Clients must present a certificate issued by one of the CAs. */
   readonly requiresCertificate: boolean;
   /** The other side's certificate must have one of these common names; empty: any. */
   readonly allowedCommonNames: readonly string[];
   /** The other side's certificate must be for one of these names or addresses; empty: any. */
   readonly allowedHostnames: readonly string[];
-  /** Whom a dialer asks for, and whom its certificate must be for, instead of the host that is dialled. */
+  /** Replaces the dialled host as the server name (SNI) and as the name that the server's certificate must match. */
   readonly dialServerName: string | undefined;
-  /** Who connects must come from an address that the certificate is for, if it is for any. */
+  /** If a client's certificate lists names or addresses, the client must connect from one of them. */
   readonly checksAddress: boolean;
   readonly versionMin: TlsVersion;
   readonly versionMax: TlsVersion | undefined;

@@ -5,5 +5,5 @@ export interface VolumeSpace {
   readonly totalBytes: number;
 }
 
-/** How it looks now; undefined where the system does not say. */
+/** Returns the current figures; undefined if the system does not report them. */
 export type StatVolume = () => VolumeSpace | undefined;
