@@ -1,6 +1,4 @@
-/**
- * Assertions stay on in production: a state that cannot be is a bug, and going on from it could lose a write.
- */
+/** Assertions stay on in production: an impossible state is a bug, and continuing from it could lose a write. */
 
 /** Thrown when an invariant does not hold. The process is expected to end. */
 export class AssertionError extends Error {

@@ -17,7 +17,7 @@ export class BlockWriter {
     this.#pool = pool;
   }
 
-  /** What the blocks take that were not taken yet. */
+  /** The memory of the blocks that the caller has not taken yet. */
   get heldBytes(): number {
     return this.#full.length * BLOCK_BYTES + this.#at;
   }
@@ -32,7 +32,7 @@ export class BlockWriter {
     this.#copy(bytes, start, end);
   }
 
-  /** The blocks that are full, for who wants them before the end. */
+  /** Takes the full blocks, so that the caller can send them before the message is complete. */
   takeComplete(): Uint8Array[] {
     const full = this.#full;
     this.#full = [];
@@ -44,7 +44,7 @@ export class BlockWriter {
     const block = this.#block;
     if (2 * this.#at >= BLOCK_BYTES) this.#full.push(block.subarray(0, this.#at));
     else if (this.#at > 0) {
-      // A short answer must not keep a whole block while its client is slow.
+      // A short response must not retain a whole block while its client is slow.
       this.#full.push(block.slice(0, this.#at));
       this.#pool.give(block.buffer as ArrayBuffer);
     }

@@ -12,7 +12,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** As compareBytes, with `length` bytes of `bytes` from `start` on in the place of `a`. */
+/** As compareBytes, where the first operand is the `length` bytes of `bytes` from `start`. */
 export function compareBytesAt(bytes: Uint8Array, start: number, length: number, b: Uint8Array): number {
   const n = length < b.length ? length : b.length;
   for (let i = 0; i < n; i++) {

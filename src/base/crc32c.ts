@@ -1,14 +1,15 @@
 /** CRC-32C (Castagnoli), the checksum of etcd's WAL, snapshot files and HashKV. */
 
 const POLYNOMIAL = 0x82f63b78;
-/** What is done in one go: each byte has a table of its own, so that none waits for the one before. */
+/** Bytes per iteration. Each has its own table, so the lookups do not depend on each other. */
 const BLOCK_BYTES = 16;
-/** Below this, a view takes longer to make than it saves. */
+/** Below this length, creating a DataView costs more than it saves. */
 export const VIEWED_BYTES_MIN = 128;
 
 /**
- * The 256 entries from k * 0x100 on advance a byte that stands k places before the end of a block. They are one array, and a function takes
- * it into a constant of its own first: V8 checks each array, and each variable of the bundle, anew wherever it is used.
+ * The 256 entries from k * 0x100 on are the table for the byte k positions before the end of a block. All tables share
+ * one array, which each function first copies to a local constant, because V8 rechecks every array and every
+ * bundle-level variable at each use.
  */
 const TABLES = makeTables();
 
@@ -62,7 +63,7 @@ export function crc32cRange(crc: number, bytes: Uint8Array, start: number, end: 
   return ~c >>> 0;
 }
 
-/** Likewise, and the fastest for who has a view of the memory anyway: it reads four bytes at a time, wherever they lie. */
+/** As crc32cRange, and fastest if the caller already has a DataView. Reads four bytes at a time, at any alignment. */
 export function crc32cOfView(crc: number, view: DataView, start: number, end: number): number {
   const t = TABLES;
   let c = ~crc;
@@ -72,7 +73,7 @@ export function crc32cOfView(crc: number, view: DataView, start: number, end: nu
     const w1 = view.getInt32(i + 4, true);
     const w2 = view.getInt32(i + 8, true);
     const w3 = view.getInt32(i + 12, true);
-    // The first twelve do not wait for the block before; the parentheses keep it so.
+    // The first twelve lookups do not depend on the previous block's CRC. The parentheses preserve that.
     c =
       (t[0xb00 + (w1 & 0xff)] as number) ^
       (t[0xa00 + ((w1 >>> 8) & 0xff)] as number) ^

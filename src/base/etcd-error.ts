@@ -1,6 +1,6 @@
 /**
- * The errors that etcd's API answers with. Clients match the message text exactly and then look up the code in a table of
- * their own, so both are fixed.
+ * The errors of etcd's API. Clients match the exact message text and then look up the code in their own table, so both
+ * are fixed.
  */
 
 export const Code = {
@@ -24,11 +24,11 @@ export const Code = {
 } as const;
 export type Code = (typeof Code)[keyof typeof Code];
 
-/** An answer other than OK: the gRPC status code and the exact text that goes to the client. */
+/** An error response: the gRPC status code and the exact text that goes to the client. */
 export class EtcdError extends Error {
   override readonly name = 'EtcdError';
   readonly code: Code;
-  /** Tells errors of etcd's table apart; undefined for others. */
+  /** The error's name in etcd's table; undefined for other errors. */
   readonly reason: EtcdErrorName | undefined;
 
   constructor(code: Code, message: string, reason?: EtcdErrorName) {
@@ -116,7 +116,7 @@ export function etcdError(name: EtcdErrorName): EtcdError {
   return new EtcdError(code, PREFIX + message, name);
 }
 
-/** What a call ends with whose client is gone. It is not of etcd's table: Go's gRPC library says so. */
+/** The error of a call whose client has gone. It comes from Go's gRPC library, not from etcd's table. */
 export function contextCanceled(): EtcdError {
   return new EtcdError(Code.Canceled, 'context canceled');
 }
@@ -126,7 +126,7 @@ export function diskStalled(): EtcdError {
   return new EtcdError(Code.Unavailable, `${PREFIX}the disk of this member is stalled, use another endpoint`);
 }
 
-/** The error that another member answered with: only code and text come over the wire. */
+/** Rebuilds an error received from another member. Only its code and text are sent over the wire. */
 export function receivedError(code: Code, text: string): EtcdError {
   names ??= new Map(Object.entries(TABLE).map(([name, [, message]]) => [PREFIX + message, name as EtcdErrorName]));
   return new EtcdError(code, text, names.get(text));

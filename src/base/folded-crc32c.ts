@@ -1,20 +1,21 @@
 /**
- * CRC-32C of very many bytes, in less than half of the time that tables take. The polynomial divides x^209 + x^144 + x^54 + x^39 + x^14 + 1, and
- * so also the same with x^64 in the place of x. Dividing by that takes five XORs for eight bytes, and leaves a remainder of 209 words with the same
- * checksum as the whole.
+ * CRC-32C for very large inputs, more than twice as fast as the table method. The CRC polynomial divides x^209 + x^144
+ * + x^54 + x^39 + x^14 + 1, and therefore also that polynomial with x^64 substituted for x. Dividing by the latter
+ * takes five XORs per eight bytes, and leaves a remainder of 209 words with the same checksum as the input.
  *
- * The words are bigints, which are very slow until V8 has optimized the loop. That is why it is not for a thread that others wait for.
+ * The words are bigints, which are very slow until V8 has optimized the loop. So do not use this on a latency-sensitive
+ * thread.
  */
 import { EMPTY } from './bytes.ts';
 import { crc32c } from './crc32c.ts';
 
 const REMAINDER_BYTES = 1672;
 const WORD_BYTES = 8;
-/** It stays in the processor's first cache. */
+/** Small enough for the L1 cache. */
 const QUOTIENT_BYTES = 16 * 1024;
-/** Each byte of the quotient is that of the input, XOR those of the quotient that lie so far before it. */
+/** Each quotient byte is the input byte XOR the quotient bytes at these distances before it. */
 const DISTANCES = [520, 1240, 1360, 1560, 1672] as const;
-/** A CRC begins with all bits set. These four bytes take a register of zeros there. */
+/** A CRC starts with all bits set. These four bytes take a zeroed register to that state. */
 const START = [0x54, 0x64, 0x1f, 0x64];
 
 export class FoldedCrc32c {
@@ -22,7 +23,7 @@ export class FoldedCrc32c {
   readonly #quotient = new Uint8Array(QUOTIENT_BYTES);
   readonly #words = new DataView(this.#quotient.buffer);
   #at = REMAINDER_BYTES;
-  /** A view of what the last bytes came from. Most lie in the same memory as those before. */
+  /** A view of the previous input's buffer. Most inputs lie in the same buffer as the one before. */
   #viewed = EMPTY;
   #view = new DataView(EMPTY.buffer);
 
@@ -30,7 +31,7 @@ export class FoldedCrc32c {
     this.#quotient.set(START, REMAINDER_BYTES - START.length);
   }
 
-  /** Of all bytes so far. */
+  /** The checksum of all bytes so far. */
   get value(): number {
     // The last bytes were divided like all others. Undoing that among themselves gives the remainder.
     const last = this.#quotient.subarray(this.#at - REMAINDER_BYTES, this.#at);

@@ -1,27 +1,28 @@
 /**
- * A part of a long message, laid out as it leaves: in frames of HTTP/2, each behind a gap for its header. The thread that reads a range writes
- * it so, and the one that sends only fills the gaps. For everybody else it is a list of pieces like any other.
+ * Part of a large message in its wire layout: HTTP/2 frame payloads, each preceded by a gap for the frame header. The
+ * thread that reads a range writes this layout, so the sending thread only fills in the gaps. All other code sees an
+ * ordinary list of segments.
  */
 import { assert } from './assert.ts';
 
 export const GAP_BYTES = 9;
-/** Every client takes frames with so much payload. */
+/** The largest frame payload that every HTTP/2 client must accept. */
 export const PAYLOAD_BYTES = 16_384;
 /** From one gap to the next. */
 export const STRIDE_BYTES = GAP_BYTES + PAYLOAD_BYTES;
-/** A full block is as much as a socket with TLS is given at once. */
+/** A full block is the size of one write to a TLS socket. */
 export const BLOCK_BYTES = 32 * STRIDE_BYTES;
 
-const byFirstPiece = new WeakMap<Uint8Array, FramedBlock>();
+const byFirstSegment = new WeakMap<Uint8Array, FramedBlock>();
 
 export class FramedBlock {
   /** With the gaps. Only the last frame may be shorter than the others, and nothing else is in this buffer. */
   readonly bytes: Uint8Array;
   /** The payload of each frame. These bytes never change. */
   readonly pieces: Uint8Array[] = [];
-  /** Of all pieces together. */
+  /** The total payload length. */
   readonly length: number;
-  /** While a socket may still read the gaps, nobody else writes to them. */
+  /** True while a socket may still read the gaps. No other sender may write to them meanwhile. */
   isLent = false;
 
   constructor(bytes: Uint8Array) {
@@ -32,14 +33,14 @@ export class FramedBlock {
       this.pieces.push(new Uint8Array(buffer, at, Math.min(PAYLOAD_BYTES, length - at)));
     }
     this.length = length - this.pieces.length * GAP_BYTES;
-    byFirstPiece.set(this.pieces[0] as Uint8Array, this);
+    byFirstSegment.set(this.pieces[0] as Uint8Array, this);
   }
 
-  /** The block whose pieces stand in the list from `at` on, if there is one. */
+  /** The block whose payloads appear in the list from index `at` on, if there is one. */
   static at(pieces: readonly Uint8Array[], at: number): FramedBlock | undefined {
-    const block = byFirstPiece.get(pieces[at] as Uint8Array);
-    const isWhole = block === undefined || pieces[at + block.pieces.length - 1] === block.pieces.at(-1);
-    assert(isWhole, 'a message has only a part of a block');
+    const block = byFirstSegment.get(pieces[at] as Uint8Array);
+    const isComplete = block === undefined || pieces[at + block.pieces.length - 1] === block.pieces.at(-1);
+    assert(isComplete, 'a message has only a part of a block');
     return block;
   }
 }

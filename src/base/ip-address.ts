@@ -1,9 +1,9 @@
-/** IPv4 in IPv6's clothes, as a socket that listens on both reports it, is IPv4. */
+/** Converts an IPv4-mapped IPv6 address, as a dual-stack socket reports it, to plain IPv4. */
 export function plainAddress(address: string): string {
   return address.replace(/^::ffff:(?=\d+\.)/i, '');
 }
 
-/** Who is at the other end, as Go writes it; @ where the socket does not know any more, or is one of a file. */
+/** The remote address in Go's format; `@` for a Unix socket or a socket that no longer has an address. */
 export function remoteOf({
   remoteAddress,
   remotePort,

@@ -1,4 +1,4 @@
-/** A FIFO queue over a growing ring: push and shift are O(1), and memory follows the longest it ever was. */
+/** A FIFO queue on a growing ring buffer. push and shift are O(1). Only clear() shrinks the buffer. */
 export class Queue<T> {
   #slots: (T | undefined)[] = Array.from({ length: 16 });
   #head = 0;

@@ -1,24 +1,25 @@
 /**
- * Cuts small arrays from large ones: an array buffer of its own costs more than filling it, and three objects to collect instead of
- * one. A piece keeps its whole slab alive: who keeps one for long copies it.
+ * Allocates small arrays from large buffers. A separate ArrayBuffer costs more than filling it, and leaves three
+ * objects to collect instead of one. An array keeps its whole slab alive, so a caller that retains one for long must
+ * copy it.
  */
 export class Slab {
   readonly #slabBytes: number;
-  readonly #pieceBytesMax: number;
-  /** Pieces are made from the buffer itself, which takes V8 a third less time than subarray() of a view. */
+  readonly #itemBytesMax: number;
+  /** Arrays are created directly on the buffer, which takes V8 a third less time than subarray() of a view. */
   #buffer: ArrayBuffer;
   #used = 0;
 
-  /** Larger pieces than `pieceBytesMax` get an array buffer of their own. */
-  constructor(slabBytes: number, pieceBytesMax: number) {
+  /** Arrays larger than `itemBytesMax` get their own buffer. */
+  constructor(slabBytes: number, itemBytesMax: number) {
     this.#slabBytes = slabBytes;
-    this.#pieceBytesMax = pieceBytesMax;
+    this.#itemBytesMax = itemBytesMax;
     this.#buffer = new ArrayBuffer(slabBytes);
   }
 
-  /** Zeroed bytes that nobody else has. */
+  /** Returns zeroed bytes that overlap no other allocation. */
   take(length: number): Uint8Array {
-    if (length > this.#pieceBytesMax) return new Uint8Array(length);
+    if (length > this.#itemBytesMax) return new Uint8Array(length);
     if (this.#used + length > this.#slabBytes) {
       this.#buffer = new ArrayBuffer(this.#slabBytes);
       this.#used = 0;
@@ -29,7 +30,7 @@ export class Slab {
   }
 
   copyOf(bytes: Uint8Array): Uint8Array {
-    if (bytes.length > this.#pieceBytesMax) return new Uint8Array(bytes);
+    if (bytes.length > this.#itemBytesMax) return new Uint8Array(bytes);
     const copy = this.take(bytes.length);
     copy.set(bytes);
     return copy;

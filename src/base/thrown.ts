@@ -1,4 +1,4 @@
-/** What was thrown is mostly an Error, and may be anything. */
+/** A thrown value is usually an Error, but may be anything. */
 
 export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);

@@ -107,7 +107,7 @@ export function utf8Length(text: string): number {
   return bytes;
 }
 
-/** Writes `text` at `at` and returns the position after it. The caller has made room (see utf8Length). */
+/** Writes `text` at `at` and returns the position after it. The caller has reserved the space (see utf8Length). */
 export function utf8Write(text: string, out: Uint8Array, at: number): number {
   let pos = at;
   for (let i = 0; i < text.length; i++) {

@@ -24,10 +24,10 @@ const TWO_64 = 2 ** 64;
 const INT64_MIN = -(2n ** 63n);
 const UINT64_MAX = 2n ** 64n - 1n;
 
-/** A bigint and its halves, the lower one first as on all processors that Node runs on: arithmetic on bigints makes new ones. */
-const WHOLE = new BigUint64Array(1);
-const SIGNED = new BigInt64Array(WHOLE.buffer);
-const HALVES = new Uint32Array(WHOLE.buffer);
+/** Converts between a bigint and its 32-bit halves without bigint arithmetic, which allocates. Assumes little endian. */
+const UNSIGNED = new BigUint64Array(1);
+const SIGNED = new BigInt64Array(UNSIGNED.buffer);
+const HALVES = new Uint32Array(UNSIGNED.buffer);
 
 /**
  * Reads one encoded message. No read passes the end of the innermost message, whatever the lengths in the input say.
@@ -131,7 +131,7 @@ export class WireReader {
     this.varint64();
     HALVES[0] = this.lo;
     HALVES[1] = this.hi;
-    return WHOLE[0] as bigint;
+    return UNSIGNED[0] as bigint;
   }
 
   int64Big(): bigint {
@@ -274,9 +274,9 @@ export class WireReader {
 const INITIAL_BYTES = 1024;
 /** A writer that once held something large gives the memory back instead of keeping it for ever. */
 const RETAINED_BYTES_MAX = 4 << 20;
-/** From this size on a message may keep the memory that it was written into. */
+/** From this size on, finish() may return the writer's buffer instead of a copy. */
 const GIVEN_BYTES_MIN = 64 << 10;
-/** For what follows a large field: it would double the memory again. */
+/** Spare capacity for the small fields after a large one, which would otherwise double the buffer again. */
 const SMALL_FIELDS_BYTES = 512;
 /** Below this many bytes a loop beats TypedArray.set. */
 const COPY_LOOP_BYTES = 24;
@@ -313,7 +313,7 @@ export class WireWriter {
     const { buf, pos } = this;
     this.pos = 0;
     if (pos === 0) return EMPTY;
-    // Of a large message a copy takes longer than new memory for the next one.
+    // Copying a large message takes longer than allocating a new buffer for the next one.
     const isGiven = pos >= GIVEN_BYTES_MIN && buf.length - pos <= pos / 8;
     if (isGiven || buf.length > RETAINED_BYTES_MAX) this.buf = new Uint8Array(INITIAL_BYTES);
     return isGiven ? buf.subarray(0, pos) : buf.slice(0, pos);
@@ -442,7 +442,7 @@ export class WireWriter {
 
   private varintBig(value: bigint): void {
     if (value < INT64_MIN || value > UINT64_MAX) throw new WireError(`not a 64-bit integer: ${value}`);
-    WHOLE[0] = value;
+    UNSIGNED[0] = value;
     this.varintHalves(HALVES[0] as number, HALVES[1] as number);
   }
 
@@ -488,7 +488,7 @@ export function sharedWriter(): WireWriter {
   return shared;
 }
 
-/** With one more at its end: `list` itself, or a new one in its place. An empty array that grows makes room for 17. */
+/** Appends `value` and returns `list`, or a new array if `list` is empty: V8 grows an empty array to 17 slots. */
 export function append<T>(list: T[], value: T): T[] {
   if (list.length === 0) return [value];
   list.push(value);

@@ -46,7 +46,7 @@ test('has the same bytes with fields of any size', () => {
   }
 });
 
-test('a block is found by its pieces, and only if all of them are there', () => {
+test('a block is found by its segments, and only if all of them are there', () => {
   const block = new FramedBlock(new Uint8Array(40_000));
   const pieces = [new Uint8Array(1), ...block.pieces];
   expect(pieces.map((_, at) => FramedBlock.at(pieces, at))).toEqual([undefined, block, undefined, undefined]);

@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { Slab } from '../../../src/base/slab.ts';
 
 describe('a slab', () => {
-  test('gives pieces of the length asked for, zeroed, that nobody else has', () => {
+  test('allocates zeroed arrays of the requested length that do not overlap', () => {
     const random = new SeededRandom(1);
     const slab = new Slab(1024, 100);
     const pieces: { bytes: Uint8Array; fill: number }[] = [];
@@ -19,7 +19,7 @@ describe('a slab', () => {
     for (const { bytes, fill } of pieces) expect(bytes.every((byte) => byte === fill)).toBe(true);
   });
 
-  test('is shared by its pieces, and not by those that are too large', () => {
+  test('is shared by small arrays, and not by large ones', () => {
     const slab = new Slab(1024, 100);
     const first = slab.take(100);
     expect(slab.take(100).buffer).toBe(first.buffer);
