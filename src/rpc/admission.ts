@@ -16,7 +16,7 @@ export const SERVED_WHILE_STALLED: ReadonlySet<string> = new Set([
   ...Object.values(HealthService.methods).map(({ path }) => path),
 ]);
 
-/** Throws the EtcdError to answer with when the call may not go on. */
+/** Throws the EtcdError to respond with if the call is not admitted. */
 export function admit(
   env: CallEnvironment,
   method: Method,

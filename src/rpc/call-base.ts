@@ -1,4 +1,4 @@
-/** What unary and streaming calls have in common: context, deadline, cancellation, the end. */
+/** Base of unary and streaming calls: context, deadline, cancellation and completion. */
 
 import { WireError } from '../base/wire.ts';
 import { Code, contextCanceled, EtcdError } from '../base/etcd-error.ts';
@@ -12,9 +12,9 @@ import type { Method } from './service-registry.ts';
 import type { Peer, RpcContext, RpcMetadata, TransportCall } from './transport.ts';
 
 export const SEND_BYTES_MAX = 2 ** 31 - 1;
-/** Shorter than the steps of the wheel that ends calls at their deadline. */
+/** Timeouts below this are checked before the handler runs, because the deadline wheel is too coarse for them. */
 const SHORT_MS = 1;
-/** The JSON gateway marks the calls that it makes. */
+/** Metadata that marks a call forwarded by a JSON gateway. */
 const GATEWAY_HEADER = 'grpcgateway-accept';
 
 export abstract class CallBase implements RpcContext {
@@ -24,7 +24,7 @@ export abstract class CallBase implements RpcContext {
   protected readonly transport: TransportCall;
   protected readonly metrics: MethodMetrics;
   protected readonly startedMs: number;
-  /** Once true, nothing more goes to the transport and the call has been counted. */
+  /** Once true, the call is counted in the metrics and its handler can send nothing more. */
   protected isOver = false;
   #isCancelled = false;
   /** Undefined when tracing is off. */
@@ -79,7 +79,7 @@ export abstract class CallBase implements RpcContext {
     else this.#onCancel.push(callback);
   }
 
-  /** Ends the call from outside its handler, which is told, as is the client. */
+  /** Ends the call from outside its handler: sends the status to the client and runs the cancel callbacks. */
   cancelWith({ code, message }: EtcdError): void {
     if (this.isOver) return;
     this.finish(code, message);
@@ -87,7 +87,7 @@ export abstract class CallBase implements RpcContext {
     this.#noteCancelled();
   }
 
-  /** Ends a call whose client is gone. The handler is told. */
+  /** Ends a call whose client is gone, and runs the cancel callbacks. */
   protected abandon(): void {
     if (this.isOver) return;
     const { code, message } = contextCanceled();
@@ -102,7 +102,7 @@ export abstract class CallBase implements RpcContext {
     if (callbacks !== undefined) for (const callback of callbacks) this.#runCancelCallback(callback);
   }
 
-  /** Marks the end: counts it and lets go of the deadline. Returns how long the call took. */
+  /** Marks the call as ended, records metrics and cancels the deadline. Returns the call's duration in ms. */
   protected finish(code: Code, message = ''): number {
     this.isOver = true;
     this.#deadline?.cancel();
@@ -116,7 +116,7 @@ export abstract class CallBase implements RpcContext {
 
   protected onFinish(): void {}
 
-  /** Answers what a handler threw. */
+  /** Ends the call with the status for an error that its handler threw. */
   protected failWith(error: unknown): void {
     const status = this.statusOf(error);
     if (this.isOver) return;
@@ -132,7 +132,7 @@ export abstract class CallBase implements RpcContext {
     return statusOf(error);
   }
 
-  /** A deadline so short that it has passed before anything was done: ends the call, and returns whether it did. */
+  /** Ends the call if its very short deadline has already passed. Returns whether it did. */
   protected expireIfDue(): boolean {
     const { deadlineMs } = this;
     if (deadlineMs === undefined || deadlineMs - this.startedMs >= SHORT_MS) return false;

@@ -1,4 +1,4 @@
-/** What every open call shares: the parts of the dispatcher that calls use. */
+/** The dispatcher's state and dependencies that all open calls share. */
 
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -7,8 +7,8 @@ import type { LeaderMonitor } from './leader-monitor.ts';
 import type { RpcMetrics } from './rpc-metrics.ts';
 import type { RpcTracer } from './rpc-tracer.ts';
 
-/** What the checks before a handler ask about this member. */
-export interface MemberStanding {
+/** The member state that the admission checks read. */
+export interface MemberState {
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Whether the member refuses clients because its disk is stalled. Default: never. */
@@ -21,12 +21,12 @@ export interface CallEnvironment {
   readonly metrics: RpcMetrics;
   /** undefined: calls are not traced. */
   readonly tracer: RpcTracer | undefined;
-  readonly member: MemberStanding;
+  readonly member: MemberState;
   readonly deadlines: DeadlineWheel;
   readonly leaderMonitor: LeaderMonitor;
   /** Unary calls that take longer are logged; Infinity = never. */
   readonly warnUnaryMs: number;
-  /** A handler threw something that is no EtcdError; the call has been answered with Internal. */
+  /** Called when a handler throws an unexpected error. The client receives Internal. */
   readonly onPanic: (error: unknown) => void;
   /** Throws WireError for a request that must not be decoded. */
   readonly checkRequest: (request: Uint8Array) => void;

@@ -1,6 +1,6 @@
 /**
- * A listening socket that serves HTTP/2, which carries gRPC, and HTTP/1.1 side by side (etcd-behaviour §5.1): the first bytes of
- * a connection say which it is.
+ * A listener that serves HTTP/2 (which carries gRPC) and HTTP/1.1 on one socket (etcd-behaviour §5.1). It detects the
+ * protocol from the first bytes of each connection.
  */
 
 import fs from 'node:fs';
@@ -10,31 +10,31 @@ import type { Logger } from '../ports/logger.ts';
 import { LimitedLogger } from '../server/limited-logger.ts';
 import type { ConnectionSink, ListenerTls } from './connection.ts';
 
-/** How an HTTP/2 connection starts; no HTTP/1.1 method begins like this. */
+/** Start of the HTTP/2 connection preface. No HTTP/1.1 method begins like this. */
 const HTTP2_PREFACE = Buffer.from('PRI ');
-/** How a TLS handshake starts: the type of its record. */
+/** First byte of a TLS connection: the record type of a handshake. */
 const TLS_HANDSHAKE = 0x16;
 const FIRST_BYTES_TIMEOUT_MS = 300_000;
 const BACKLOG = 4096;
-/** Where the system allows so many files; the log and the database need some, too. */
+/** Connection limit across all listeners. It leaves file descriptors for the WAL and the database. */
 const CONNECTIONS_MAX = Math.min(16_384, Math.max(64, openFilesMax() - 512));
-/** Each listener may have so many, however many the others have: a flood of clients must not keep health probes out. */
+/** Each listener may have this many connections regardless of the limit, so clients cannot lock out health probes. */
 const OWN_CONNECTIONS_MIN = 64;
-/** All that were accepted and are open, of every listener: the process's files are shared. */
+/** The open connections of all listeners, which share the process's file descriptors. */
 const open = new Set<Socket>();
 
-/** Without a host: all addresses. */
+/** Without a host, the listener binds all addresses. */
 export type ListenAddress = { readonly host?: string | undefined; readonly port: number } | { readonly path: string };
 
 export interface ClientListenerOptions {
   readonly address: ListenAddress;
-  /** Where HTTP/2 connections go; undefined: they are closed. */
+  /** Receives HTTP/2 connections. If undefined, they are closed. */
   readonly http2: ConnectionSink | undefined;
-  /** Where all others go; undefined: they are closed. */
+  /** Receives all other connections. If undefined, they are closed. */
   readonly http1: ConnectionSink | undefined;
-  /** Given: the listener speaks TLS. */
+  /** If set, the listener uses TLS. */
   readonly tls?: ListenerTls | undefined;
-  /** With `tls`: it serves those that do without, too. */
+  /** With `tls`, also accept plaintext connections. */
   readonly alsoPlaintext?: boolean;
   readonly logger: Logger;
   /** SO_REUSEPORT. */
@@ -44,9 +44,9 @@ export interface ClientListenerOptions {
 export class ClientListener {
   readonly #options: ClientListenerOptions;
   readonly #server: net.Server;
-  /** Connections that have not said yet what they are. */
+  /** Connections whose protocol is not known yet. */
   readonly #undecided = new Set<Socket>();
-  /** Those of `open` that came here. */
+  /** Number of connections in `open` that this listener accepted. */
   #openHere = 0;
   readonly #refused: LimitedLogger;
   #isClosed = false;
@@ -60,7 +60,7 @@ export class ClientListener {
     this.#server.prependListener('connection', (socket: Socket) => this.#count(socket));
   }
 
-  /** Rejects with the system's error (EADDRINUSE...) when the address cannot be had. */
+  /** Rejects with the system error (such as EADDRINUSE) if the address cannot be bound. */
   static async open(options: ClientListenerOptions): Promise<ClientListener> {
     const listener = new ClientListener(options);
     await listener.#listen();
@@ -73,14 +73,14 @@ export class ClientListener {
     return address === null || typeof address === 'string' ? 0 : (address satisfies AddressInfo).port;
   }
 
-  /** Stops accepting. Connections handed on are their sinks' business. */
+  /** Stops accepting. Connections already passed to a sink stay open; the sink closes them. */
   close(): void {
     this.#isClosed = true;
     this.#server.close();
     for (const socket of this.#undecided) socket.destroy();
   }
 
-  /** `secure`: where connections go that begin with a handshake. */
+  /** `secure` receives the connections that begin with a TLS handshake. */
   #plainServer(secure: net.Server | undefined): net.Server {
     return net.createServer({ noDelay: true }, (socket) => this.#onConnection(socket, secure));
   }
@@ -90,7 +90,7 @@ export class ClientListener {
     return tls.createServer({
       chooseProtocol: (offered) => chooseProtocol(offered, http1 !== undefined, http2 !== undefined),
       onSecure: (socket) => {
-        // A handshake may end after the listener did.
+        // A handshake may complete after the listener has closed.
         if (this.#isClosed) socket.destroy();
         else this.#onConnection(socket, undefined);
       },
@@ -112,7 +112,7 @@ export class ClientListener {
     });
   }
 
-  /** At the limit, one that has not said anything yet makes room for the new one, if there is any. */
+  /** Tracks a new connection. At the limit, closes the oldest connection of unknown protocol, or else the new one. */
   #count(socket: Socket): void {
     open.add(socket);
     this.#openHere++;
@@ -183,7 +183,7 @@ function openFilesMax(): number {
   }
 }
 
-/** A socket file that a killed server left behind would be in the way; a live server's is left alone by the lock on its data. */
+/** Removes a socket file left by a killed server. The data directory lock protects the socket of a running server. */
 function removeStaleSocket(path: string): void {
   if (fs.existsSync(path) && fs.statSync(path).isSocket()) fs.unlinkSync(path);
 }

@@ -1,18 +1,23 @@
-/** Connections as listeners hand them on, and who they come from. */
+/** Interfaces between listeners and servers, and the identity of a connection's peer. */
 
 import type { Server, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { plainAddress, remoteOf } from '../base/ip-address.ts';
 import type { Peer } from './transport.ts';
 
-/** Takes over accepted connections; what the client has sent already is still to be read from the socket. */
+/**
+ * Takes ownership of accepted connections. Bytes that the client has already sent are still readable from the socket.
+ */
 export interface ConnectionSink {
   accept(socket: Socket): void;
 }
 
-/** TLS for listeners: shakes hands, and verifies who connects. */
+/** TLS for listeners: performs the handshake and verifies the client. */
 export interface ListenerTls {
-  /** A server that is still to be told to listen. `chooseProtocol`: of those a client offers; undefined ends the handshake. */
+  /**
+   * Returns a server that is not listening yet. `chooseProtocol` picks one of the client's ALPN protocols; undefined
+   * aborts the handshake.
+   */
   createServer(options: {
     readonly chooseProtocol: (offered: readonly string[]) => string | undefined;
     readonly onSecure: (socket: TLSSocket) => void;

@@ -1,6 +1,6 @@
 /**
- * Deadlines of calls. Nearly every call has one and nearly none reaches it, so adding and removing must cost next to nothing:
- * a ring of slots, each an intrusive list, and one timer that runs only while something is in the ring.
+ * A timing wheel for call deadlines. Nearly every call has a deadline and few reach it, so adding and removing must be
+ * cheap. The wheel is a ring of slots, each an intrusive list. Its single timer runs only while the wheel is not empty.
  */
 
 import { must } from '../base/assert.ts';
@@ -10,7 +10,7 @@ const SLOT_MS = 16;
 const SLOTS = 512;
 
 export interface Deadline {
-  /** Forgets the deadline; harmless when it has passed. */
+  /** Removes the deadline. Does nothing if it has already expired. */
   cancel(): void;
 }
 
@@ -43,7 +43,7 @@ export class DeadlineWheel {
   /** Heads of the lists; a head is a sentinel that is never removed. */
   readonly #slots: Entry[];
   #size = 0;
-  /** The next slot number (not masked) to look at; meaningful while the timer runs. */
+  /** The next slot number (unmasked) to visit. Valid only while the timer runs. */
   #nextSlot = 0;
   #stopTimer: (() => void) | undefined;
   readonly #onRemove: () => void;
@@ -84,7 +84,7 @@ export class DeadlineWheel {
     this.#stopTimer = this.#clock.after(SLOT_MS, () => this.#tick());
   }
 
-  /** Visits the slots whose time has come, each once even if the loop was held up for more than a whole turn. */
+  /** Visits each due slot once, even if the event loop was blocked for more than a full revolution of the wheel. */
   #tick(): void {
     const nowMs = this.#clock.monotonicMs();
     const last = Math.floor(nowMs / SLOT_MS);

@@ -1,13 +1,13 @@
 /**
- * The one way from every transport to the handlers: finds the method, counts, checks, enforces deadlines, ends calls when the
- * server stops.
+ * Routes calls from every transport to the handlers. The dispatcher looks up the method, records metrics, runs the
+ * admission checks, enforces deadlines, and ends calls when the server stops.
  */
 
 import { Code, diskStalled, EtcdError, etcdError } from '../base/etcd-error.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { SERVED_WHILE_STALLED } from './admission.ts';
-import type { CallEnvironment, MemberStanding } from './call-environment.ts';
+import type { CallEnvironment, MemberState } from './call-environment.ts';
 import { DeadlineWheel } from './deadline-wheel.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
 import type { MethodMetrics, RpcMetrics } from './rpc-metrics.ts';
@@ -17,26 +17,26 @@ import { StreamCallImpl } from './stream-call.ts';
 import type { CallOpener, CallReceiver, TransportCall } from './transport.ts';
 import { UnaryCall } from './unary-call.ts';
 
-/** What gRPC's receive limit allows beyond max-request-bytes (etcd-behaviour §4). */
+/** The gRPC receive limit is --max-request-bytes plus this overhead (etcd-behaviour §4). */
 const RECEIVE_OVERHEAD_BYTES = 512 * 1024;
 
 export interface DispatcherOptions {
-  /** Complete: methods registered later are not seen. */
+  /** Must be complete: methods registered later are not served. */
   readonly registry: ServiceRegistry;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: RpcMetrics;
-  /** Without, calls are not traced. */
+  /** If absent, calls are not traced. */
   readonly tracer?: RpcTracer | undefined;
-  readonly member: MemberStanding;
+  readonly member: MemberState;
   /** --max-request-bytes. */
   readonly maxRequestBytes: number;
   readonly electionTimeoutMs: number;
   /** --warning-unary-request-duration; Infinity = never. */
   readonly warnUnaryMs?: number;
-  /** Looks at every request before its handler does; throws WireError. */
+  /** Validates every request before its handler runs. Throws WireError. */
   readonly checkRequest?: (request: Uint8Array) => void;
-  /** After a handler threw something that is no EtcdError: it has been logged and answered with Internal. */
+  /** Called when a handler throws an unexpected error. The error is logged, and the client receives Internal. */
   readonly onPanic?: (error: unknown) => void;
 }
 
@@ -74,7 +74,7 @@ export class Dispatcher implements CallOpener {
     }
   }
 
-  /** Streams of any kind that are open now. */
+  /** Number of open streaming calls. */
   get openStreams(): number {
     return this.#openStreams.size;
   }
@@ -95,7 +95,9 @@ export class Dispatcher implements CallOpener {
     for (const call of this.#openStreams) if (!SERVED_WHILE_STALLED.has(call.path)) call.cancelWith(diskStalled());
   }
 
-  /** Ends every stream and refuses new calls, both with `etcdserver: server stopped`. Unary calls under way may finish. */
+  /**
+   * Ends every stream and rejects new calls, both with `etcdserver: server stopped`. In-flight unary calls may finish.
+   */
   stop(): void {
     this.#isStopped = true;
     for (const call of this.#openStreams) call.cancelWith(etcdError('Stopped'));
@@ -108,7 +110,7 @@ function refuse(transport: TransportCall, error: EtcdError): CallReceiver {
   return deafReceiver;
 }
 
-/** For a call that is over before it begins. */
+/** Ignores all events. Used for a call that is rejected when it opens. */
 export const deafReceiver: CallReceiver = {
   message: () => {},
   halfClosed: () => {},
@@ -116,7 +118,7 @@ export const deafReceiver: CallReceiver = {
   drained: () => {},
 };
 
-/** What a transport answers when a message is larger than maxReceiveBytes. */
+/** The status that a transport sends for a message larger than maxReceiveBytes. */
 export function messageTooLarge(bytes: number, maxBytes: number): EtcdError {
   return new EtcdError(Code.ResourceExhausted, `grpc: received message larger than max (${bytes} vs. ${maxBytes})`);
 }

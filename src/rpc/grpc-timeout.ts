@@ -3,7 +3,7 @@
 const UNIT_MS: Record<string, number> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 const DIGITS_MAX = 8;
 
-/** Milliseconds, possibly with a fraction; undefined when `text` is no timeout. */
+/** Returns milliseconds, possibly fractional, or undefined if `text` is not a valid timeout. */
 export function parseGrpcTimeout(text: string): number | undefined {
   const unit = UNIT_MS[text.charAt(text.length - 1)];
   const digits = text.length - 1;
@@ -17,7 +17,7 @@ export function parseGrpcTimeout(text: string): number | undefined {
   return value * unit;
 }
 
-/** Why parseGrpcTimeout() takes no `text`, in the words of etcd's gRPC library; undefined: it does. */
+/** Returns grpc-go's error text for an invalid timeout, or undefined if `text` is valid. */
 export function timeoutFault(text: string): string | undefined {
   if (parseGrpcTimeout(text) !== undefined) return undefined;
   const shown = JSON.stringify(text);

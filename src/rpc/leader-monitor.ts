@@ -1,6 +1,6 @@
 /**
- * Ends the streams that asked for it (`hasleader` metadata) once the member has seen no leader for three election timeouts
- * in a row (etcd-behaviour §4).
+ * Ends the streams that require a leader (`hasleader` metadata) once the member has had no leader for three consecutive
+ * election timeouts (etcd-behaviour §4).
  */
 
 import type { Clock } from '../ports/clock.ts';
@@ -21,7 +21,7 @@ export class LeaderMonitor {
     this.#hasLeader = hasLeader;
   }
 
-  /** `onLost` runs once when leadership stays lost. The returned function ends the watch. */
+  /** `onLost` runs once if the member stays without a leader. The returned function unsubscribes. */
   watch(onLost: () => void): () => void {
     this.#watched.add(onLost);
     this.#stopTimer ??= this.#arm();

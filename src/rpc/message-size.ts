@@ -1,18 +1,18 @@
 /**
- * Limits on how much a request can make of few bytes: a field of two bytes becomes an object of a hundred. Looked at before a
- * message is decoded, and without decoding it.
+ * Limits the memory that a request can expand to: a two-byte field decodes to an object of about 100 bytes. The checks
+ * scan the encoded message before it is decoded.
  */
 import { etcdError } from '../base/etcd-error.ts';
 import { WireError, WireReader } from '../base/wire.ts';
 
-/** Messages up to this size cannot hold so many fields that it matters. */
+/** Messages up to this size are not checked: they cannot contain enough fields to matter. */
 const SMALL_BYTES = 16 * 1024;
-/** Far more than any request has. */
+/** Far above the field count of any legitimate request. */
 const FIELDS_MAX = 20_000;
-/** Operations of a txn with all that are nested in it, as a multiple of what one list of them may have. */
+/** Limit on the total size of a txn, nested txns included, as a multiple of the limit for one list. */
 const NESTED_OPS_FACTOR = 32;
 
-/** Throws WireError for a message with more fields than any request has, as for any that is malformed. */
+/** Throws WireError if the message is malformed or has more than FIELDS_MAX fields. */
 export function checkFields(message: Uint8Array): void {
   if (message.length <= SMALL_BYTES) return;
   const reader = new WireReader(message);
@@ -30,8 +30,8 @@ const FAILURE = 0x1a;
 const NESTED_TXN = 0x22;
 
 /**
- * Throws TooManyOps when a list of the encoded TxnRequest, or of one nested in it, is longer than `opsMax`, or all together are
- * so long as no client makes them; WireError when it is malformed.
+ * Throws TooManyOps if any list in the encoded TxnRequest, nested ones included, is longer than `opsMax`, or if the
+ * total exceeds NESTED_OPS_FACTOR * `opsMax`. Throws WireError if the message is malformed.
  */
 export function checkTxnSize(txn: Uint8Array, opsMax: number): void {
   if (txn.length <= 2 * opsMax) return;

@@ -1,4 +1,4 @@
-/** What gRPC calls find on listeners that serve HTTP alone. */
+/** Rejects every gRPC call. Used on HTTP-only listeners. */
 import { Code } from '../base/etcd-error.ts';
 import { deafReceiver } from './dispatcher.ts';
 import type { CallOpener } from './transport.ts';

@@ -1,18 +1,19 @@
 /**
- * When a client's keepalive pings are too many (etcd-behaviour §4). A ping is a strike when it comes sooner after the last than
- * allowed; without open streams, sooner than two hours. Sending anything to the client forgives the strikes, and earns it some
- * pings: clients also ping to measure the bandwidth of what they receive, up to once for each frame, and what was sent at once
- * they read frame by frame.
+ * Keepalive enforcement: decides when a client sends too many pings (etcd-behaviour §4).
+ *
+ * A ping is a strike if it follows the previous one sooner than the minimum interval, or within two hours if no stream
+ * is open. Sending to the client earns it some pings, and an earned ping clears the strikes. This allows for clients
+ * that ping to estimate bandwidth: they send up to one ping per received frame, and one write may contain many frames.
  */
 
 import type { ResolvedTransportOptions } from './transport-options.ts';
 
 const STRIKES_MAX = 2;
 const IDLE_PING_INTERVAL_MS = 2 * 3_600_000;
-/** Earned by each piece sent, which may be several frames; and how many can be kept. */
+/** Pings earned per send (which may be several frames), and the most that a client can accumulate. */
 const PINGS_PER_SEND = 8;
 const PINGS_EARNED_MAX = 512;
-/** A client that measures pings while it reads. What it earned longer ago is gone. */
+/** Earned pings expire after this time, because a client sends its bandwidth pings while it reads. */
 const EARNED_FOR_MS = 5000;
 
 export class PingPolicy {
@@ -20,24 +21,24 @@ export class PingPolicy {
   #strikes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #earned = 0;
-  /** When the first ping after the latest send came. Pings are taken to be earned then, and expire EARNED_FOR_MS later. */
+  /** Arrival time of the first ping after the latest send. Earned pings expire EARNED_FOR_MS later. */
   #earnedSinceMs = 0;
   #hasSent = false;
-  /** Whether the last ping was one of those that a client sends for what it receives: with small answers, one for each of them. */
+  /** Whether the last ping was an earned one. With small responses, a client may send one such ping per response. */
   wasEarned = false;
 
-  /** undefined: clients may ping as often as they like. */
+  /** If `minIntervalMs` is undefined, clients may ping at any rate. */
   constructor(minIntervalMs: number | undefined) {
     this.#minIntervalMs = minIntervalMs;
   }
 
-  /** Headers or data went to the client. */
+  /** Records that headers or data were sent to the client. */
   onSend(): void {
     this.#hasSent = true;
     this.#earned = Math.min(this.#earned + PINGS_PER_SEND, PINGS_EARNED_MAX);
   }
 
-  /** Returns whether the connection must go, with GOAWAY ENHANCE_YOUR_CALM and TOO_MANY_PINGS. */
+  /** Records a ping. Returns whether to close the connection with GOAWAY ENHANCE_YOUR_CALM and TOO_MANY_PINGS. */
   isTooMany(nowMs: number, openStreams: number): boolean {
     const sinceMs = nowMs - this.#lastPingMs;
     this.#lastPingMs = nowMs;
@@ -63,7 +64,7 @@ export class PingPolicy {
   }
 }
 
-/** In etcd, gRPC that shares a TLS port with plain HTTP is served by a server that minds no pings. */
+/** As in etcd, there is no minimum ping interval on a TLS port that gRPC shares with plain HTTP. */
 export function pingPolicy(
   { keepaliveMinTimeMs, http }: Pick<ResolvedTransportOptions, 'http' | 'keepaliveMinTimeMs'>,
   isTls: boolean,

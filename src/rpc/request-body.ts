@@ -1,13 +1,13 @@
 /**
- * The body of a request of plain HTTP between its arrival in frames of any size and whoever reads it. What has arrived and is not
- * read lies in one buffer, so that a body in frames of a byte takes no more memory than any other.
+ * Buffers the body of a plain HTTP request between its DATA frames and its reader. All unread bytes share one buffer,
+ * so a body sent in one-byte frames uses no more memory than any other.
  */
 import { GrowingBuffer } from '../server/callers/growing-buffer.ts';
 
 export interface BodyOwner {
-  /** The body is being read: the client may be waiting for a word before it sends any. */
+  /** The reader has started. The client may be waiting for `100 Continue` before it sends the body. */
   bodyWanted(): void;
-  /** So many bytes were read, and their memory is their reader's. */
+  /** The reader consumed `bytes` bytes and now owns their memory. */
   bodyTaken(bytes: number): void;
 }
 
@@ -22,7 +22,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
     this.#owner = owner;
   }
 
-  /** What it takes in memory. */
+  /** Memory used by the buffer. */
   get heldBytes(): number {
     return this.#buffer.capacity;
   }
@@ -37,7 +37,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
     this.#changed();
   }
 
-  /** No more will come, although it is not whole. */
+  /** Aborts the body. The reader gets an error unless end() was called before. */
   break(): void {
     this.#isBroken = true;
     this.#buffer.clear();
@@ -68,7 +68,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** Has the code that a broken connection gives whoever reads from it. */
+/** Carries the same error code as a read from a reset connection. */
 class BrokenBodyError extends Error {
   readonly code = 'ECONNRESET';
 

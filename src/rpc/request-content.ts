@@ -1,4 +1,4 @@
-/** A request of the KV service as a line of the log tells it, in the manner of etcd's: everything but values. */
+/** Formats a KV request for the log as etcd does. Values are replaced by their size. */
 
 import {
   CompareResult,
@@ -57,7 +57,7 @@ function field(name: string, value: unknown): string {
   return `${shown}:${symbol ?? (value as number | bigint | true)}`;
 }
 
-/** Other bytes than printable ASCII are escaped in octal. */
+/** Bytes outside printable ASCII are escaped in octal. */
 function quoted(bytes: Uint8Array): string {
   let text = '';
   for (const byte of bytes.subarray(0, KEY_BYTES_MAX)) {

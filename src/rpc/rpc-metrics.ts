@@ -1,9 +1,9 @@
-/** The instruments that the dispatcher feeds; src/observability implements them. */
+/** The metrics that the dispatcher records. src/observability implements them. */
 
 import type { Code } from '../base/etcd-error.ts';
 import type { MethodKind } from './service-registry.ts';
 
-/** The metrics of one method, looked up once, when the dispatcher starts. Bytes are those of messages, without framing. */
+/** The metrics of one method, looked up once when the dispatcher starts. Byte counts exclude framing. */
 export interface MethodMetrics {
   started(): void;
   messageReceived(bytes: number): void;
@@ -13,6 +13,6 @@ export interface MethodMetrics {
 
 export interface RpcMetrics {
   method(kind: MethodKind, service: string, method: string): MethodMetrics;
-  /** One more call from a client of this API version (`unknown` when it does not say). */
+  /** Counts a call by client API version (`unknown` if the client sends none). */
   clientRequest(type: 'unary' | 'stream', clientApiVersion: string): void;
 }

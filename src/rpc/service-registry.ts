@@ -1,4 +1,4 @@
-/** Which handler serves which gRPC path. */
+/** Maps gRPC method paths to handlers. */
 
 import { assert } from '../base/assert.ts';
 import { Code, EtcdError } from '../base/etcd-error.ts';
@@ -12,7 +12,7 @@ interface MethodBase {
   readonly path: string;
   readonly service: string;
   readonly method: string;
-  /** Whether a learner answers this request; streams are asked with an empty one (etcd-behaviour §2.9). */
+  /** Whether a learner serves this request. For streams, `request` is empty (etcd-behaviour §2.9). */
   readonly isServedByLearner: (request: Uint8Array) => boolean;
 }
 export interface UnaryMethod extends MethodBase {
@@ -58,7 +58,7 @@ export class ServiceRegistry {
     return this.#methods.values();
   }
 
-  /** What to answer when find(path) gave nothing. */
+  /** The error for a path that find() does not know. */
   unimplemented(path: string): EtcdError {
     const slash = path.lastIndexOf('/');
     if (slash <= 0 || !path.startsWith('/')) {

@@ -2,7 +2,7 @@ import { AssertionError } from '../base/assert.ts';
 import { WireError } from '../base/wire.ts';
 import { Code, EtcdError } from '../base/etcd-error.ts';
 
-/** What a call ends with when its handler threw. What is no EtcdError and no malformed request is a bug. */
+/** Maps an error thrown by a handler to the call's status. Anything but EtcdError and WireError is a bug. */
 export function statusOf(error: unknown): EtcdError {
   if (error instanceof EtcdError) return error;
   if (error instanceof WireError) {

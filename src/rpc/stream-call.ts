@@ -1,4 +1,4 @@
-/** A call with a stream of responses: server streaming, or both ways. */
+/** A server-streaming or bidirectional call. */
 
 import { EMPTY } from '../base/bytes.ts';
 import { Code, EtcdError, etcdError } from '../base/etcd-error.ts';
@@ -9,7 +9,7 @@ import type { MethodMetrics } from './rpc-metrics.ts';
 import type { BidiMethod, ServerStreamMethod } from './service-registry.ts';
 import type { CallReceiver, BufferList, RpcContext, StreamCall, TransportCall } from './transport.ts';
 
-/** The set that the dispatcher stops, and this call's place in it. */
+/** The open streaming calls, which the dispatcher cancels on stop. Each call adds and removes itself. */
 export type OpenStreams = Set<StreamCallImpl>;
 
 export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall {
@@ -34,7 +34,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     open.add(this);
   }
 
-  /** Runs the checks and, for bidi, the handler. */
+  /** Runs the admission checks and, for a bidirectional call, the handler. */
   start(): void {
     if (this.expireIfDue()) return;
     const method = this.#method;
@@ -155,7 +155,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     this.#endLeaderWatch?.();
   }
 
-  /** Runs the handler's code: what it throws, now or later, ends the call, and the rest of its code is told. */
+  /** Runs handler code. An exception or rejection ends the call and runs the handler's cancel callbacks. */
   #guard(run: () => void | Promise<void>): void {
     try {
       const later = run();

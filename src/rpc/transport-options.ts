@@ -1,4 +1,4 @@
-/** What every transport is made from. */
+/** The options common to all transports. */
 
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -9,11 +9,11 @@ import type { CallOpener } from './transport.ts';
 
 export interface TransportOptions {
   readonly opener: CallOpener;
-  /** Answers requests of plain HTTP; default: they are refused, as what is no call. */
+  /** Handles plain HTTP requests. Default: they are rejected as invalid gRPC calls. */
   readonly http?: HttpExchangeHandler | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Shared with others that hold something for clients; default: one of its own. */
+  /** The budget for memory held on behalf of clients, shared with other components. Default: a private budget. */
   readonly held?: MemoryBudget;
   /** --max-concurrent-streams; default: no limit but the protocol's. */
   readonly maxConcurrentStreams?: number;
@@ -21,9 +21,9 @@ export interface TransportOptions {
   readonly keepaliveMinTimeMs?: number;
   /** --grpc-keepalive-interval: how long a connection may be silent before the server pings; default 2 h, 0 = never. */
   readonly keepaliveIntervalMs?: number;
-  /** --grpc-keepalive-timeout: how long the answer to that ping may take; default 20 s. */
+  /** --grpc-keepalive-timeout: how long the server waits for that ping's acknowledgement; default 20 s. */
   readonly keepaliveTimeoutMs?: number;
-  /** How long a connection may be without a stream before it is told to go; default: for ever. */
+  /** How long a connection may have no streams before the server sends GOAWAY; default: no limit. */
   readonly idleTimeoutMs?: number;
 }
 
@@ -44,10 +44,10 @@ export function resolveTransportOptions(options: TransportOptions): ResolvedTran
   };
 }
 
-/** A gRPC server over connections that somebody else accepted. */
+/** A gRPC server for connections accepted by a listener. */
 export interface RpcTransport extends ConnectionSink {
-  /** Connections that are open now. */
+  /** Number of open connections. */
   readonly connections: number;
-  /** GOAWAY to everyone; resolves when all calls are over and all connections closed, by force after `graceMs`. */
+  /** Sends GOAWAY on every connection and resolves when all are closed. Destroys any that remain after `graceMs`. */
   stop(graceMs: number): Promise<void>;
 }

@@ -1,23 +1,25 @@
 /**
- * What stands between the gRPC services and the bytes on the wire. Handlers get encoded requests and give encoded responses;
- * they know nothing of HTTP/2. Transports know nothing of services: they open a call at the Dispatcher and feed it.
+ * The interfaces between the gRPC services and the transports. Handlers receive encoded requests and return encoded
+ * responses; they know nothing of HTTP/2. Transports know nothing of services: they open a call on the Dispatcher and
+ * pass it the client's messages.
  *
- * Bytes. A request belongs to the handler, but it may be a view of a receive buffer of up to 64 KiB: copy what outlives the
- * call. A response belongs to the transport once given away: do not change it afterwards (sharing it is fine).
+ * Buffer ownership: a request belongs to the handler, but it may be a view of a receive buffer of up to 64 KiB, so copy
+ * anything that outlives the call. A response belongs to the transport once it is sent. The handler may share it but
+ * must not modify it.
  */
 
 import type { EtcdError } from '../base/etcd-error.ts';
 
-/** Who is at the other end of a connection. */
+/** The remote end of a connection. */
 export interface Peer {
   /** `host:port`, or the path of a unix socket. */
   readonly address: string;
   readonly isTls: boolean;
-  /** This end of the connection; undefined for a unix socket, and where there is none. */
+  /** The local address. Undefined for a unix socket or a call without a connection. */
   readonly server?: { readonly address: string; readonly port: number } | undefined;
   /**
-   * Common name of the client certificate, if there is one and it was verified: with client-cert-auth it is the name of a user,
-   * so a transport must never fill it from a certificate that was not.
+   * Common name of the verified client certificate, if any. With client-cert-auth it names a user, so a transport must
+   * never set it from an unverified certificate.
    */
   readonly commonName: string | undefined;
 }
@@ -33,15 +35,17 @@ export interface RpcContext {
   /** Auth token from metadata `token`, else `authorization`, without `Bearer ` (etcd-behaviour §2.12). May be the empty string. */
   readonly token: string | undefined;
   /**
-   * The name in the peer's certificate, for auth. It is undefined for a call that the JSON gateway makes for somebody else (metadata
-   * `grpcgateway-accept`): that certificate is the gateway's own.
+   * The common name of the peer's certificate, for auth. Undefined for a call forwarded by a JSON gateway (metadata
+   * `grpcgateway-accept`), because the certificate then belongs to the gateway.
    */
   readonly commonName: string | undefined;
-  /** When the caller stops waiting, on the monotonic clock; undefined = never. */
+  /** The call's deadline on the monotonic clock, or undefined if it has none. */
   readonly deadlineMs: number | undefined;
-  /** The caller is gone or its deadline has passed: whatever is answered now goes nowhere. */
+  /** The client is gone, or the deadline or the server ended the call. Any further response is discarded. */
   readonly cancelled: boolean;
-  /** Runs once when the call becomes cancelled; at once when it already is. Not run when the call ends otherwise. */
+  /**
+   * Runs `callback` once on cancellation, immediately if already cancelled. It does not run if the call ends otherwise.
+   */
   onCancel(callback: () => void): void;
 }
 
@@ -50,29 +54,33 @@ export interface RpcMetadata {
   get(name: string): string | undefined;
 }
 
-/** Throws (or rejects with) EtcdError for a status other than OK; any other error is a bug and answers Internal. */
+/** Throws (or rejects with) EtcdError for a status other than OK. Any other error is a bug and yields Internal. */
 export type UnaryHandler = (ctx: RpcContext, request: Uint8Array) => UnaryResponse | Promise<UnaryResponse>;
 
 export type UnaryResponse = Uint8Array | BufferList;
 
-/** A message in pieces, end to end: one too large to be put together, or copied, without holding up others. */
+/** A message as a list of segments. Used when concatenating or copying it would block the event loop too long. */
 export class BufferList {
   readonly pieces: readonly Uint8Array[];
   readonly length: number;
   /**
-   * Nobody has the large pieces, nor anything in their buffers, but those who share them by shareAmong(). A transport may let go of that memory
-   * when they are sent, and write into the gaps of a FramedBlock, whose pieces must all be there.
+   * The message owns its large segments: nothing else refers to their buffers, except through shareAmong(). A transport
+   * may free that memory once it is sent, and may write into the gaps of a FramedBlock. All segments of such a block
+   * must be in the list.
    */
   readonly isOwn: boolean;
 
   constructor(pieces: readonly Uint8Array[], isOwn = false) {
     this.pieces = pieces;
     this.isOwn = isOwn;
-    this.length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+    this.length = pieces.reduce((sum, segment) => sum + segment.length, 0);
   }
 }
 
-/** Called with the one request. The call goes on until end() or fail(), whatever the returned promise does; a rejection fails it. */
+/**
+ * Called with the single request. The call stays open until end() or fail(), even after the returned promise resolves.
+ * A rejection fails the call.
+ */
 export type ServerStreamHandler = (call: StreamCall, request: Uint8Array) => void | Promise<void>;
 
 /** Called when the call opens: set onMessage and onHalfClose before returning, or the messages are lost. */
@@ -86,20 +94,20 @@ export interface StreamCall {
    * cancellation it does nothing. `tail` may be shared between calls: transports try not to copy it.
    */
   send(head: Uint8Array, tail?: Uint8Array): void;
-  /** As send, of a message too large to be put together. */
+  /** Like send(), for a message that is too large to concatenate. */
   sendSegments(message: BufferList): void;
-  /** Bytes queued by send that the socket and the client's flow control have not taken yet. The handler bounds it. */
+  /** Bytes queued by send() that still wait for the socket or for flow control. The handler must bound this backlog. */
   readonly backlogBytes: number;
-  /** Runs each time backlogBytes falls to DRAIN_MARK_BYTES or less after having been above. One callback; the last set wins. */
+  /** Runs whenever backlogBytes falls from above DRAIN_MARK_BYTES to or below it. Replaces any earlier callback. */
   onDrain(callback: () => void): void;
   onMessage(callback: (message: Uint8Array) => void): void;
   /** The client has sent its last message. */
   onHalfClose(callback: () => void): void;
-  /** Ends the call with OK after everything queued. */
+  /** Ends the call with OK after all queued messages. */
   end(): void;
-  /** Ends the call with this status after everything queued. */
+  /** Ends the call with this status after all queued messages. */
   fail(error: EtcdError): void;
-  /** Stops taking messages from the client, so that flow control holds it back. A few may still arrive. */
+  /** Stops reading messages, so that flow control applies backpressure to the client. A few may still arrive. */
   pauseReading(): void;
   resumeReading(): void;
 }
@@ -109,14 +117,14 @@ export const DRAIN_MARK_BYTES = 64 * 1024;
 
 // ---- Below: between transports and the Dispatcher. ----
 
-/** One call as its transport offers it to the Dispatcher. Calling anything after the call is over does nothing. */
+/** The transport's side of a call, as the Dispatcher uses it. All methods do nothing once the call has ended. */
 export interface TransportCall {
   readonly peer: Peer;
   readonly metadata: RpcMetadata;
   /** From grpc-timeout; undefined = none. */
   readonly timeoutMs: number | undefined;
   readonly backlogBytes: number;
-  /** Headers if not sent yet, then the message. */
+  /** Sends the response headers if they have not been sent, then the message. */
   sendMessage(head: Uint8Array, tail?: Uint8Array): void;
   sendSegments(message: BufferList): void;
   /** Ends the call with trailers after all messages. `code` 0 has no message. */
@@ -127,15 +135,15 @@ export interface TransportCall {
   resumeReading(): void;
 }
 
-/** The Dispatcher's side of an open call: the transport reports here, in order. */
+/** The Dispatcher's side of an open call. The transport reports events here, in order. */
 export interface CallReceiver {
   message(message: Uint8Array): void;
   halfClosed(): void;
-  /** The client reset the stream, or the connection broke. Nothing follows. */
+  /** The client reset the stream, or the connection broke. No further events follow. */
   reset(): void;
   /** See DRAIN_MARK_BYTES. */
   drained(): void;
-  /** Bytes of the request that it works on. */
+  /** Size of the request being processed, for the memory budget. */
   readonly heldBytes?: number;
 }
 
@@ -143,6 +151,6 @@ export interface CallReceiver {
 export interface CallOpener {
   /** The largest request message in bytes, after decompression. */
   readonly maxReceiveBytes: number;
-  /** `path` as in `:path`. May answer the call before returning. */
+  /** `path` is the `:path` header. May end the call before returning. */
   open(path: string, call: TransportCall): CallReceiver;
 }

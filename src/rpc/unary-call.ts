@@ -1,4 +1,4 @@
-/** A unary call from its first byte to its answer. */
+/** A unary call, from request to response. */
 
 import { EMPTY } from '../base/bytes.ts';
 import { Code, diskStalled, EtcdError, etcdError } from '../base/etcd-error.ts';
@@ -44,8 +44,8 @@ export class UnaryCall extends CallBase implements CallReceiver {
       admit(this.env, this.#method, this.metadata, request, 'unary');
       this.span?.request(request);
       const response = this.#method.handler(this, request);
-      if (response instanceof Promise) this.#answerLater(response);
-      else this.#answer(response);
+      if (response instanceof Promise) this.#respondLater(response);
+      else this.#respond(response);
     } catch (error) {
       this.failWith(error);
     }
@@ -61,10 +61,10 @@ export class UnaryCall extends CallBase implements CallReceiver {
     return this.isOver ? 0 : (this.#request?.length ?? 0);
   }
 
-  /** An async function would cost more than all else that is done here. */
-  #answerLater(response: Promise<UnaryResponse>): void {
+  /** Uses then(), because an async function would cost more than the rest of the call's dispatch. */
+  #respondLater(response: Promise<UnaryResponse>): void {
     response.then(
-      (message) => this.#answerOrFail(message),
+      (message) => this.#respondOrFail(message),
       (error: unknown) => this.failWith(this.#isEndedByStall(error) ? diskStalled() : error),
     );
   }
@@ -74,15 +74,15 @@ export class UnaryCall extends CallBase implements CallReceiver {
     return error instanceof EtcdError && error.message === TIMED_OUT && this.env.member.isUnavailable?.() === true;
   }
 
-  #answerOrFail(response: UnaryResponse): void {
+  #respondOrFail(response: UnaryResponse): void {
     try {
-      this.#answer(response);
+      this.#respond(response);
     } catch (error) {
       this.failWith(error);
     }
   }
 
-  #answer(response: UnaryResponse): void {
+  #respond(response: UnaryResponse): void {
     if (this.isOver) return;
     if (response.length > SEND_BYTES_MAX) {
       const text = `grpc: trying to send message larger than max (${response.length} vs. ${SEND_BYTES_MAX})`;

@@ -1,4 +1,4 @@
-/** Unary calls to other servers, seldom and small: one connection to each, which goes when it is not used for a while. */
+/** A client for small, infrequent unary calls to other servers. It keeps one connection per server until it is idle. */
 import { asError } from '../base/thrown.ts';
 import http2, { type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import type { LookupFunction } from 'node:net';
@@ -10,7 +10,7 @@ import type { Clock } from '../ports/clock.ts';
 export interface UnaryClientOptions {
   readonly clock: Clock;
   readonly lookup?: LookupFunction | undefined;
-  /** For each new connection to a https URL: certificate to show, and whom to trust. Without, the system's authorities are. */
+  /** Returns the client certificate and trusted CAs for each new https connection. Default: the system's CAs. */
   readonly tls?: (() => ConnectionOptions) | undefined;
 }
 
@@ -26,31 +26,34 @@ const IDLE_MS = 15_000;
 const HEAD_BYTES = 5;
 const RESPONSE_BYTES_MAX = 1024 * 1024;
 
-interface Kept {
+interface PooledSession {
   readonly session: ClientHttp2Session;
   calls: number;
-  /** Forgets to close it when idle. */
+  /** Cancels the idle timer. */
   cancelIdle: () => void;
 }
 
 export class UnaryClient {
   readonly #options: UnaryClientOptions;
-  readonly #sessions = new Map<string, Kept>();
+  readonly #sessions = new Map<string, PooledSession>();
 
   constructor(options: UnaryClientOptions) {
     this.#options = options;
   }
 
-  /** `url`: http or https. Rejects with the EtcdError that was answered, or with an Error if nothing was. */
+  /**
+   * `url` is http or https. Rejects with an EtcdError for an error status, or with an Error if no valid response
+   * arrives.
+   */
   async call(url: string, call: UnaryRequest): Promise<Uint8Array> {
-    const kept = this.#session(url);
-    kept.calls++;
-    kept.cancelIdle();
+    const pooled = this.#session(url);
+    pooled.calls++;
+    pooled.cancelIdle();
     try {
-      return await this.#exchange(kept.session, call);
+      return await this.#exchange(pooled.session, call);
     } finally {
-      kept.calls--;
-      if (kept.calls === 0) kept.cancelIdle = this.#options.clock.after(IDLE_MS, () => kept.session.close());
+      pooled.calls--;
+      if (pooled.calls === 0) pooled.cancelIdle = this.#options.clock.after(IDLE_MS, () => pooled.session.close());
     }
   }
 
@@ -62,7 +65,7 @@ export class UnaryClient {
     this.#sessions.clear();
   }
 
-  #session(url: string): Kept {
+  #session(url: string): PooledSession {
     const { url: plainUrl, ...zoned } = splitZone(url);
     const { origin } = new URL(plainUrl);
     const key = `${origin} ${zoned.host ?? ''}`;
@@ -72,15 +75,15 @@ export class UnaryClient {
     const secure = origin.startsWith('https:') ? { ...tls?.(), ALPNProtocols: ['h2'] } : {};
     const session = http2.connect(origin, { ...secure, ...zoned, ...(lookup && { lookup }) });
     session.unref();
-    const kept: Kept = { session, calls: 0, cancelIdle: () => {} };
-    // The calls on it learn of it by themselves.
+    const pooled: PooledSession = { session, calls: 0, cancelIdle: () => {} };
+    // Each call has its own error listener.
     session.on('error', () => {});
     session.on('close', () => {
-      kept.cancelIdle();
-      if (this.#sessions.get(key) === kept) this.#sessions.delete(key);
+      pooled.cancelIdle();
+      if (this.#sessions.get(key) === pooled) this.#sessions.delete(key);
     });
-    this.#sessions.set(key, kept);
-    return kept;
+    this.#sessions.set(key, pooled);
+    return pooled;
   }
 
   #exchange(session: ClientHttp2Session, { path, request, metadata, timeoutMs }: UnaryRequest): Promise<Uint8Array> {
@@ -101,7 +104,7 @@ export class UnaryClient {
       };
       const cancel = this.#options.clock.after(timeoutMs, () => {
         fail(new Error(`no answer after ${timeoutMs} ms`));
-        // Nothing says that a connection which did not answer in time will answer the next call.
+        // A connection that timed out may be dead, so the next call opens a new one.
         session.destroy();
       });
       session.on('error', fail);
@@ -126,7 +129,7 @@ function framed(message: Uint8Array): Buffer {
   return frame;
 }
 
-/** The message of a unary answer. Rejects with what its status says, and when it is cut off or too long. */
+/** Reads the message of a unary response. Rejects on an error status, or if the response is truncated or too large. */
 function readResponse(stream: ClientHttp2Stream): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
@@ -136,18 +139,23 @@ function readResponse(stream: ClientHttp2Stream): Promise<Uint8Array> {
     stream.on('trailers', (headers) => (trailers = { ...trailers, ...headers }));
     stream.on('data', (chunk: Buffer) => {
       length += chunk.length;
-      if (length > RESPONSE_BYTES_MAX) reject(new Error(`answer of more than ${RESPONSE_BYTES_MAX} bytes`));
+      if (length > RESPONSE_BYTES_MAX) reject(new Error(`response exceeds ${RESPONSE_BYTES_MAX} bytes`));
       else chunks.push(chunk);
     });
     stream.on('close', () => {
       const { 'grpc-status': status, 'grpc-message': message, ':status': httpStatus } = trailers;
       if (typeof status !== 'string') {
-        reject(new Error(typeof httpStatus === 'number' ? `it answered with status ${httpStatus}` : 'no answer'));
+        reject(
+          new Error(
+            typeof httpStatus === 'number' ? `the server responded with HTTP status ${httpStatus}` : 'no answer',
+          ),
+        );
       } else if (status !== '0') {
         reject(receivedError(Number(status) as Code, typeof message === 'string' ? unescaped(message) : ''));
       } else {
         const body = Buffer.concat(chunks);
-        if (length < HEAD_BYTES || body.readUInt32BE(1) !== length - HEAD_BYTES) reject(new Error('answer cut short'));
+        if (length < HEAD_BYTES || body.readUInt32BE(1) !== length - HEAD_BYTES)
+          reject(new Error('response is truncated'));
         else resolve(body.subarray(HEAD_BYTES));
       }
     });

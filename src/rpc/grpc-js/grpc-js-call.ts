@@ -1,4 +1,4 @@
-/** One call on @grpc/grpc-js, driven at the level of its server interceptors: no Node stream is made per call. */
+/** One call on @grpc/grpc-js, driven through its server interceptor API, so that no Node stream is created per call. */
 
 import type { Metadata, ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
@@ -18,7 +18,7 @@ export class GrpcJsCall implements TransportCall, RpcMetadata {
   #backlogBytes = 0;
   #isReadingPaused = false;
   #isReadPending = false;
-  /** After the status was handed over: grpc-js reports every end as a cancellation. */
+  /** Set once the status is passed to grpc-js, which reports even a normal end as a cancellation. */
   #isOver = false;
 
   constructor(call: ServerInterceptingCallInterface, opener: CallOpener, path: string) {
@@ -133,7 +133,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** The statuses that grpc-js makes itself, in the words that etcd's clients know. */
+/** Rewrites the statuses that grpc-js generates to grpc-go's wording, which etcd clients expect. */
 function inGrpcGoWords(status: SentStatus): SentStatus {
   const details = status.details ?? '';
   const sizes = /^Received message larger than max \((\d+) vs (\d+)\)$/.exec(details);

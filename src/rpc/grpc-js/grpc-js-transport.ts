@@ -1,9 +1,9 @@
 /**
- * gRPC by @grpc/grpc-js. Connections are injected, so that the port can be shared with HTTP/1.1; every call is taken over in
- * a server interceptor, below grpc-js's own handlers and streams.
+ * The @grpc/grpc-js transport. Connections are injected, so that the port can be shared with HTTP/1.1. A server
+ * interceptor handles every call, bypassing grpc-js's own handlers and streams.
  *
- * grpc-js has no keepalive enforcement. Its HTTP/2 sessions do report pings; whether something was sent since the last one,
- * which forgives them (see PingPolicy), is told from the bytes written.
+ * grpc-js has no keepalive enforcement, so this transport applies PingPolicy to the pings that its HTTP/2 sessions
+ * report. It infers from the socket's byte count whether a response was sent since the previous ping.
  */
 
 import http2 from 'node:http2';
@@ -20,9 +20,9 @@ import { NodeHttpExchange } from './node-http-exchange.ts';
 
 type StreamListener = (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders, flags: number) => void;
 
-/** A ping's answer and its like; a response is larger. */
+/** Upper bound for a ping acknowledgement and similar control frames. A response is larger. */
 const CONTROL_BYTES_MAX = 64;
-/** For a GOAWAY to reach the client before the connection closes. */
+/** Time for a GOAWAY to reach the client before the connection closes. */
 const GOAWAY_LINGER_MS = 100;
 
 export class GrpcJsTransport implements RpcTransport {
@@ -43,9 +43,9 @@ export class GrpcJsTransport implements RpcTransport {
         'grpc.keepalive_time_ms': this.#options.keepaliveIntervalMs,
         'grpc.keepalive_timeout_ms': this.#options.keepaliveTimeoutMs,
       }),
-      interceptors: [takeOver(options)],
+      interceptors: [interceptCalls(options)],
     });
-    // The two private fields used: the method table, to see every path, and the HTTP/2 servers, to see their sessions.
+    // Two private fields are used: the method table, to accept every path, and the HTTP/2 servers, to observe sessions.
     const internals = this.#server as unknown as {
       handlers: Map<string, unknown>;
       http2Servers: Map<http2.Http2Server, unknown>;
@@ -82,7 +82,7 @@ export class GrpcJsTransport implements RpcTransport {
     this.#server.forceShutdown();
   }
 
-  /** Requests of plain HTTP never get to grpc-js, which would refuse them. */
+  /** Diverts plain HTTP requests before grpc-js can reject them. */
   #divertHttp(server: http2.Http2Server): void {
     const { http, held } = this.#options;
     if (http === undefined) return;
@@ -130,17 +130,17 @@ function sendAway(session: http2.ServerHttp2Session): void {
   setTimeout(() => session.destroy(), GOAWAY_LINGER_MS).unref();
 }
 
-/** A method table that has every method: what exists is the opener's business. */
+/** A method table that matches every path. The CallOpener decides which methods exist. */
 class AnyMethod extends Map<string, unknown> {
   override get(path: string): unknown {
     return { func: identity, serialize: identity, deserialize: identity, type: 'unary', path };
   }
 }
 
-function takeOver(options: TransportOptions): ServerInterceptor {
+function interceptCalls(options: TransportOptions): ServerInterceptor {
   return (method, call) => {
     new GrpcJsCall(call, options.opener, method.path).start();
-    // grpc-js goes on to run its handler on this: it must find nothing to do there.
+    // grpc-js runs its own handler on the returned call, so that call must do nothing.
     return new InertCall(call) as unknown as ServerInterceptingCall;
   };
 }

@@ -1,4 +1,4 @@
-/** One exchange of plain HTTP on a stream of Node's HTTP/2. */
+/** A plain HTTP exchange on a node:http2 stream. */
 
 import http2 from 'node:http2';
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
@@ -6,7 +6,7 @@ import { TLSSocket } from 'node:tls';
 import type { MemoryBudget, Holder } from '../../server/callers/memory-budget.ts';
 import type { HttpExchange } from '../../server/callers/http-exchange.ts';
 
-/** What an exchange takes in memory with everything that answers it, roughly. */
+/** Estimated memory of an exchange, including its handler's state. */
 const EXCHANGE_BYTES = 16 * 1024;
 
 export class NodeHttpExchange implements HttpExchange, Holder {
@@ -17,24 +17,24 @@ export class NodeHttpExchange implements HttpExchange, Holder {
   releasedBytes = 0;
   readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
-  readonly #held: MemoryBudget;
+  readonly #budget: MemoryBudget;
   readonly #gone = new AbortController();
-  #isAnswered = false;
+  #isResponseComplete = false;
 
-  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, held: MemoryBudget) {
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, budget: MemoryBudget) {
     this.#stream = stream;
     this.#headers = headers;
-    this.#held = held;
+    this.#budget = budget;
     this.method = headers[':method'] ?? '';
     this.target = headers[':path'] ?? '';
     this.isTls = stream.session?.socket instanceof TLSSocket;
-    held.join(this);
+    budget.join(this);
     this.#hold(EXCHANGE_BYTES);
     stream.on('error', () => {});
     stream.on('close', () => {
       this.#hold(-this.heldBytes);
-      held.leave(this);
-      if (!this.#isAnswered || stream.rstCode !== http2.constants.NGHTTP2_NO_ERROR) this.#gone.abort();
+      budget.leave(this);
+      if (!this.#isResponseComplete || stream.rstCode !== http2.constants.NGHTTP2_NO_ERROR) this.#gone.abort();
     });
   }
 
@@ -44,8 +44,8 @@ export class NodeHttpExchange implements HttpExchange, Holder {
 
   get body(): AsyncIterable<Uint8Array> {
     const stream = this.#stream;
-    const isAskedFor = this.#headers.expect?.toLowerCase() === '100-continue';
-    if (isAskedFor && !stream.headersSent && !stream.destroyed) stream.additionalHeaders({ ':status': 100 });
+    const expectsContinue = this.#headers.expect?.toLowerCase() === '100-continue';
+    if (expectsContinue && !stream.headersSent && !stream.destroyed) stream.additionalHeaders({ ':status': 100 });
     return stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
   }
 
@@ -65,17 +65,17 @@ export class NodeHttpExchange implements HttpExchange, Holder {
   respond(status: number, headers: Readonly<Record<string, string>>, isEnd: boolean): void {
     if (this.#isOver) return;
     this.#stream.respond({ ...headers, ':status': status }, { endStream: isEnd });
-    if (isEnd) this.#answered();
+    if (isEnd) this.#onResponseComplete();
   }
 
   write(part: Uint8Array): Promise<void> | undefined {
     if (this.#isOver) return undefined;
     const stream = this.#stream;
     this.#hold(part.length);
-    const hasRoom = stream.write(part, () => {
+    const hasCapacity = stream.write(part, () => {
       if (!stream.closed) this.#hold(-part.length);
     });
-    if (hasRoom) return undefined;
+    if (hasCapacity) return undefined;
     return new Promise((resolve) => {
       const done = (): void => {
         stream.off('drain', done).off('close', done);
@@ -88,22 +88,22 @@ export class NodeHttpExchange implements HttpExchange, Holder {
   end(): void {
     if (this.#isOver) return;
     this.#stream.end();
-    this.#answered();
+    this.#onResponseComplete();
   }
 
   get #isOver(): boolean {
     return this.#stream.closed || this.#stream.destroyed;
   }
 
-  /** What is left of a body that nobody reads would keep the stream open. */
-  #answered(): void {
-    this.#isAnswered = true;
+  /** Discards any unread request body, which would keep the stream open. */
+  #onResponseComplete(): void {
+    this.#isResponseComplete = true;
     this.#stream.resume();
   }
 
   #hold(bytes: number): void {
     this.heldBytes += bytes;
     if (bytes < 0) this.releasedBytes -= bytes;
-    this.#held.changed(bytes);
+    this.#budget.changed(bytes);
   }
 }

@@ -1,11 +1,11 @@
-/** What a connection and its streams know of each other, be it calls of gRPC or requests of plain HTTP. */
+/** Interfaces between an HTTP/2 connection and its streams, which carry gRPC calls or plain HTTP requests. */
 
 import type { Peer } from '../transport.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { ResponseEncoder } from './response-encoder.ts';
 import type { SendScheduler } from './send-scheduler.ts';
 
-/** SETTINGS_INITIAL_WINDOW_SIZE: what a client may send on a stream ahead of its reader. */
+/** SETTINGS_INITIAL_WINDOW_SIZE: how many bytes a client may send on a stream ahead of its reader. */
 export const STREAM_WINDOW_BYTES = 1024 * 1024;
 
 /** A stream as its connection uses it. */
@@ -13,15 +13,15 @@ export interface ConnectionStream {
   readonly id: number;
   /** The client has sent its last frame. */
   readonly isRemoteClosed: boolean;
-  /** Something of the answer was sent: a client that then lets go of the stream has got what it came for. */
-  readonly hasAnswered: boolean;
+  /** The server has responded, at least in part. A reset by the client then does not count as a flood. */
+  readonly hasResponded: boolean;
   /** Returns false when the client sent more than its window allows. `frameBytes` counts padding too. */
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean;
   endOfRequest(): void;
-  /** RST_STREAM came, or the connection is gone. */
+  /** The stream was reset, or the connection closed. */
   reset(): void;
-  /** Returns false when the window would exceed what HTTP/2 allows. */
-  widen(bytes: number, max: number): boolean;
+  /** Adds `bytes` to the send window. Returns false if the window would exceed `max`. */
+  growSendWindow(bytes: number, max: number): boolean;
 }
 
 /** The connection as its streams use it. */
@@ -31,14 +31,14 @@ export interface StreamOwner {
   readonly encoder: ResponseEncoder;
   readonly scheduler: SendScheduler;
   readonly maxReceiveBytes: number;
-  /** Whether the window and the socket have room for this much now. */
+  /** Whether the connection's send window and the socket can take `bytes` now. */
   mayWrite(bytes: number): boolean;
-  /** Frames of a response were written: sends them at the end of this turn. */
+  /** The stream wrote response frames. Schedules a flush at the end of this event-loop iteration. */
   written(): void;
-  /** Something was queued: gets it going at the end of this turn. */
+  /** The stream queued data or control frames. Schedules a flush at the end of this event-loop iteration. */
   queued(): void;
-  /** Its streams hold so much more in memory; less where it is negative. */
-  heldChanged(byBytes: number): void;
-  /** Both sides are done, or one has reset the stream. */
+  /** The stream's memory use changed by `byBytes`, which may be negative. */
+  memoryChanged(byBytes: number): void;
+  /** The stream is closed: both sides have finished, or one has reset it. */
   over(stream: ConnectionStream): void;
 }

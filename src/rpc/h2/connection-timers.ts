@@ -1,4 +1,4 @@
-/** What ends a connection by the clock: a handshake that does not come, silence, and idleness. */
+/** The timers that close a connection: handshake timeout, keepalive and idle timeout. */
 
 import type { Clock } from '../../ports/clock.ts';
 import type { ResolvedTransportOptions } from '../transport-options.ts';
@@ -7,9 +7,9 @@ import { Keepalive } from './keepalive.ts';
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 export interface TimedConnection {
-  /** When the last byte came. */
-  heardMs(): number;
-  /** Grows with every stream: two equal answers mean that nothing was asked in between. */
+  /** Time at which the last byte was received. */
+  lastReceivedMs(): number;
+  /** Increases with every stream. Two equal readings mean that no stream was opened in between. */
   readonly streamsSoFar: number;
   readonly openStreams: number;
   sendPing(): void;
@@ -41,7 +41,7 @@ export class ConnectionTimers {
       clock: this.#clock,
       intervalMs,
       timeoutMs,
-      heardMs: () => this.#connection.heardMs(),
+      lastReceivedMs: () => this.#connection.lastReceivedMs(),
       sendPing: () => this.#connection.sendPing(),
       onSilence: () => this.#connection.destroy(),
     });
@@ -53,7 +53,7 @@ export class ConnectionTimers {
     this.#cancelIdleTimer?.();
   }
 
-  /** Looks twice within the timeout, so that a request costs nothing. */
+  /** Polls twice per timeout, so that requests need not reset a timer. */
   #watchIdleness(): void {
     const { openStreams, streamsSoFar } = this.#connection;
     this.#cancelIdleTimer = this.#clock.after(this.#options.idleTimeoutMs / 2, () => {

@@ -1,4 +1,4 @@
-/** Messages that the client compressed; gzip is what etcd knows. */
+/** Decompresses request messages. Like etcd, it supports only gzip. */
 
 import { gunzip } from 'node:zlib';
 import { Queue } from '../../base/queue.ts';
@@ -6,7 +6,7 @@ import { Code, EtcdError } from '../../base/etcd-error.ts';
 
 const GZIP_HEADER_BYTES = 10;
 
-/** Calls back once, later, with the message or with the status that ends the call. */
+/** Calls `done` once, asynchronously, with the message or with the status that ends the call. */
 export function decompress(
   bytes: Buffer,
   encoding: string | undefined,
@@ -28,7 +28,10 @@ interface Waiting {
   readonly done: (result: Buffer | EtcdError) => void;
 }
 
-/** The threads that decompress are those that sync the log: most of them are left to it. Each stream waits for one at most. */
+/**
+ * Limit on concurrent decompressions. zlib shares the thread pool that syncs the WAL, so most threads stay free for
+ * that. The queue holds at most one message per stream.
+ */
 const RUNNING_MAX = 1;
 const waiting = new Queue<Waiting>();
 let running = 0;
@@ -45,7 +48,7 @@ function next(): void {
   });
 }
 
-/** In few steps: each of them waits for a thread. */
+/** Large, because each step waits for a pool thread. */
 const STEP_BYTES = 256 * 1024;
 
 function inflate({ bytes, bytesMax }: Waiting, done: (result: Buffer | EtcdError) => void): void {
@@ -59,7 +62,7 @@ function inflate({ bytes, bytesMax }: Waiting, done: (result: Buffer | EtcdError
   });
 }
 
-/** As etcd's gRPC library says it, where it has a word for it. */
+/** Translates a zlib error to grpc-go's wording, where there is an equivalent. */
 function reasonOf({ message }: Error, bytes: Buffer): string {
   if (message === 'unexpected end of file' || bytes.length < GZIP_HEADER_BYTES) return 'unexpected EOF';
   return message === 'incorrect header check' ? 'gzip: invalid header' : message;

@@ -1,11 +1,11 @@
 /**
- * Limits on what costs the client nothing and the server work: streams opened only to be reset, control frames, header blocks in
- * many pieces. Rates are far above what clients of etcd need.
+ * Rate limits on frames that are cheap for the client but cost the server work: rapid stream resets, control frames and
+ * empty header fragments. The rates are far above what etcd clients need.
  */
 
 import { ConnectionError, ErrorCode } from './protocol.ts';
 
-/** Fills at a rate up to a limit; each event takes one. */
+/** Refills at a fixed rate up to its capacity. Each event takes one token. */
 export class TokenBucket {
   readonly #capacity: number;
   readonly #perMs: number;
@@ -18,7 +18,7 @@ export class TokenBucket {
     this.#tokens = capacity;
   }
 
-  /** Returns whether there was one. */
+  /** Takes a token. Returns false if none is available. */
   take(nowMs: number): boolean {
     const sinceMs = nowMs - (this.#filledMs ?? nowMs);
     this.#filledMs = nowMs;
@@ -29,31 +29,34 @@ export class TokenBucket {
   }
 }
 
-/** So many streams that were answered may be reset at once. */
-const ANSWERED_MAX = 100_000;
+/** Limit on the accumulated allowance for resets of completed streams. */
+const RESPONDED_MAX = 100_000;
 
 export class FloodGuard {
   readonly #resets = new TokenBucket(2000, 500);
   readonly #idleFrames = new TokenBucket(5000, 2000);
-  /** Streams that ended with an answer, and that the client has not reset since. */
-  #answered = 0;
+  /** Number of streams that ended with a response and that the client has not reset since. */
+  #responded = 0;
 
-  /** The client reset a stream that has got nothing yet. */
+  /** The client reset a stream before it received any response. */
   onReset(nowMs: number): void {
     if (!this.#resets.take(nowMs)) throw calm('too many streams reset');
   }
 
-  onAnswered(): void {
-    this.#answered = Math.min(this.#answered + 1, ANSWERED_MAX);
+  onResponded(): void {
+    this.#responded = Math.min(this.#responded + 1, RESPONDED_MAX);
   }
 
-  /** The client reset a stream that was over. After an answer that is usual: clientv3 does so each time that it renews a lease once. */
+  /** The client reset a closed stream. That is normal after a response: clientv3 does it on every KeepAliveOnce. */
   onLateReset(nowMs: number): void {
-    if (this.#answered > 0) this.#answered--;
+    if (this.#responded > 0) this.#responded--;
     else this.onIdleFrame(nowMs);
   }
 
-  /** A frame that does nothing for a call: SETTINGS, PING, PRIORITY, empty DATA, unknown types, frames for closed streams. */
+  /**
+   * Counts a frame that advances no call: SETTINGS, PING, PRIORITY, empty DATA, unknown types, frames for closed
+   * streams.
+   */
   onIdleFrame(nowMs: number): void {
     if (!this.#idleFrames.take(nowMs)) throw calm('too many frames without use');
   }

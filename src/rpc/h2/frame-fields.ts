@@ -1,11 +1,11 @@
-/** What stands within the payload of frames. */
+/** Helpers for parsing frame payloads. */
 import { ConnectionError, ErrorCode, protocolError } from './protocol.ts';
 
 export function frameSizeError(what: string, bytes: number): ConnectionError {
   return new ConnectionError(ErrorCode.FrameSizeError, `${what} of ${bytes} bytes`);
 }
 
-/** The padding at the end of a padded frame, whose first byte is its length. */
+/** Returns the padding length of a padded frame, which is the first byte of its payload. */
 export function paddingOf(buf: Buffer, start: number, end: number): number {
   if (start === end) throw frameSizeError('a padded frame', 0);
   const padding = buf[start] as number;
@@ -13,7 +13,7 @@ export function paddingOf(buf: Buffer, start: number, end: number): number {
   return padding;
 }
 
-/** The stream that a stream says to depend on. */
+/** Reads the stream dependency of a PRIORITY or HEADERS frame. */
 export function dependencyAt(buf: Buffer, at: number): number {
   return buf.readUInt32BE(at) & 0x7fff_ffff;
 }

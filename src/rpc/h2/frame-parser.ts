@@ -1,20 +1,20 @@
 /**
- * Bytes from the socket to frames. Frames are handed on as ranges of the chunk they came in; only a frame that straddles
- * chunks is put together in a buffer of its own.
+ * Splits the bytes from a socket into frames. Frames are passed on as ranges of the received chunk (zero-copy). Only a
+ * frame that spans chunks is copied into its own buffer.
  */
 
 import { ConnectionError, ErrorCode, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, PREFACE, protocolError } from './protocol.ts';
 
 export interface FrameSink {
-  /** The payload is buf[start, end); it may be kept. Throws ConnectionError to end the connection. */
+  /** The payload is buf[start, end), and the sink may retain it. Throws ConnectionError to close the connection. */
   frame(type: number, flags: number, streamId: number, buf: Buffer, start: number, end: number): void;
 }
 
 export class FrameParser {
   readonly #sink: FrameSink;
-  /** How much of the client's preface has come. */
+  /** Bytes of the client's preface received so far. */
   #prefaceBytes = 0;
-  /** A frame that has begun: its bytes so far, in a buffer for all of it once its length is known. */
+  /** An incomplete frame. Once the header has arrived, the buffer has the frame's full size. */
   #partial: Buffer | undefined;
   #partialBytes = 0;
 
@@ -27,8 +27,8 @@ export class FrameParser {
   }
 
   /**
-   * Parses the chunk to its end; `isDone` asks before each frame whether to stop. Returns how far it came: the rest is to be
-   * fed again, before anything else.
+   * Parses the chunk, stopping early if `isDone` returns true before a frame. Returns the number of bytes consumed. The
+   * caller must feed the rest again before any other bytes.
    */
   feed(chunk: Buffer, isDone: () => boolean): number {
     let at = this.isPrefaceComplete ? 0 : this.#preface(chunk);
@@ -61,7 +61,7 @@ export class FrameParser {
     this.#partialBytes = have;
   }
 
-  /** Returns where the chunk goes on after the partial frame. */
+  /** Returns the offset in `chunk` after the bytes of the partial frame. */
   #completePartial(chunk: Buffer, from: number): number {
     let at = from;
     let partial = this.#partial as Buffer;
@@ -74,10 +74,10 @@ export class FrameParser {
       const size = FRAME_HEADER_BYTES + payloadLength(partial, 0);
       if (size === partial.length) break;
       // That was only the header.
-      const whole = Buffer.allocUnsafe(size);
-      partial.copy(whole);
-      partial = whole;
-      this.#partial = whole;
+      const frame = Buffer.allocUnsafe(size);
+      partial.copy(frame);
+      partial = frame;
+      this.#partial = frame;
     }
     this.#partial = undefined;
     this.#emit(partial, 0, partial.length);

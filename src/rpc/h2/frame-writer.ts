@@ -1,6 +1,8 @@
 /**
- * Frames on their way to the socket, collected during one turn of the event loop and written at its end. They are copied into one
- * buffer: for most of what gRPC sends that is cheaper than a list of pieces. Only the pieces of long answers may go to the socket as they are.
+ * Collects outgoing frames during one event-loop iteration and writes them to the socket at its end.
+ *
+ * Frames are copied into one buffer, which for most gRPC traffic is cheaper than a vectored write. Only the segments of
+ * large responses may be written zero-copy: see writeOwned() and lend().
  */
 
 import type { Socket } from 'node:net';
@@ -12,50 +14,53 @@ import { LARGE_TLS_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES } from './socket-capacit
 
 const CHUNK_BYTES = 64 * 1024;
 /**
- * For large answers: all that a socket is given at once, and the frame with which it becomes too much. Over TLS, Node encrypts one buffer where
- * it is, but copies several into one first.
+ * Buffer sizes for large responses: one write chunk plus the frame that overflows it. Over TLS, Node encrypts a single
+ * buffer in place, but first copies multiple buffers into one.
  */
-const PORTION_CHUNK_BYTES = WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
+const MEDIUM_CHUNK_BYTES = WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
 const LARGE_CHUNK_BYTES = LARGE_TLS_WRITE_CHUNK_BYTES + 2 * FRAME_BYTES_MAX;
-/** Kept for reuse by all connections, of each size. */
+/** Limit per buffer size on the pool that all connections share. */
 const SPARE_BYTES_MAX = 2 * 1024 ** 2;
 const spareChunks = new Map<number, Buffer[]>([
   [CHUNK_BYTES, []],
-  [PORTION_CHUNK_BYTES, []],
+  [MEDIUM_CHUNK_BYTES, []],
   [LARGE_CHUNK_BYTES, []],
 ]);
-/** More chunks and blocks than a socket is given while it does not send: see SocketCapacity. */
-const GIVEN_MAX = 16;
-/** Fewer bytes are copied in less time than a socket needs for one more piece. */
-const BORROWED_BYTES_MIN = 4096;
+/** More buffers and blocks than a blocked socket can accumulate (see SocketCapacity). */
+const IN_FLIGHT_MAX = 16;
+/** Below this size, copying is faster than adding a segment to the socket write. */
+const ZERO_COPY_BYTES_MIN = 4096;
 
 /** The 5 bytes before each gRPC message. */
 export const MESSAGE_PREFIX_BYTES = 5;
 
 export class FrameWriter {
-  readonly #borrows: boolean;
-  /** What comes before #chunk[#from, #at) in this turn: stretches of chunks, and borrowed bytes. */
+  readonly #zeroCopy: boolean;
+  /** Output that precedes #chunk[#from, #at) in this flush: buffer ranges and zero-copy segments. */
   #parts: Uint8Array[] = [];
   #partsBytes = 0;
   #chunk: Buffer | undefined;
   #from = 0;
   #at = 0;
-  /** Of the chunks that follow in this turn. */
+  /** Size of the next buffers allocated for this flush. */
   #chunkBytes = CHUNK_BYTES;
-  /** The chunks of this turn, the pieces whose last bytes were borrowed in it, and the blocks that were lent in it. */
+  /** Memory used by this flush: its buffers, the segments to free afterwards, and the blocks written in place. */
   #chunks: Buffer[] = [];
-  #spent: Uint8Array[] = [];
-  #lent: FramedBlock[] = [];
-  /** The same of earlier turns. The socket may still read them, so none may be used again or freed before it is empty. */
-  #givenChunks: Buffer[] = [];
-  #givenPieces: Uint8Array[] = [];
-  #givenBlocks: FramedBlock[] = [];
+  #segmentsToFree: Uint8Array[] = [];
+  #blocks: FramedBlock[] = [];
+  /**
+   * The same for earlier flushes. The socket may still read this memory, so none of it may be reused or freed until the
+   * socket is empty.
+   */
+  #inFlightChunks: Buffer[] = [];
+  #inFlightSegments: Uint8Array[] = [];
+  #inFlightBlocks: FramedBlock[] = [];
   /** See prepareFor(). */
-  #portionBytes = 0;
+  #writeChunkBytes = 0;
 
-  /** `borrows` is for sockets that write a list of pieces without copying them, which those with TLS do not. */
-  constructor({ borrows } = { borrows: false }) {
-    this.#borrows = borrows;
+  /** Set `zeroCopy` for sockets that write a list of segments without copying them. TLS sockets do not. */
+  constructor({ zeroCopy } = { zeroCopy: false }) {
+    this.#zeroCopy = zeroCopy;
   }
 
   /** Bytes collected since the last flush. */
@@ -63,33 +68,33 @@ export class FrameWriter {
     return this.#partsBytes + this.#at - this.#from;
   }
 
-  /** Whether nothing more should be written in this turn: a socket with TLS would copy lent frames together with what follows them. */
+  /** Whether this flush should take no more frames: a TLS socket would copy a block together with what follows it. */
   get isComplete(): boolean {
-    return this.#lent.length > 0 && !this.#borrows;
+    return this.#blocks.length > 0 && !this.#zeroCopy;
   }
 
-  /** How much payload lend() may be given now. */
+  /** The most payload bytes that lend() accepts now. */
   get lendableBytes(): number {
     const { pendingBytes } = this;
-    if (!this.#borrows && pendingBytes > 0) return 0;
-    // As without lending, a portion ends with the frame that fills it.
-    return Math.ceil(Math.max(this.#portionBytes - pendingBytes, 0) / FRAME_BYTES_MAX) * FRAME_BYTES_MAX;
+    if (!this.#zeroCopy && pendingBytes > 0) return 0;
+    // As on the copying path, a write chunk ends with the frame that fills it.
+    return Math.ceil(Math.max(this.#writeChunkBytes - pendingBytes, 0) / FRAME_BYTES_MAX) * FRAME_BYTES_MAX;
   }
 
-  /** Called before so much is written in one turn. */
+  /** Announces that about `bytes` bytes will be written before the next flush. */
   prepareFor(bytes: number): void {
-    this.#portionBytes = bytes;
+    this.#writeChunkBytes = bytes;
     if (bytes <= CHUNK_BYTES) return;
-    this.#chunkBytes = bytes <= WRITE_CHUNK_BYTES || this.#borrows ? PORTION_CHUNK_BYTES : LARGE_CHUNK_BYTES;
+    this.#chunkBytes = bytes <= WRITE_CHUNK_BYTES || this.#zeroCopy ? MEDIUM_CHUNK_BYTES : LARGE_CHUNK_BYTES;
   }
 
-  /** Writes a header and leaves room for the payload, whose place in `target` it returns. */
+  /** Writes a frame header and reserves space for the payload. Returns the payload's offset in `target`. */
   frame(type: number, flags: number, streamId: number, length: number): number {
     const at = this.#reserve(FRAME_HEADER_BYTES + length);
     return putHeader(this.target, at, type, flags, streamId, length);
   }
 
-  /** Writes the header of a DATA frame. Its `length` bytes must follow at once, by copy() and borrow(). */
+  /** Writes a DATA frame header. Its `length` payload bytes must follow immediately, through copy() or writeOwned(). */
   beginData(streamId: number, flags: number, length: number): void {
     const at = this.#reserve(FRAME_HEADER_BYTES);
     putHeader(this.target, at, FrameType.Data, flags, streamId, length);
@@ -100,29 +105,34 @@ export class FrameWriter {
     this.target.set(bytes, at);
   }
 
-  /** As copy(), for bytes of a piece that nobody changes, and that is freed by spend() only. */
-  borrow(bytes: Uint8Array): void {
-    if (!this.#borrows || bytes.length < BORROWED_BYTES_MIN) return this.copy(bytes);
+  /**
+   * Like copy(), but zero-copy where possible. The segment must stay unmodified and be freed only by freeAfterWrite().
+   */
+  writeOwned(bytes: Uint8Array): void {
+    if (!this.#zeroCopy || bytes.length < ZERO_COPY_BYTES_MIN) return this.copy(bytes);
     this.#addPart(bytes);
   }
 
-  /** Writes headers into the gaps of the block from `start` to `end`, which then goes to the socket as it is. */
+  /**
+   * Writes DATA frame headers into the gaps of block[start, end) and adds that range to the output without copying. The
+   * block stays marked `isLent` until the socket is empty, so that no other stream overwrites these headers.
+   */
   lend(streamId: number, block: FramedBlock, start: number, end: number): void {
     const { bytes } = block;
     for (let at = start; at < end; at += STRIDE_BYTES) {
       putHeader(bytes, at, FrameType.Data, 0, streamId, Math.min(STRIDE_BYTES, end - at) - FRAME_HEADER_BYTES);
     }
     block.isLent = true;
-    this.#lent.push(block);
+    this.#blocks.push(block);
     this.#addPart(Buffer.from(bytes.buffer, start, end - start));
   }
 
-  /** Lets go of the piece as soon as the socket does not need what was borrowed from it. */
-  spend(piece: Uint8Array): void {
-    this.#spent.push(piece);
+  /** Frees the segment once the socket no longer needs its bytes. */
+  freeAfterWrite(segment: Uint8Array): void {
+    this.#segmentsToFree.push(segment);
   }
 
-  /** The buffer that the last frame() is in. */
+  /** The buffer that contains the frame most recently reserved by frame(). */
   get target(): Buffer {
     return this.#chunk as Buffer;
   }
@@ -131,12 +141,12 @@ export class FrameWriter {
   headers(streamId: number, flags: number, block: Buffer, length: number): void {
     const at = this.frame(FrameType.Headers, flags, streamId, length);
     const out = this.target;
-    // The usual block has a few bytes: not worth a call.
+    // A typical block has only a few bytes, for which a loop is faster than copy().
     if (length <= 32) for (let i = 0; i < length; i++) out[at + i] = block[i] as number;
     else block.copy(out, at, 0, length);
   }
 
-  /** A DATA frame with one whole gRPC message. */
+  /** A DATA frame with one complete gRPC message. */
   message(streamId: number, flags: number, head: Uint8Array, tail: Uint8Array | undefined): void {
     const length = head.length + (tail?.length ?? 0);
     const at = this.frame(FrameType.Data, flags, streamId, MESSAGE_PREFIX_BYTES + length);
@@ -163,7 +173,7 @@ export class FrameWriter {
     this.target.write(debug, at + 8, 'latin1');
   }
 
-  /** A frame with this payload, for what is rare. */
+  /** Writes a connection-level frame with this payload. For infrequent frames. */
   raw(type: number, flags: number, payload: Uint8Array): void {
     const at = this.frame(type, flags, 0, payload.length);
     this.target.set(payload, at);
@@ -179,38 +189,38 @@ export class FrameWriter {
     this.raw(FrameType.Settings, 0, payload);
   }
 
-  /** Hands everything to the socket. */
+  /** Writes all collected frames to the socket. */
   flushTo(socket: Socket): void {
     if (this.pendingBytes === 0) return;
-    // Over TLS, what is written is taken a little later, and mostly nobody is told.
-    if (socket.writableLength === 0) this.taken();
+    // A TLS write completes slightly later, usually without an event, so check for earlier writes here.
+    if (socket.writableLength === 0) this.releaseInFlight();
     this.#endPart();
-    for (const chunk of this.#chunks) this.#givenChunks.push(chunk);
-    for (const piece of this.#spent) this.#givenPieces.push(piece);
-    for (const block of this.#lent) this.#givenBlocks.push(block);
+    for (const chunk of this.#chunks) this.#inFlightChunks.push(chunk);
+    for (const segment of this.#segmentsToFree) this.#inFlightSegments.push(segment);
+    for (const block of this.#blocks) this.#inFlightBlocks.push(block);
     this.#writeParts(socket);
-    if (socket.writableLength === 0) this.taken();
-    // The socket was never found empty: these are left to the garbage collection.
-    else if (this.#givenChunks.length + this.#givenBlocks.length > GIVEN_MAX) this.#forgetGiven();
+    if (socket.writableLength === 0) this.releaseInFlight();
+    // The socket has not been seen empty for a while: leave this memory to the garbage collector.
+    else if (this.#inFlightChunks.length + this.#inFlightBlocks.length > IN_FLIGHT_MAX) this.#forgetInFlight();
     this.clear();
   }
 
-  /** Nothing is left in the socket: the system has taken it all, and the chunks are free again. */
-  taken(): void {
-    for (const chunk of this.#givenChunks) release(chunk);
-    for (const block of this.#givenBlocks) block.isLent = false;
-    for (const piece of this.#givenPieces) letGo(piece);
-    this.#forgetGiven();
+  /** Releases the memory of earlier flushes. Call only when the socket is empty, that is, the kernel has all bytes. */
+  releaseInFlight(): void {
+    for (const chunk of this.#inFlightChunks) release(chunk);
+    for (const block of this.#inFlightBlocks) block.isLent = false;
+    for (const segment of this.#inFlightSegments) letGo(segment);
+    this.#forgetInFlight();
   }
 
-  /** Forgets what was collected. */
+  /** Discards the collected frames. */
   clear(): void {
     this.#parts = [];
     this.#partsBytes = 0;
     this.#chunks = [];
-    this.#spent = [];
-    this.#lent = [];
-    this.#portionBytes = 0;
+    this.#segmentsToFree = [];
+    this.#blocks = [];
+    this.#writeChunkBytes = 0;
     this.#chunk = undefined;
     this.#chunkBytes = CHUNK_BYTES;
     this.#from = 0;
@@ -222,20 +232,20 @@ export class FrameWriter {
     const isList = this.#parts.length > 0;
     if (isList) socket.cork();
     for (const part of this.#parts) socket.write(part);
-    if (this.#givenPieces.length + this.#givenBlocks.length === 0) socket.write(last);
+    if (this.#inFlightSegments.length + this.#inFlightBlocks.length === 0) socket.write(last);
     else {
-      // A short write is followed by no 'drain', and the connection may stay idle with the memory of its last answer.
+      // No 'drain' follows a small write, so an idle connection would keep the memory of its last response.
       socket.write(last, () => {
-        if (socket.writableLength === 0) this.taken();
+        if (socket.writableLength === 0) this.releaseInFlight();
       });
     }
     if (isList) socket.uncork();
   }
 
-  #forgetGiven(): void {
-    this.#givenChunks = [];
-    this.#givenPieces = [];
-    this.#givenBlocks = [];
+  #forgetInFlight(): void {
+    this.#inFlightChunks = [];
+    this.#inFlightSegments = [];
+    this.#inFlightBlocks = [];
   }
 
   #addPart(bytes: Uint8Array): void {
@@ -251,7 +261,7 @@ export class FrameWriter {
     this.#from = this.#at;
   }
 
-  /** The place of `bytes` bytes in a row in #chunk. */
+  /** Reserves `bytes` contiguous bytes in #chunk and returns their offset. */
   #reserve(bytes: number): number {
     const chunk = this.#chunk;
     if (chunk !== undefined && this.#at + bytes <= chunk.length) {
@@ -269,7 +279,10 @@ export class FrameWriter {
   }
 }
 
-/** What is not kept is given back at once: left to a garbage collection, it would make for one every few large answers. */
+/**
+ * Returns a buffer to the pool, or frees it immediately. Leaving it to the garbage collector would trigger a collection
+ * every few large responses.
+ */
 function release(chunk: Buffer): void {
   const spare = spareChunks.get(chunk.length);
   if (spare !== undefined && spare.length * chunk.length < SPARE_BYTES_MAX) spare.push(chunk);
@@ -290,7 +303,7 @@ function putHeader(out: Uint8Array, at: number, type: number, flags: number, str
   return at + FRAME_HEADER_BYTES;
 }
 
-/** Not compressed, `length` bytes. */
+/** Writes the gRPC prefix for an uncompressed message of `length` bytes. */
 export function putMessagePrefix(out: Uint8Array, at: number, length: number): void {
   out[at] = 0;
   out[at + 1] = length >>> 24;

@@ -1,4 +1,4 @@
-/** One HTTP/2 connection of a client: frames in, streams, flow control, frames out (RFC 9113). */
+/** One client's HTTP/2 connection: frame handling, streams and flow control (RFC 9113). */
 
 import type { Socket } from 'node:net';
 import { Code } from '../../base/etcd-error.ts';
@@ -43,16 +43,16 @@ import type { WriteScheduler, ScheduledWriter } from './write-scheduler.ts';
 import { WRITE_CHUNK_BYTES, SocketCapacity } from './socket-capacity.ts';
 import { StreamTable } from './stream-table.ts';
 
-/** What the client may send on all streams together ahead of our reading it off the socket. */
+/** The connection's receive window: bytes that the client may send on all streams ahead of the server's reads. */
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
-/** A stream that has no more than this queued does not wait in line with the long answers. */
+/** A stream with at most this backlog is written on flush, without queueing behind large responses. */
 const SHORT_BYTES_MAX = 64 * 1024;
-/** Bytes in the socket from which a client that reads nothing, but makes us answer, is dropped. */
+/** Socket backlog at which a client is disconnected because it provokes replies without reading them. */
 const SOCKET_BYTES_FATAL = 4 * 1024 * 1024;
-/** A limit where --max-concurrent-streams has none. */
+/** Hard limit on open streams, even if --max-concurrent-streams is higher. */
 const OPEN_STREAMS_MAX = 100_000;
 const TOO_LARGE: Refusal = { httpStatus: 431, code: Code.ResourceExhausted, message: 'the headers are too large' };
-/** For a last GOAWAY to reach the client. */
+/** Time for the final GOAWAY to reach the client. */
 const LINGER_MS = 500;
 
 export interface ConnectionOwner {
@@ -70,7 +70,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   isFlushDue = false;
   readonly #owner: ConnectionOwner;
   readonly #socket: Socket;
-  readonly #turns: ReadScheduler;
+  readonly #readScheduler: ReadScheduler;
   readonly #decoder = new HpackDecoder();
   readonly #settings = new PeerSettings();
   readonly #guard = new FloodGuard();
@@ -79,20 +79,20 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   readonly #streamsMax: number;
   /** The highest stream id the client has used; streams up to it that are not in the map are closed. */
   #lastStreamId = 0;
-  /** HEADERS without END_HEADERS: only its CONTINUATION may follow. */
+  /** Set after HEADERS without END_HEADERS. Only CONTINUATION frames of that stream may follow. */
   #headerBlock: HeaderBlock | undefined;
   #hasSettings = false;
   readonly #receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
-  readonly #room: SocketCapacity;
-  /** Whether a call has given a short answer since the last flush, written or queued. */
-  #hasAnswered = false;
+  readonly #capacity: SocketCapacity;
+  /** Whether a call has written or queued a small response since the last flush. */
+  #hasResponded = false;
   readonly #recentlyClosed = new RecentlyClosed();
   /** GOAWAY is sent: new streams are ignored, and the connection ends with the last open one. */
   #isGoingAway = false;
   /** Nothing more is read or sent. */
   #isClosed = false;
   readonly #timers: ConnectionTimers;
-  /** What its streams hold in memory, and what they have let go of since the start. */
+  /** Memory that the connection currently holds, and the total that it has released. */
   #heldBytes = 0;
   #releasedBytes = 0;
 
@@ -101,12 +101,12 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#owner = owner;
     const { options } = owner;
     this.peer = peerOf(socket);
-    this.writer = new FrameWriter({ borrows: !this.peer.isTls });
-    this.#room = new SocketCapacity(options.clock, this.peer.isTls);
+    this.writer = new FrameWriter({ zeroCopy: !this.peer.isTls });
+    this.#capacity = new SocketCapacity(options.clock, this.peer.isTls);
     this.maxReceiveBytes = options.opener.maxReceiveBytes;
     this.#pings = pingPolicy(options, this.peer.isTls);
     this.#streamsMax = Math.min(options.maxConcurrentStreams, OPEN_STREAMS_MAX);
-    this.#turns = new ReadScheduler({
+    this.#readScheduler = new ReadScheduler({
       socket,
       clock: options.clock,
       parser: new FrameParser(this),
@@ -115,7 +115,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     });
     this.#timers = new ConnectionTimers(this, options);
     options.held.join(this);
-    socket.on('data', (chunk: Buffer) => this.#turns.feed(chunk));
+    socket.on('data', (chunk: Buffer) => this.#readScheduler.feed(chunk));
     socket.on('drain', () => this.#onDrain());
     socket.on('error', () => this.#close());
     socket.on('end', () => this.#close());
@@ -126,24 +126,26 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   // ---- ScheduledWriter ----
 
   get hasChunk(): boolean {
-    return !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasRoom(WRITE_CHUNK_BYTES);
+    return (
+      !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasCapacity(WRITE_CHUNK_BYTES)
+    );
   }
 
   flush(): boolean {
-    const hasAnswered = this.#hasAnswered;
-    this.#hasAnswered = false;
+    const hasResponded = this.#hasResponded;
+    this.#hasResponded = false;
     if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? WRITE_CHUNK_BYTES : 0);
-    return hasAnswered;
+    return hasResponded;
   }
 
-  sendPortion(isQuiet: boolean): void {
-    // After GOAWAY the last portion has only LINGER_MS to leave.
-    this.#write(isQuiet && !this.#isGoingAway ? this.#room.portionBytesMax : WRITE_CHUNK_BYTES);
+  sendChunk(isQuiet: boolean): void {
+    // After GOAWAY, the last write chunk has only LINGER_MS to be sent, so keep it small.
+    this.#write(isQuiet && !this.#isGoingAway ? this.#capacity.writeChunkBytesMax : WRITE_CHUNK_BYTES);
   }
 
   // ---- Towards the transport ----
 
-  /** GOAWAY; the connection ends when its last stream has. */
+  /** Sends GOAWAY. The connection closes when its last stream ends. */
   goAway(): void {
     if (this.#isClosed || this.#isGoingAway) return;
     this.#isGoingAway = true;
@@ -158,11 +160,11 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   // ---- TimedConnection ----
 
-  heardMs(): number {
-    return this.#turns.nowMs;
+  lastReceivedMs(): number {
+    return this.#readScheduler.nowMs;
   }
 
-  /** The highest id tells as well as their number. */
+  /** Stream IDs only increase, so the highest ID works as a counter. */
   get streamsSoFar(): number {
     return this.#lastStreamId;
   }
@@ -179,8 +181,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   // ---- StreamOwner ----
 
   mayWrite(bytes: number): boolean {
-    this.#hasAnswered = true;
-    return bytes <= this.scheduler.window && this.#hasRoom(WRITE_CHUNK_BYTES);
+    this.#hasResponded = true;
+    return bytes <= this.scheduler.window && this.#hasCapacity(WRITE_CHUNK_BYTES);
   }
 
   written(): void {
@@ -200,7 +202,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.#releasedBytes;
   }
 
-  heldChanged(byBytes: number): void {
+  memoryChanged(byBytes: number): void {
     this.#heldBytes += byBytes;
     if (byBytes < 0) this.#releasedBytes -= byBytes;
     this.#owner.options.held.changed(byBytes);
@@ -209,7 +211,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   evict(): void {
     if (this.#isClosed) return;
     const { logger } = this.#owner.options;
-    logger.warn('closing a gRPC connection that holds much memory', {
+    logger.warn('closing a gRPC connection because the memory budget for clients is exhausted', {
       remote: this.peer.address,
       bytes: this.#heldBytes,
     });
@@ -218,7 +220,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   over(stream: ConnectionStream): void {
     this.#streams.delete(stream.id);
-    if (stream.hasAnswered) this.#guard.onAnswered();
+    if (stream.hasResponded) this.#guard.onResponded();
     if (!stream.isRemoteClosed) this.#recentlyClosed.note(stream.id);
     if (this.#isGoingAway && this.#streams.size === 0) this.queued();
   }
@@ -253,7 +255,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
       case FrameType.PushPromise:
         throw protocolError('PUSH_PROMISE from a client');
       default:
-        this.#guard.onIdleFrame(this.#turns.nowMs);
+        this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     }
   }
 
@@ -261,7 +263,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if (streamId === 0) throw protocolError('DATA on stream 0');
     const frameBytes = end - start;
     const isEnd = (flags & Flag.EndStream) !== 0;
-    if (frameBytes === 0 && !isEnd) this.#guard.onIdleFrame(this.#turns.nowMs);
+    if (frameBytes === 0 && !isEnd) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     const openedBytes = this.#receiveWindow.take(frameBytes);
     if (openedBytes > 0) {
       this.writer.windowUpdate(0, openedBytes);
@@ -309,18 +311,18 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   #onContinuation(flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
     const block = this.#headerBlock;
     if (block === undefined || block.streamId !== streamId) throw protocolError('CONTINUATION out of place');
-    if (start === end) this.#guard.onIdleFrame(this.#turns.nowMs);
+    if (start === end) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     this.#addToBlock(block, buf.subarray(start, end));
     if ((flags & Flag.EndHeaders) === 0) return;
     this.#headerBlock = undefined;
-    this.heldChanged(-block.bytes);
-    const whole = block.whole();
-    this.#onHeaderBlock(streamId, block.isEndOfStream, this.#decoder.decode(whole, 0, whole.length));
+    this.memoryChanged(-block.bytes);
+    const joined = block.joined();
+    this.#onHeaderBlock(streamId, block.isEndOfStream, this.#decoder.decode(joined, 0, joined.length));
   }
 
   #addToBlock(block: HeaderBlock, part: Buffer): void {
     block.add(part);
-    this.heldChanged(part.length);
+    this.memoryChanged(part.length);
   }
 
   #onWindowUpdate(streamId: number, buf: Buffer, start: number, end: number): void {
@@ -337,15 +339,15 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const stream = this.#streams.get(streamId);
     if (stream === undefined) this.#checkNotIdle(streamId, 'WINDOW_UPDATE');
     else if (increment === 0) this.#resetStream(streamId, ErrorCode.ProtocolError);
-    else if (!stream.widen(increment, WINDOW_MAX)) this.#resetStream(streamId, ErrorCode.FlowControlError);
+    else if (!stream.growSendWindow(increment, WINDOW_MAX)) this.#resetStream(streamId, ErrorCode.FlowControlError);
   }
 
   #onRstStream(streamId: number, start: number, end: number): void {
     if (end - start !== 4) throw frameSizeError('RST_STREAM', end - start);
     this.#checkNotIdle(streamId, 'RST_STREAM');
     const stream = this.#streams.get(streamId);
-    if (stream === undefined) return this.#guard.onLateReset(this.#turns.nowMs);
-    if (!stream.hasAnswered) this.#guard.onReset(this.#turns.nowMs);
+    if (stream === undefined) return this.#guard.onLateReset(this.#readScheduler.nowMs);
+    if (!stream.hasResponded) this.#guard.onReset(this.#readScheduler.nowMs);
     stream.reset();
   }
 
@@ -356,14 +358,14 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
       if (!this.#hasSettings) throw protocolError('SETTINGS acknowledged before any');
       return;
     }
-    this.#guard.onIdleFrame(this.#turns.nowMs);
+    this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     if (!this.#hasSettings) this.#timers.handshakeDone();
     this.#hasSettings = true;
     const { headerTableBytes, windowDelta } = this.#settings.apply(buf, start, end);
     if (headerTableBytes !== undefined) this.encoder.setTableSize(headerTableBytes);
     if (windowDelta !== 0) {
       for (const stream of this.#streams.all()) {
-        if (!stream.widen(windowDelta, WINDOW_MAX))
+        if (!stream.growSendWindow(windowDelta, WINDOW_MAX))
           throw new ConnectionError(ErrorCode.FlowControlError, 'a window is too large');
       }
     }
@@ -377,15 +379,15 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if ((flags & Flag.Ack) !== 0) return;
     this.writer.raw(FrameType.Ping, Flag.Ack, buf.subarray(start, end));
     this.queued();
-    if (this.#pings.isTooMany(this.#turns.nowMs, this.#streams.size)) {
+    if (this.#pings.isTooMany(this.#readScheduler.nowMs, this.#streams.size)) {
       throw new ConnectionError(ErrorCode.EnhanceYourCalm, TOO_MANY_PINGS);
     }
-    if (!this.#pings.wasEarned) this.#guard.onIdleFrame(this.#turns.nowMs);
+    if (!this.#pings.wasEarned) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
   }
 
   #onPriority(streamId: number, buf: Buffer, start: number, end: number): void {
     if (streamId === 0) throw protocolError('PRIORITY on stream 0');
-    this.#guard.onIdleFrame(this.#turns.nowMs);
+    this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     if (end - start !== 5) this.#resetStream(streamId, ErrorCode.FrameSizeError);
     else if (dependencyAt(buf, start) === streamId) this.#resetStream(streamId, ErrorCode.ProtocolError);
   }
@@ -448,22 +450,22 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return;
     stream.reset();
-    // It makes no difference to us whether the client resets its streams or has us do it.
-    this.#guard.onReset(this.#turns.nowMs);
+    // A reset that the client provokes costs as much as one that it sends, so both count toward the limit.
+    this.#guard.onReset(this.#readScheduler.nowMs);
   }
 
-  /** DATA for a stream that does not take any. */
+  /** Handles DATA for a stream that is not open for receiving. */
   #onStrayFrame(streamId: number): void {
     this.#checkNotIdle(streamId, 'DATA');
     if (this.#wasRecentlyClosed(streamId)) return;
-    this.#guard.onIdleFrame(this.#turns.nowMs);
+    this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     this.#resetStream(streamId, ErrorCode.StreamClosed);
   }
 
   #checkNotIdle(streamId: number, what: string): void {
     if (streamId === 0) throw protocolError(`${what} on stream 0`);
     if (streamId % 2 === 0 || streamId > this.#lastStreamId) {
-      // After GOAWAY streams may have been opened that were not looked at.
+      // After GOAWAY, the client may have opened streams that the server ignored.
       if (!this.#isGoingAway) throw protocolError(`${what} on the idle stream ${streamId}`);
     }
   }
@@ -485,38 +487,38 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.queued();
   }
 
-  /** Writes what was collected, and of what is queued as much as fills the socket up to `portionBytes`. */
-  #write(portionBytes: number): void {
+  /** Flushes the collected frames, plus queued stream data until the socket holds `writeChunkBytes`. */
+  #write(writeChunkBytes: number): void {
     const { scheduler, writer } = this;
     if (scheduler.hasReady) {
-      // After a short write no 'drain' has told that the socket is empty again.
-      this.#lookAtSocket(0);
-      writer.prepareFor(Math.min(scheduler.nextBytes, portionBytes - this.#room.bytes));
-      if (scheduler.pump(() => !writer.isComplete && this.#hasRoom(portionBytes)) > 0) this.#pings.onSend();
+      // No 'drain' follows a small write, so the recorded socket backlog may be stale.
+      this.#updateSocketBacklog(0);
+      writer.prepareFor(Math.min(scheduler.nextBytes, writeChunkBytes - this.#capacity.bytes));
+      if (scheduler.pump(() => !writer.isComplete && this.#hasCapacity(writeChunkBytes)) > 0) this.#pings.onSend();
     }
     const { pendingBytes } = writer;
     writer.flushTo(this.#socket);
-    this.#lookAtSocket(pendingBytes);
-    if (this.#room.bytes > SOCKET_BYTES_FATAL) this.#socket.destroy();
+    this.#updateSocketBacklog(pendingBytes);
+    if (this.#capacity.bytes > SOCKET_BYTES_FATAL) this.#socket.destroy();
     else if (this.#isGoingAway && this.#streams.size === 0) this.#end();
   }
 
   #onDrain(): void {
-    this.#lookAtSocket(0);
-    if (this.#socket.writableLength === 0) this.writer.taken();
+    this.#updateSocketBacklog(0);
+    if (this.#socket.writableLength === 0) this.writer.releaseInFlight();
     if (this.scheduler.hasReady) this.queued();
   }
 
-  #lookAtSocket(writtenBytes: number): void {
-    const change = this.#room.note(writtenBytes, this.#isClosed ? 0 : this.#socket.writableLength);
-    if (change !== 0) this.heldChanged(change);
+  #updateSocketBacklog(writtenBytes: number): void {
+    const change = this.#capacity.note(writtenBytes, this.#isClosed ? 0 : this.#socket.writableLength);
+    if (change !== 0) this.memoryChanged(change);
   }
 
-  #hasRoom(portionBytes: number): boolean {
-    return this.#room.bytes + this.writer.pendingBytes < portionBytes;
+  #hasCapacity(writeChunkBytes: number): boolean {
+    return this.#capacity.bytes + this.writer.pendingBytes < writeChunkBytes;
   }
 
-  /** GOAWAY with the reason, then the end. */
+  /** Sends GOAWAY with the error, then closes the connection. */
   #fail(error: unknown): void {
     const { logger } = this.#owner.options;
     let code: ErrorCode = ErrorCode.InternalError;
@@ -533,7 +535,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#end();
   }
 
-  /** Sends what is collected and closes; reads on for a moment, lest the system drop what is under way to the client. */
+  /**
+   * Half-closes the socket and keeps reading for up to LINGER_MS. Closing with unread input could make the kernel drop
+   * data that is still on its way to the client.
+   */
   #end(): void {
     this.#socket.end();
     this.#socket.resume();
@@ -547,9 +552,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#isClosed = true;
     this.#timers.stop();
     this.writer.clear();
-    this.#lookAtSocket(0);
+    this.#updateSocketBacklog(0);
     for (const stream of this.#streams.all()) stream.reset();
-    if (this.#headerBlock !== undefined) this.heldChanged(-this.#headerBlock.bytes);
+    if (this.#headerBlock !== undefined) this.memoryChanged(-this.#headerBlock.bytes);
     this.#headerBlock = undefined;
     this.#owner.options.held.leave(this);
     this.#owner.closed(this);

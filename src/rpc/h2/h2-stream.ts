@@ -1,4 +1,4 @@
-/** One gRPC call as an HTTP/2 stream: its state, its flow control windows both ways, its frames. */
+/** One gRPC call as an HTTP/2 stream: its state, its send and receive windows, and its frames. */
 
 import type { EtcdError } from '../../base/etcd-error.ts';
 import { parseGrpcTimeout } from '../grpc-timeout.ts';
@@ -14,9 +14,9 @@ import { ErrorCode, FRAME_BYTES_MAX, Flag } from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import type { QueuedSender } from './send-scheduler.ts';
 
-/** What an open stream takes in memory with its call, roughly. */
+/** Estimated memory of an open stream and its call. */
 const STREAM_BYTES = 2048;
-/** Requests up to it are part of that while they are worked on. */
+/** Requests up to this size are covered by STREAM_BYTES and not accounted separately. */
 const SMALL_REQUEST_BYTES = 1024;
 
 interface PendingStatus {
@@ -29,27 +29,27 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   readonly metadata: RpcMetadata;
   readonly timeoutMs: number | undefined;
   isScheduled = false;
-  /** What the client lets us send on this stream. */
+  /** The stream's send window in bytes. */
   sendWindow: number;
   /** Undefined before the call is open and once it is over. */
   #receiver: CallReceiver | undefined;
   readonly #owner: StreamOwner;
   readonly #encoding: string | undefined;
-  /** Only for what is not simply one whole message per DATA frame, read at once. */
+  /** Created on demand. The common case needs none: one complete message per DATA frame, delivered immediately. */
   #inbound: Inbound | undefined;
-  /** What the client may still send, and what it has sent since we last told it of more. */
+  /** The remaining receive window, and the bytes received since the last WINDOW_UPDATE. */
   #receiveWindow = STREAM_WINDOW_BYTES;
   #unacknowledged = 0;
   #outbound: Outbound | undefined;
   #areHeadersSent = false;
   #pendingStatus: PendingStatus | undefined;
-  /** The status is written or waits behind what is queued. */
+  /** The status is written, or waits behind queued messages. */
   #isEnding = false;
   #isRemoteClosed = false;
   #isOver = false;
-  /** Since when the backlog was above the mark that onDrain reports. */
+  /** Whether the backlog has exceeded DRAIN_MARK_BYTES since the last drain notification. */
   #isAboveMark = false;
-  /** What the owner was told of. */
+  /** Memory use last reported to the connection. */
   #reportedBytes: number;
   readonly #baseBytes: number;
 
@@ -62,10 +62,10 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#encoding = headers.grpcEncoding;
     this.#baseBytes = STREAM_BYTES + headers.bytes;
     this.#reportedBytes = this.#baseBytes;
-    owner.heldChanged(this.#baseBytes);
+    owner.memoryChanged(this.#baseBytes);
   }
 
-  /** The call may have been answered already. */
+  /** Attaches the receiver, unless the call already ended while it was being opened. */
   start(receiver: CallReceiver): void {
     if (!this.#isOver) this.#receiver = receiver;
   }
@@ -74,7 +74,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     return this.#isRemoteClosed;
   }
 
-  get hasAnswered(): boolean {
+  get hasResponded(): boolean {
     return this.#areHeadersSent;
   }
 
@@ -84,11 +84,11 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#receiveWindow -= frameBytes;
     if (this.#receiveWindow < 0) return false;
     this.#unacknowledged += frameBytes;
-    // Taken first: the answer to a unary call goes out while this is running.
+    // Set before delivery, because a unary call may send its response synchronously.
     if (isEnd) this.#isRemoteClosed = true;
     if (this.#inbound === undefined && isOneMessage(buf, start, end)) {
       const message = buf.subarray(start + MESSAGE_PREFIX_BYTES, end);
-      // A call that has not got its half-close may keep it, and with a view the whole receive buffer.
+      // Copy unless the request ends here: the call may retain the message, and a view would pin the receive buffer.
       this.#receiver?.message(isEnd ? message : new Uint8Array(message));
     } else {
       this.#input().data(buf, start, end);
@@ -114,7 +114,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     receiver?.reset();
   }
 
-  widen(bytes: number, max: number): boolean {
+  growSendWindow(bytes: number, max: number): boolean {
     if (this.sendWindow + bytes > max) return false;
     this.sendWindow += bytes;
     if ((this.#outbound?.bytes ?? 0) > 0) {
@@ -205,9 +205,9 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
 
   #writeData(outbound: Outbound, windowBytes: number): number {
     const { scheduler, writer } = this.#owner;
-    // Many frames at once would keep the connection's other streams waiting.
-    const lentBytes = scheduler.hasReady ? 0 : outbound.lend(this.id, windowBytes, writer);
-    if (lentBytes > 0) return lentBytes;
+    // Writing a block sends many frames at once, which would delay the connection's other streams.
+    const blockBytes = scheduler.hasReady ? 0 : outbound.lend(this.id, windowBytes, writer);
+    if (blockBytes > 0) return blockBytes;
     const bytes = Math.min(outbound.frameBytes, windowBytes, FRAME_BYTES_MAX);
     writer.beginData(this.id, 0, bytes);
     outbound.take(bytes, writer);
@@ -259,14 +259,14 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     else if (code === 0) length = encoder.okTrailers();
     else length = encoder.trailers(code, message);
     writer.headers(this.id, Flag.EndHeaders | Flag.EndStream, encoder.block, length);
-    // The answer is complete: a client that is still sending may stop.
+    // The response is complete, so ask a client that is still sending to stop.
     if (!this.#isRemoteClosed) writer.rstStream(this.id, ErrorCode.NoError);
     this.#owner.written();
     this.#finish();
     this.#receiver = undefined;
   }
 
-  /** Ends the call from below. */
+  /** Ends the call because of a transport-level error. */
   #fail(error: EtcdError): void {
     const receiver = this.#receiver;
     this.sendStatus(error.code, error.message);
@@ -274,7 +274,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     receiver?.reset();
   }
 
-  /** Tells the client of the window it has used, in large steps, unless the call does not read. */
+  /** Sends WINDOW_UPDATE once half the window is used, unless the call has paused reading. */
   #openWindow(): void {
     if (this.#isRemoteClosed || this.#inbound?.isPaused || this.#unacknowledged < STREAM_WINDOW_BYTES / 2) return;
     this.#owner.writer.windowUpdate(this.id, this.#unacknowledged);
@@ -283,7 +283,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#owner.queued();
   }
 
-  /** Tells the owner what has changed in what is held here. */
+  /** Reports any change in memory use to the connection. */
   #account(): void {
     if (this.#isOver) return;
     const held =
@@ -292,7 +292,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
       (this.#outbound?.heldBytes ?? 0) +
       (this.#receiver?.heldBytes ?? 0);
     if (held === this.#reportedBytes) return;
-    this.#owner.heldChanged(held - this.#reportedBytes);
+    this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;
   }
 
@@ -301,13 +301,13 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#isOver = true;
     this.#isEnding = true;
     this.#outbound?.clear();
-    this.#owner.heldChanged(-this.#reportedBytes);
+    this.#owner.memoryChanged(-this.#reportedBytes);
     this.#reportedBytes = 0;
     this.#owner.over(this);
   }
 }
 
-/** Whether buf[start, end) is exactly one message that is not compressed. A frame is smaller than any limit on messages. */
+/** Whether buf[start, end) is exactly one uncompressed message. A frame is always below the message size limit. */
 function isOneMessage(buf: Buffer, start: number, end: number): boolean {
   return (
     end - start >= MESSAGE_PREFIX_BYTES &&

@@ -1,6 +1,6 @@
 /**
- * gRPC over our own HTTP/2 framing. The short answers of one turn of the event loop go to each socket in one
- * write at the end of that turn.
+ * The default gRPC transport, built on quorate's own HTTP/2 framing. The small responses of one event-loop iteration
+ * are batched into one write per socket.
  */
 
 import type { Socket } from 'node:net';

@@ -1,10 +1,10 @@
-/** A header block as it comes in one HEADERS frame or goes on in CONTINUATION frames. */
+/** Collects a header block that spans a HEADERS frame and its CONTINUATION frames. */
 
 import { calm } from './flood-guard.ts';
 
-/** Compressed bytes of one block. */
+/** Limit on the compressed size of one block. */
 const BLOCK_BYTES_MAX = 128 * 1024;
-/** Full frames would be eight. */
+/** Limit on the frames of one block. Eight full-size frames would reach BLOCK_BYTES_MAX. */
 const FRAMES_MAX = 128;
 
 export class HeaderBlock {
@@ -29,7 +29,7 @@ export class HeaderBlock {
     this.#parts.push(part);
   }
 
-  whole(): Buffer {
+  joined(): Buffer {
     return Buffer.concat(this.#parts);
   }
 }

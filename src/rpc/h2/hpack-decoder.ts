@@ -1,8 +1,8 @@
 /**
- * Header blocks to header fields (RFC 7541). Strings have one char per byte.
+ * HPACK decoder (RFC 7541). Strings have one char per byte.
  *
- * A client that repeats a method sends the same few bytes each time once its dynamic table has settled, so the last blocks
- * that left the table unchanged are remembered with what they meant.
+ * Once its dynamic table is stable, a client sends the same few bytes for each call of a method. The decoder therefore
+ * caches the result for recent blocks that left the table unchanged.
  */
 
 import { DynamicTable, ENTRY_OVERHEAD_BYTES, STATIC_ENTRIES, STATIC_NAMES, STATIC_VALUES } from './hpack-table.ts';
@@ -10,14 +10,14 @@ import { huffmanDecode, huffmanDecodedMax } from './huffman.ts';
 import { ConnectionError, ErrorCode, HEADER_TABLE_BYTES } from './protocol.ts';
 import { RequestHeaders } from './request-headers.ts';
 
-/** SETTINGS_MAX_HEADER_LIST_SIZE: what a request's headers may add up to, as the RFC counts. */
+/** SETTINGS_MAX_HEADER_LIST_SIZE: the limit on a request's total header size, as the RFC counts it. */
 export const HEADER_LIST_BYTES_MAX = 64 * 1024;
 
 const INTEGER_MAX = 0x0fff_ffff;
-const REMEMBERED = 16;
-const REMEMBERED_BLOCK_BYTES_MAX = 192;
+const CACHE_SLOTS = 16;
+const CACHED_BLOCK_BYTES_MAX = 192;
 
-interface Remembered {
+interface CachedBlock {
   readonly block: Buffer;
   readonly tableVersion: number;
   readonly headers: RequestHeaders;
@@ -25,25 +25,25 @@ interface Remembered {
 
 export class HpackDecoder {
   readonly #table = new DynamicTable();
-  readonly #remembered: (Remembered | undefined)[] = Array.from({ length: REMEMBERED });
+  readonly #cache: (CachedBlock | undefined)[] = Array.from({ length: CACHE_SLOTS });
   #scratch: Buffer = Buffer.alloc(0);
   #buf: Buffer = this.#scratch;
   #pos = 0;
   #end = 0;
 
-  /** Throws ConnectionError (COMPRESSION_ERROR): after that the table is not the client's any more. */
+  /** Throws ConnectionError (COMPRESSION_ERROR), after which the dynamic table is out of sync with the client's. */
   decode(buf: Buffer, start: number, end: number): RequestHeaders {
     const length = end - start;
-    if (length > REMEMBERED_BLOCK_BYTES_MAX) return this.#decodeBlock(buf, start, end);
+    if (length > CACHED_BLOCK_BYTES_MAX) return this.#decodeBlock(buf, start, end);
     const slot = hash(buf, start, end);
-    const known = this.#remembered[slot];
+    const known = this.#cache[slot];
     if (known !== undefined && known.tableVersion === this.#table.version && isSame(known.block, buf, start, end)) {
       return known.headers;
     }
     const tableVersion = this.#table.version;
     const headers = this.#decodeBlock(buf, start, end);
     if (this.#table.version === tableVersion) {
-      this.#remembered[slot] = { block: Buffer.from(buf.subarray(start, end)), tableVersion, headers };
+      this.#cache[slot] = { block: Buffer.from(buf.subarray(start, end)), tableVersion, headers };
     }
     return headers;
   }
@@ -67,7 +67,7 @@ export class HpackDecoder {
       if (byte >= 0x80) this.#indexed(fields);
       else this.#literal(byte, fields);
       listBytes += (fields[before] as string).length + (fields[before + 1] as string).length + ENTRY_OVERHEAD_BYTES;
-      // The table must stay in step with the client's, so the rest is decoded too, but not kept.
+      // Decode the rest to keep the dynamic table in sync with the client's, but discard the fields.
       if (listBytes > HEADER_LIST_BYTES_MAX) fields.length = 0;
     }
     return new RequestHeaders(fields, listBytes > HEADER_LIST_BYTES_MAX, listBytes);
@@ -107,7 +107,7 @@ export class HpackDecoder {
     if (index === 0 || index - STATIC_ENTRIES > this.#table.count) throw compressionError(`no table entry ${index}`);
   }
 
-  /** An integer whose first byte has room for `mask`. */
+  /** Reads an HPACK integer. `mask` selects the prefix bits of the first byte. */
   #integer(mask: number): number {
     let value = this.#byte() & mask;
     if (value < mask) return value;
@@ -146,7 +146,7 @@ function compressionError(message: string): ConnectionError {
 function hash(buf: Buffer, start: number, end: number): number {
   let value = end - start;
   for (let i = start; i < end; i++) value = (Math.imul(value, 31) + (buf[i] as number)) | 0;
-  return (value ^ (value >>> 8) ^ (value >>> 16)) & (REMEMBERED - 1);
+  return (value ^ (value >>> 8) ^ (value >>> 16)) & (CACHE_SLOTS - 1);
 }
 
 function isSame(block: Buffer, buf: Buffer, start: number, end: number): boolean {

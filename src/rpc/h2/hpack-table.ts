@@ -2,7 +2,7 @@
 
 import { HEADER_TABLE_BYTES } from './protocol.ts';
 
-/** Names and values by turns, from index 1. */
+/** Alternating names and values, starting at index 1. */
 const STATIC = (
   ':authority||:method|GET|:method|POST|:path|/|:path|/index.html|:scheme|http|:scheme|https|:status|200|:status|204|' +
   ':status|206|:status|304|:status|400|:status|404|:status|500|accept-charset||accept-encoding|gzip, deflate|' +
@@ -26,19 +26,19 @@ const ENTRIES_MAX = HEADER_TABLE_BYTES / ENTRY_OVERHEAD_BYTES;
 export class DynamicTable {
   readonly #names: string[] = Array.from({ length: ENTRIES_MAX }, () => '');
   readonly #values: string[] = Array.from({ length: ENTRIES_MAX }, () => '');
-  /** Where the newest is. */
+  /** Ring index of the newest entry. */
   #head = 0;
   #count = 0;
   #bytes = 0;
   #bytesMax = HEADER_TABLE_BYTES;
-  /** Changes with every change of the table. */
+  /** Incremented on every change to the table. */
   version = 0;
 
   get count(): number {
     return this.#count;
   }
 
-  /** `index` from 0, the newest. */
+  /** Index 0 is the newest entry. */
   nameAt(index: number): string {
     return this.#names[(this.#head + index) & (ENTRIES_MAX - 1)] as string;
   }

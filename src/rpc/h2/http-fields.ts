@@ -1,6 +1,6 @@
-/** The header fields of an answer of plain HTTP, for HPACK: literals that leave the client's dynamic table alone (RFC 7541, 6.2.2). */
+/** Encodes the headers of a plain HTTP response as HPACK literals without indexing (RFC 7541, 6.2.2). */
 
-/** In the static table. */
+/** Index of `:status` in the static table. */
 const STATUS_NAME = 8;
 const LENGTH_PREFIX_BYTES_MAX = 5;
 
@@ -17,7 +17,7 @@ export function httpFields(status: number, headers: Readonly<Record<string, stri
   return out.subarray(0, at);
 }
 
-/** Not compressed, its length before it; one byte for each char. */
+/** Writes a length-prefixed string without Huffman coding, one byte per char. */
 function putString(out: Buffer, at: number, text: string): number {
   const { length } = text;
   let to = at;

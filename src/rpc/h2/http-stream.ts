@@ -1,4 +1,4 @@
-/** One exchange of plain HTTP as an HTTP/2 stream: a health check, a scrape, a call of the JSON gateway. */
+/** A plain HTTP exchange as an HTTP/2 stream, such as a health check, a metrics scrape or a JSON gateway call. */
 
 import type { HttpExchange } from '../../server/callers/http-exchange.ts';
 import { RequestBody } from '../request-body.ts';
@@ -11,7 +11,7 @@ import { ErrorCode, FRAME_BYTES_MAX, Flag, FrameType } from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import type { QueuedSender } from './send-scheduler.ts';
 
-/** What an exchange takes in memory with everything that answers it, roughly. */
+/** Estimated memory of an exchange, including its handler's state. */
 const EXCHANGE_BYTES = 8192;
 const CONTINUE = 100;
 
@@ -25,17 +25,17 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   readonly #gone = new AbortController();
   readonly #body: RequestBody;
   #sendWindow: number;
-  /** What the client may still send, and what was read of it since the client was last told of more. */
+  /** The remaining receive window, and the bytes consumed since the last WINDOW_UPDATE. */
   #receiveWindow = STREAM_WINDOW_BYTES;
   #unacknowledged = 0;
   readonly #outbound = new Outbound();
-  /** The answer is whole, in #outbound or beyond. */
-  #isAnswered = false;
+  /** The entire response is queued in #outbound or already written. */
+  #isResponseComplete = false;
   #isRemoteClosed = false;
   #isOver = false;
   #onDrained: (() => void) | undefined;
   readonly #baseBytes: number;
-  /** What the owner was told of. */
+  /** Memory use last reported to the connection. */
   #reportedBytes: number;
 
   constructor(owner: StreamOwner, id: number, headers: RequestHeaders, sendWindow: number) {
@@ -51,15 +51,15 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     });
     this.#baseBytes = EXCHANGE_BYTES + headers.bytes;
     this.#reportedBytes = this.#baseBytes;
-    owner.heldChanged(this.#baseBytes);
+    owner.memoryChanged(this.#baseBytes);
   }
 
   get isRemoteClosed(): boolean {
     return this.#isRemoteClosed;
   }
 
-  get hasAnswered(): boolean {
-    return this.#isAnswered;
+  get hasResponded(): boolean {
+    return this.#isResponseComplete;
   }
 
   // ---- Frames from the client ----
@@ -85,7 +85,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     this.#gone.abort();
   }
 
-  widen(bytes: number, max: number): boolean {
+  growSendWindow(bytes: number, max: number): boolean {
     if (this.#sendWindow + bytes > max) return false;
     this.#sendWindow += bytes;
     this.#sendLater();
@@ -118,13 +118,13 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   }
 
   respond(status: number, headers: Readonly<Record<string, string>>, isEnd: boolean): void {
-    if (this.#isOver || this.#isAnswered) return;
+    if (this.#isOver || this.#isResponseComplete) return;
     this.#writeHead(status, headers, isEnd);
     if (isEnd) this.#onLastFrame();
   }
 
   write(part: Uint8Array): Promise<void> | undefined {
-    if (this.#isOver || this.#isAnswered || part.length === 0) return undefined;
+    if (this.#isOver || this.#isResponseComplete || part.length === 0) return undefined;
     this.#outbound.pushBytes(part);
     this.#account();
     this.#sendLater();
@@ -133,8 +133,8 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   }
 
   end(): void {
-    if (this.#isOver || this.#isAnswered) return;
-    this.#isAnswered = true;
+    if (this.#isOver || this.#isResponseComplete) return;
+    this.#isResponseComplete = true;
     if (this.#outbound.bytes > 0) return;
     this.#owner.writer.frame(FrameType.Data, Flag.EndStream, this.id, 0);
     this.#onLastFrame();
@@ -154,7 +154,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     if (!this.canSend()) return 0;
     const { writer } = this.#owner;
     const bytes = Math.min(this.#outbound.bytes, windowBytes, this.#sendWindow, FRAME_BYTES_MAX);
-    const isLast = this.#isAnswered && bytes === this.#outbound.bytes;
+    const isLast = this.#isResponseComplete && bytes === this.#outbound.bytes;
     writer.beginData(this.id, isLast ? Flag.EndStream : 0, bytes);
     this.#outbound.take(bytes, writer);
     this.#sendWindow -= bytes;
@@ -184,7 +184,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     this.#writeHead(CONTINUE, {}, false);
   }
 
-  /** Too many headers for one frame go on in others. */
+  /** Writes the response headers, with CONTINUATION frames if they exceed one frame. */
   #writeHead(status: number, headers: Readonly<Record<string, string>>, isEnd: boolean): void {
     const { encoder, writer } = this.#owner;
     const block = encoder.others(httpFields(status, headers));
@@ -199,15 +199,15 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     this.#owner.written();
   }
 
-  /** A client that is still sending may stop. */
+  /** Closes the stream after the response, and asks a client that is still sending to stop. */
   #onLastFrame(): void {
-    this.#isAnswered = true;
+    this.#isResponseComplete = true;
     if (!this.#isRemoteClosed) this.#owner.writer.rstStream(this.id, ErrorCode.NoError);
     this.#owner.written();
     this.#finish();
   }
 
-  /** Tells the client of the window it has used, in large steps, as its body is read. */
+  /** Sends WINDOW_UPDATE once the reader has consumed half the window. */
   #onTaken(bytes: number): void {
     this.#unacknowledged += bytes;
     this.#account();
@@ -221,7 +221,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
   #account(): void {
     if (this.#isOver) return;
     const held = this.#baseBytes + this.#body.heldBytes + this.#outbound.bytes;
-    this.#owner.heldChanged(held - this.#reportedBytes);
+    this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;
   }
 
@@ -229,7 +229,7 @@ export class HttpStream implements ConnectionStream, QueuedSender, HttpExchange 
     this.#isOver = true;
     this.#outbound.clear();
     this.#body.break();
-    this.#owner.heldChanged(-this.#reportedBytes);
+    this.#owner.memoryChanged(-this.#reportedBytes);
     this.#owner.over(this);
     this.#drained();
   }

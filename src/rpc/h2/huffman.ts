@@ -5,7 +5,7 @@
 
 import { assert, must } from '../../base/assert.ts';
 
-/** Length in bits of the code of each byte. The code is canonical: lengths say it all. */
+/** Code length in bits for each byte. The code is canonical, so the lengths determine it. */
 const BITS = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
   28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
@@ -27,7 +27,7 @@ const FAILS = 0xffff;
 
 /** Indexed by state * 16 + next four bits. */
 interface Machine {
-  /** The state after, or FAILS. */
+  /** The next state, or FAILS. */
   readonly next: Uint16Array;
   /** The byte completed on the way, or NO_SYMBOL. */
   readonly symbol: Int16Array;
@@ -94,7 +94,7 @@ function buildMachine(): Machine {
   return machine;
 }
 
-/** Made for the first client that uses the code: it takes 5 ms, which would be a thirtieth of the server's start. */
+/** Built on first use, because it takes 5 ms, about 3% of the server's startup time. */
 let built: Machine | undefined;
 
 /** The most bytes that `encodedBytes` of Huffman code can stand for. */
@@ -102,7 +102,7 @@ export function huffmanDecodedMax(encodedBytes: number): number {
   return Math.ceil((encodedBytes * 8) / 5);
 }
 
-/** Decodes buf[start, end) into `out` and returns the number of bytes, or -1 when it is no Huffman code. */
+/** Decodes buf[start, end) into `out`. Returns the decoded length, or -1 if the input is invalid. */
 export function huffmanDecode(buf: Uint8Array, start: number, end: number, out: Uint8Array): number {
   const { next, symbol, mayEnd } = (built ??= buildMachine());
   let state = 0;

@@ -1,6 +1,6 @@
 /**
- * What a stream has received, handed to its call in order: messages as they are complete, then the half-close. Holds them back
- * while the call does not read, and while one before them is being decompressed.
+ * Delivers a stream's input to its call in order: each complete message, then the half-close. Messages are queued while
+ * the call has paused reading or an earlier message is being decompressed.
  */
 
 import { Code, EtcdError } from '../../base/etcd-error.ts';
@@ -9,13 +9,13 @@ import { decompress } from './decompress.ts';
 import { MessageAssembler } from './message-assembler.ts';
 import type { MessageSink } from './message-assembler.ts';
 
-interface Held {
+interface QueuedMessage {
   readonly bytes: Buffer;
   readonly isCompressed: boolean;
 }
 
-/** What a held message takes besides its bytes. */
-const HELD_OVERHEAD_BYTES = 128;
+/** Estimated memory overhead per queued message. */
+const QUEUED_OVERHEAD_BYTES = 128;
 
 export class Inbound implements MessageSink {
   readonly #receiver: () => CallReceiver | undefined;
@@ -24,19 +24,19 @@ export class Inbound implements MessageSink {
   readonly #fail: (error: EtcdError) => void;
   readonly #changed: () => void;
   readonly #assembler: MessageAssembler;
-  readonly #held: Held[] = [];
+  readonly #queue: QueuedMessage[] = [];
   #heldBytes = 0;
   #isPaused = false;
   #isDecompressing = false;
-  /** What the client goes on sending is not looked at: the call ends as soon as its status can be sent. */
+  /** Set after a framing error. Further input is ignored, and the call ends as soon as its status can be sent. */
   #isBroken = false;
   /** The client has sent its last frame. */
   #isEnded = false;
   #isEndDelivered = false;
 
   /**
-   * `receiver` returns undefined once the call is over; `fail` ends the call; `changed` is told when heldBytes may have become
-   * less on its own account.
+   * `receiver` returns undefined once the call has ended. `fail` ends the call. `changed` is called when heldBytes may
+   * have changed asynchronously.
    */
   constructor(
     receiver: () => CallReceiver | undefined,
@@ -57,7 +57,7 @@ export class Inbound implements MessageSink {
     return this.#isPaused;
   }
 
-  /** Memory that received bytes take here. */
+  /** Memory used by queued and partially received messages. */
   get heldBytes(): number {
     return this.#heldBytes + this.#assembler.heldBytes;
   }
@@ -85,9 +85,9 @@ export class Inbound implements MessageSink {
   }
 
   assembled(bytes: Buffer, isCompressed: boolean): void {
-    if (this.#isPaused || this.#isDecompressing || this.#held.length > 0) {
-      this.#held.push({ bytes: ownCopy(bytes), isCompressed });
-      this.#heldBytes += bytes.length + HELD_OVERHEAD_BYTES;
+    if (this.#isPaused || this.#isDecompressing || this.#queue.length > 0) {
+      this.#queue.push({ bytes: ownCopy(bytes), isCompressed });
+      this.#heldBytes += bytes.length + QUEUED_OVERHEAD_BYTES;
     } else {
       this.#deliver(bytes, isCompressed);
     }
@@ -119,19 +119,19 @@ export class Inbound implements MessageSink {
 
   #release(): void {
     while (!this.#isPaused && !this.#isDecompressing) {
-      const next = this.#held.shift();
+      const next = this.#queue.shift();
       if (next === undefined) break;
-      this.#heldBytes -= next.bytes.length + HELD_OVERHEAD_BYTES;
+      this.#heldBytes -= next.bytes.length + QUEUED_OVERHEAD_BYTES;
       this.#deliver(next.bytes, next.isCompressed);
     }
-    const isDone = this.#isEnded && !this.#isPaused && !this.#isDecompressing && this.#held.length === 0;
+    const isDone = this.#isEnded && !this.#isPaused && !this.#isDecompressing && this.#queue.length === 0;
     if (!isDone || this.#isEndDelivered) return;
     this.#isEndDelivered = true;
     this.#receiver()?.halfClosed();
   }
 }
 
-/** A view would keep the whole receive buffer that it is in. */
+/** Copies a view, which would otherwise pin its entire receive buffer. */
 function ownCopy(bytes: Buffer): Buffer {
   if (bytes.length === bytes.buffer.byteLength) return bytes;
   const copy = Buffer.allocUnsafeSlow(bytes.length);

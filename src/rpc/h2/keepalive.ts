@@ -5,14 +5,14 @@ export interface KeepaliveDeps {
   /** 0: no keepalive. */
   readonly intervalMs: number;
   readonly timeoutMs: number;
-  /** When the last byte came. */
-  readonly heardMs: () => number;
+  /** Time at which the last byte was received. */
+  readonly lastReceivedMs: () => number;
   readonly sendPing: () => void;
-  /** The peer is gone. */
+  /** Called when the ping times out. */
   readonly onSilence: () => void;
 }
 
-/** Pings after an interval without a byte from the client, and says so when none comes within the timeout either. */
+/** Pings a client that has been silent for the interval. Calls onSilence if nothing arrives within the timeout. */
 export class Keepalive {
   readonly #deps: KeepaliveDeps;
   #pingSentMs: number | undefined;
@@ -31,16 +31,16 @@ export class Keepalive {
   #arm(delayMs: number): void {
     const { clock, intervalMs } = this.#deps;
     if (intervalMs === 0) return;
-    this.#cancelTimer = clock.after(delayMs, () => this.#look());
+    this.#cancelTimer = clock.after(delayMs, () => this.#check());
   }
 
-  #look(): void {
-    const { clock, intervalMs, timeoutMs, heardMs } = this.#deps;
+  #check(): void {
+    const { clock, intervalMs, timeoutMs, lastReceivedMs } = this.#deps;
     const nowMs = clock.monotonicMs();
-    // The timeout may be longer than the interval: what counts is whether anything came since the ping.
-    const hasAnswered = this.#pingSentMs !== undefined && heardMs() > this.#pingSentMs;
-    const silentMs = nowMs - heardMs();
-    if (hasAnswered || silentMs < intervalMs) {
+    // The timeout may exceed the interval, so check whether anything arrived since the ping.
+    const hasResponded = this.#pingSentMs !== undefined && lastReceivedMs() > this.#pingSentMs;
+    const silentMs = nowMs - lastReceivedMs();
+    if (hasResponded || silentMs < intervalMs) {
       this.#pingSentMs = undefined;
       this.#arm(Math.max(intervalMs - silentMs, 0));
     } else if (this.#pingSentMs !== undefined) {

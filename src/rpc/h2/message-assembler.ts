@@ -1,17 +1,20 @@
-/** The gRPC messages within the DATA frames of a stream. */
+/** Reassembles gRPC messages from the DATA frames of a stream. */
 
 import { Code, EtcdError } from '../../base/etcd-error.ts';
 import { messageTooLarge } from '../dispatcher.ts';
 import { MESSAGE_PREFIX_BYTES } from './frame-writer.ts';
 
-/** A message's buffer starts at most this large and grows with what really comes, to so many times as much. */
+/**
+ * A message's buffer starts at most this large, whatever length the client declares, and grows by a factor of GROWTH as
+ * data arrives.
+ */
 const FIRST_ALLOCATION_BYTES = 64 * 1024;
 const GROWTH = 8;
 
 export interface MessageSink {
   /** `bytes` may be a view of a receive buffer. */
   assembled(bytes: Buffer, isCompressed: boolean): void;
-  /** The stream must end with this. */
+  /** The stream must end with this error. */
   assemblyFailed(error: EtcdError): void;
 }
 
@@ -20,7 +23,7 @@ export class MessageAssembler {
   readonly #bytesMax: number;
   #isCompressed = false;
   #prefixBytes = 0;
-  /** The message that has begun: its first #bodyBytes bytes are there. */
+  /** The incomplete message. Its first #bodyBytes bytes have arrived. */
   #body: Buffer | undefined;
   #bodyBytes = 0;
   #length = 0;
@@ -35,12 +38,12 @@ export class MessageAssembler {
     return this.#prefixBytes > 0;
   }
 
-  /** Bytes held for the message that has begun. */
+  /** Memory allocated for the incomplete message. */
   get heldBytes(): number {
     return this.#body?.length ?? 0;
   }
 
-  /** Returns false after a failure: feed no more. */
+  /** Returns false after a failure. The caller must then stop feeding. */
   feed(buf: Buffer, start: number, end: number): boolean {
     let at = start;
     while (at < end) {
@@ -100,7 +103,7 @@ export class MessageAssembler {
     if (bytes <= body.length) return body;
     const larger = Buffer.allocUnsafeSlow(Math.min(this.#length, Math.max(bytes, body.length * GROWTH)));
     body.copy(larger, 0, 0, this.#bodyBytes);
-    // Left to a garbage collection, these would be as much as the message again.
+    // Free the old buffer now. Uncollected, the old buffers could use as much memory as the message itself.
     (body.buffer as ArrayBuffer).transfer(0);
     this.#body = larger;
     return larger;

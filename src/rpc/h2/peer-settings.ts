@@ -7,7 +7,7 @@ const FRAME_BYTES_LIMIT = 0xff_ffff;
 
 export interface SettingsChange {
   readonly headerTableBytes: number | undefined;
-  /** Difference to the initial window so far. */
+  /** Change in the initial window size. */
   readonly windowDelta: number;
 }
 
@@ -15,7 +15,7 @@ export class PeerSettings {
   /** Initial send window of new streams. */
   initialWindow = WINDOW_DEFAULT;
 
-  /** Takes over the payload of a SETTINGS frame. Throws ConnectionError. */
+  /** Applies the payload of a SETTINGS frame. Throws ConnectionError. */
   apply(buf: Buffer, start: number, end: number): SettingsChange {
     if ((end - start) % SETTING_BYTES !== 0) {
       throw new ConnectionError(ErrorCode.FrameSizeError, `SETTINGS of ${end - start} bytes`);
@@ -37,7 +37,7 @@ export class PeerSettings {
     if (setting === Setting.InitialWindowSize && value > WINDOW_MAX) {
       throw new ConnectionError(ErrorCode.FlowControlError, `INITIAL_WINDOW_SIZE ${value}`);
     }
-    // Frames to the client stay at the smallest size that every client must take.
+    // Only validated: the server always uses the default maximum frame size, which every client must accept.
     const isBadFrameSize = value < 16384 || value > FRAME_BYTES_LIMIT;
     if (setting === Setting.MaxFrameSize && isBadFrameSize) throw protocolError(`MAX_FRAME_SIZE ${value}`);
   }

@@ -1,4 +1,4 @@
-/** Numbers of HTTP/2 (RFC 9113). */
+/** HTTP/2 constants (RFC 9113). */
 import type { GAP_BYTES, PAYLOAD_BYTES } from '../../base/framed-block.ts';
 
 export const FrameType = {
@@ -41,7 +41,10 @@ export const Setting = {
 
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 export const FRAME_HEADER_BYTES: typeof GAP_BYTES = 9;
-/** The smallest and default SETTINGS_MAX_FRAME_SIZE; ours. The types of both say that blocks of frames are laid out for them. */
+/**
+ * The minimum and default SETTINGS_MAX_FRAME_SIZE, which the server uses. The types of this constant and
+ * FRAME_HEADER_BYTES make the compiler check that they match the layout of FramedBlock.
+ */
 export const FRAME_BYTES_MAX: typeof PAYLOAD_BYTES = 16384;
 export const WINDOW_DEFAULT = 65535;
 export const WINDOW_MAX = 0x7fff_ffff;

@@ -1,27 +1,27 @@
 /**
- * Hands a connection's bytes to its parser, for no longer than a turn at a time, so that a client that sends much does not hold up
- * the others. What is left comes in the next turn of the event loop, and reading waits with it.
+ * Feeds a connection's bytes to its parser in time slices, so that a busy client cannot delay the others. The remainder
+ * is parsed in the next event-loop iteration, and the socket is paused until then.
  */
 
 import type { Socket } from 'node:net';
 import type { Clock } from '../../ports/clock.ts';
 import type { FrameParser } from './frame-parser.ts';
 
-/** How long the frames of one connection may hold up others; it is looked at every so many frames. */
-const TURN_MS = 2;
-const TURN_FRAMES = 16;
+/** Length of a time slice. The clock is checked every FRAMES_PER_CHECK frames. */
+const SLICE_MS = 2;
+const FRAMES_PER_CHECK = 16;
 
 export interface ReadSchedulerDeps {
   readonly socket: Socket;
   readonly clock: Clock;
   readonly parser: FrameParser;
   readonly isClosed: () => boolean;
-  /** What the parser or its sink threw. */
+  /** Receives errors thrown by the parser or its sink. */
   readonly onError: (error: unknown) => void;
 }
 
 export class ReadScheduler {
-  /** When the turn began: the time that everything in it has. */
+  /** Start of the current time slice. Used as the arrival time of all frames in it. */
   nowMs: number;
   readonly #deps: ReadSchedulerDeps;
   #later: Buffer | undefined;
@@ -38,7 +38,7 @@ export class ReadScheduler {
     let frames = 0;
     const isDone = (): boolean => {
       if (isClosed()) return true;
-      return ++frames % TURN_FRAMES === 0 && clock.monotonicMs() - this.nowMs > TURN_MS;
+      return ++frames % FRAMES_PER_CHECK === 0 && clock.monotonicMs() - this.nowMs > SLICE_MS;
     };
     try {
       const parsed = parser.feed(chunk, isDone);

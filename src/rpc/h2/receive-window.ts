@@ -1,6 +1,6 @@
 import { ConnectionError, ErrorCode } from './protocol.ts';
 
-/** What the client may still send on all streams together; opened again half by half as it is used. */
+/** The connection-level receive window. It is replenished whenever half of it is used. */
 export class ReceiveWindow {
   readonly #sizeBytes: number;
   #leftBytes: number;
@@ -10,7 +10,7 @@ export class ReceiveWindow {
     this.#leftBytes = sizeBytes;
   }
 
-  /** Takes a frame in. By how much the client is to be told that the window opens: 0, or at least half of it. */
+  /** Accounts for a DATA frame. Returns the WINDOW_UPDATE increment to send: 0, or at least half the window. */
   take(frameBytes: number): number {
     this.#leftBytes -= frameBytes;
     if (this.#leftBytes < 0) throw new ConnectionError(ErrorCode.FlowControlError, 'more DATA than the window');

@@ -1,7 +1,7 @@
-/** As many as a client may still be sending to, because it has not heard of their end. */
+/** Enough for the streams whose closure a client may not have seen yet. */
 const STREAMS = 256;
 
-/** The ids of the streams that were ended last while the client was still sending: it may have more on the way. */
+/** IDs of the latest streams that closed while the client was still sending. More of their frames may be in flight. */
 export class RecentlyClosed {
   readonly #ids = new Int32Array(STREAMS);
   #at = 0;

@@ -1,25 +1,28 @@
-/** The headers of one request, checked (RFC 9113 §8.3) and with what gRPC asks for at hand. Immutable: requests share them. */
+/**
+ * The validated headers of one request (RFC 9113 §8.3), with the gRPC fields extracted. Immutable, because requests
+ * share instances.
+ */
 
 import type { RpcMetadata } from '../transport.ts';
 import { refusalOf, type Refusal } from './request-refusal.ts';
 
-/** Belong to HTTP/1.1 connections and may not appear. */
+/** Connection-specific HTTP/1.1 headers, which HTTP/2 forbids. */
 const CONNECTION_SPECIFIC = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade']);
 const UPPER_CASE = /[A-Z]/;
 
 export class RequestHeaders implements RpcMetadata {
-  /** More than HEADER_LIST_BYTES_MAX: not kept. */
+  /** The headers exceeded HEADER_LIST_BYTES_MAX and were discarded. */
   readonly isTooLarge: boolean;
   /** Why the request is malformed, if it is. */
   readonly fault: string | undefined;
-  /** Why it is no call although it is well formed, if so. */
+  /** Set if the request is well-formed HTTP/2 but not a valid gRPC call. */
   readonly refusal: Refusal | undefined;
   readonly path: string | undefined;
   readonly grpcEncoding: string | undefined;
   readonly grpcTimeout: string | undefined;
-  /** What it takes in memory at most. */
+  /** Upper bound on the memory that the headers use. */
   readonly bytes: number;
-  /** Names and values by turns. */
+  /** Alternating names and values. */
   readonly #fields: readonly string[];
 
   constructor(fields: readonly string[], isTooLarge: boolean, bytes = 0) {
@@ -31,8 +34,8 @@ export class RequestHeaders implements RpcMetadata {
     this.grpcEncoding = this.get('grpc-encoding');
     this.grpcTimeout = this.get('grpc-timeout');
     const { grpcTimeout, grpcEncoding } = this;
-    const isWhole = !isTooLarge && this.fault === undefined;
-    this.refusal = isWhole
+    const isWellFormed = !isTooLarge && this.fault === undefined;
+    this.refusal = isWellFormed
       ? refusalOf({
           method: this.get(':method'),
           contentType: this.get('content-type'),
@@ -49,7 +52,7 @@ export class RequestHeaders implements RpcMetadata {
     return undefined;
   }
 
-  /** As trailers: no pseudo-header fields. */
+  /** Whether the fields are valid as trailers, which must not contain pseudo-headers. */
   get isValidTrailer(): boolean {
     return !this.isTooLarge && this.#fields.every((name, i) => i % 2 === 1 || !name.startsWith(':'));
   }
@@ -88,7 +91,7 @@ function pseudoFault(pseudo: ReadonlySet<string>, fields: readonly string[]): st
   return fields[fields.indexOf(':path') + 1] === '' ? 'an empty :path' : undefined;
 }
 
-/** But for the tab. */
+/** Tabs are allowed. */
 function hasControlCharacter(value: string): boolean {
   for (let i = 0; i < value.length; i++) {
     const code = value.charCodeAt(i);

@@ -1,6 +1,6 @@
 /**
- * Requests that never become calls although HTTP/2 has nothing against them: answered with an HTTP status besides gRPC's own,
- * in the words of etcd's gRPC library.
+ * Rejects requests that are valid HTTP/2 but not valid gRPC calls. The response carries both an HTTP status and a gRPC
+ * status, with grpc-go's wording.
  */
 
 import { Code } from '../../base/etcd-error.ts';
@@ -12,13 +12,13 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** What of a request decides. */
+/** The request fields that refusalOf() checks. */
 export interface RequestFacts {
   readonly method: string | undefined;
   readonly contentType: string | undefined;
   readonly grpcTimeout: string | undefined;
   readonly grpcEncoding: string | undefined;
-  /** Names and values by turns. */
+  /** Alternating names and values. */
   readonly fields: readonly string[];
 }
 

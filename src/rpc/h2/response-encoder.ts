@@ -1,6 +1,6 @@
 /**
- * Header blocks of responses. There are few: the same headers, and the same trailers when all went well. Each of the two
- * repeating fields goes into the client's dynamic table once and is one byte from then on.
+ * HPACK encoder for gRPC responses. Nearly all responses have the same headers and OK trailers. The two repeating
+ * fields (content-type and grpc-status 0) enter the client's dynamic table once and then take one byte each.
  */
 
 import { HEADER_TABLE_BYTES } from './protocol.ts';
@@ -17,7 +17,7 @@ const TABLE_BYTES_MIN = 256;
 /** Keeps trailers within one frame. */
 const MESSAGE_BYTES_MAX = 8 * 1024;
 
-/** Where blocks are made: one for all, since each is copied into a frame before the next is begun. */
+/** Scratch buffer shared by all connections. Each block is copied into a frame before the next is encoded. */
 const BLOCK = Buffer.allocUnsafeSlow(MESSAGE_BYTES_MAX + 256);
 
 export class ResponseEncoder {
@@ -41,12 +41,15 @@ export class ResponseEncoder {
     }
   }
 
-  /** The block that the last call made. */
+  /** The buffer that holds the most recently encoded block. */
   get block(): Buffer {
     return BLOCK;
   }
 
-  /** Each method below makes a block and returns its length. A block that was made must be sent, and in this order. */
+  /**
+   * This and the following methods encode a block and return its length. Every encoded block must be sent, in order, to
+   * keep the client's dynamic table in sync.
+   */
   headers(): number {
     this.#begin();
     this.#push(STATUS_200);
@@ -76,7 +79,7 @@ export class ResponseEncoder {
     return this.#length;
   }
 
-  /** As trailersOnly, with an HTTP status that may be another than 200. */
+  /** Like trailersOnly(), but the HTTP status may differ from 200. */
   refusal({ httpStatus, code, message }: Refusal): number {
     if (httpStatus === 200) return this.trailersOnly(code, message);
     this.#begin();
@@ -87,7 +90,7 @@ export class ResponseEncoder {
     return this.#length;
   }
 
-  /** A block of fields that were encoded elsewhere and leave the dynamic table alone. */
+  /** Returns a block for already encoded fields that do not use the dynamic table. Prepends any pending size update. */
   others(fields: Buffer): Buffer {
     this.#begin();
     return this.#length === 0 ? fields : Buffer.concat([BLOCK.subarray(0, this.#length), fields]);
@@ -164,16 +167,16 @@ export class ResponseEncoder {
   }
 }
 
-/** grpc-message: printable ASCII without the percent sign stays, other bytes of the UTF-8 become %XX. */
+/** Encodes grpc-message: every UTF-8 byte becomes %XX, except printable ASCII other than the percent sign. */
 export function percentEncode(text: string): string {
   if (!/[^ -$&-~]/.test(text) && text.length <= MESSAGE_BYTES_MAX) return text;
   let out = '';
   for (const char of text) {
     const code = char.codePointAt(0) as number;
     const isPlain = code >= 0x20 && code <= 0x7e && code !== 0x25;
-    const piece = isPlain ? char : [...Buffer.from(char)].map(percentByte).join('');
-    if (out.length + piece.length > MESSAGE_BYTES_MAX) break;
-    out += piece;
+    const encoded = isPlain ? char : [...Buffer.from(char)].map(percentByte).join('');
+    if (out.length + encoded.length > MESSAGE_BYTES_MAX) break;
+    out += encoded;
   }
   return out;
 }

@@ -1,21 +1,23 @@
 /**
- * Shares the connection's flow control window and the room in its socket between the streams that have something queued: one
- * frame each, in turn. One that is alone may write many at once.
+ * Shares a connection's send window and socket capacity among the streams with queued data: round-robin, one frame
+ * each. A stream may write many frames at once if no other stream is waiting.
  */
 
 import { Queue } from '../../base/queue.ts';
 import { WINDOW_DEFAULT } from './protocol.ts';
 
 export interface QueuedSender {
-  /** In the scheduler's queue; kept by the scheduler. */
+  /** Whether the sender is in the scheduler's queue. Only SendScheduler changes it. */
   isScheduled: boolean;
-  /** What it has queued. */
+  /** Number of queued bytes. */
   readonly backlogBytes: number;
-  /** Writes one frame, or several where no other stream waits, of at most `windowBytes`, and returns how much of the window it took. */
+  /**
+   * Writes at most `windowBytes` of payload: one frame, or several if no other stream waits. Returns the bytes written.
+   */
   writeSome(windowBytes: number): number;
-  /** Has something queued and its own window is open. */
+  /** Whether the sender has queued data and its stream window is open. */
   canSend(): boolean;
-  /** Called after a turn in which writeSome was called. */
+  /** Called at the end of a pump() that called writeSome(). */
   afterSending(): void;
 }
 
@@ -29,7 +31,7 @@ export class SendScheduler {
     return this.#ready.size > 0;
   }
 
-  /** What the stream has queued whose turn it is. */
+  /** Backlog of the next stream in the queue. */
   get nextBytes(): number {
     return this.#ready.peek()?.backlogBytes ?? 0;
   }
@@ -40,19 +42,19 @@ export class SendScheduler {
     this.#ready.push(sender);
   }
 
-  /** Writes until `room` returns false, the window is closed, or nothing is left. Returns how many turns the streams had. */
-  pump(room: () => boolean): number {
-    let turns = 0;
-    while (this.window > 0 && room()) {
+  /** Writes until `hasCapacity` returns false, the window closes or no data is left. Returns the number of writes. */
+  pump(hasCapacity: () => boolean): number {
+    let writes = 0;
+    while (this.window > 0 && hasCapacity()) {
       const sender = this.#ready.shift();
       if (sender === undefined) break;
       sender.isScheduled = false;
       this.window -= sender.writeSome(this.window);
-      turns++;
+      writes++;
       this.#touched.push(sender);
       this.add(sender);
     }
     for (const sender of this.#touched.splice(0)) sender.afterSending();
-    return turns;
+    return writes;
   }
 }

@@ -1,16 +1,19 @@
 /**
- * How much a connection's socket is given at once. Large writes cost less for each byte, but whatever comes next, the answer to a
- * keep-alive ping too, waits behind them. So only a client gets them that has shown that it reads fast.
+ * Chooses how many bytes a connection writes to its socket at once (a write chunk). Large writes cost less per byte,
+ * but they delay everything behind them, including keepalive ping acknowledgements. So a client gets large writes only
+ * after it has shown that it reads fast.
  */
 
 import type { Clock } from '../../ports/clock.ts';
 
-/** With so many bytes in the socket, streams keep theirs queued. */
+/** The default write chunk. Once the socket holds this many bytes, streams keep their data queued. */
 export const WRITE_CHUNK_BYTES = 256 * 1024;
-/** Over TLS a larger portion saves no more, and Node keeps a buffer of its size for as long as the connection lasts. */
+/** Over TLS, a larger chunk gains nothing, and Node keeps a buffer of this size for the life of the connection. */
 export const LARGE_TLS_WRITE_CHUNK_BYTES = 512 * 1024;
 const LARGE_WRITE_CHUNK_BYTES = 1024 * 1024;
-/** A client reads fast once it has taken so much without delay. That is more than the system accepts for one that reads nothing. */
+/**
+ * A client counts as fast after reading this much without delay. Kernel socket buffers alone cannot absorb this much.
+ */
 const PROVEN_BYTES = 8 * 1024 * 1024;
 const DELAY_MS = 50;
 
@@ -18,9 +21,9 @@ export class SocketCapacity {
   readonly #clock: Clock;
   readonly #largeBytes: number;
   #bytes = 0;
-  /** What was written in whole portions since the last delay. */
+  /** Bytes written in full chunks since the last delay. */
   #promptBytes = 0;
-  /** Since when the socket holds a whole portion, if it does. */
+  /** Time since which the socket has held a full chunk. Undefined while it holds less. */
   #fullSinceMs: number | undefined;
 
   constructor(clock: Clock, isTls: boolean) {
@@ -28,17 +31,20 @@ export class SocketCapacity {
     this.#largeBytes = isTls ? LARGE_TLS_WRITE_CHUNK_BYTES : LARGE_WRITE_CHUNK_BYTES;
   }
 
-  /** What the socket holds because the system did not take it. */
+  /** Bytes buffered in the socket that the kernel has not accepted yet. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The largest portion that this client may get. */
-  get portionBytesMax(): number {
+  /** The largest write chunk that this client may get. */
+  get writeChunkBytesMax(): number {
     return this.#promptBytes >= PROVEN_BYTES ? this.#largeBytes : WRITE_CHUNK_BYTES;
   }
 
-  /** The socket was given `writtenBytes` more, and now holds `bytes`. Returns by how much what it holds beyond a usual portion has changed. */
+  /**
+   * Records that `writtenBytes` were written and that the socket now holds `bytes`. Returns the change in the socket's
+   * backlog above WRITE_CHUNK_BYTES.
+   */
   note(writtenBytes: number, bytes: number): number {
     const change = Math.max(bytes, WRITE_CHUNK_BYTES) - Math.max(this.#bytes, WRITE_CHUNK_BYTES);
     this.#bytes = bytes;

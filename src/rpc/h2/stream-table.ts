@@ -1,7 +1,9 @@
 /**
- * The open streams of a connection by id. Most live for one turn of the event loop, and their ids count up: those sit in a small
- * ring, and only what a newer stream displaces from there goes into a Map. A Map alone would be replaced by a copy of itself
- * every few dozen calls, and dead copies that the garbage collector has promoted keep dead streams alive.
+ * A connection's open streams by ID. IDs increase and most streams live for one event-loop iteration, so streams are
+ * stored in a small ring. A stream moves to a Map only when a newer one takes its slot.
+ *
+ * With a Map alone, V8 would reallocate the Map's table every few dozen calls, and dead tables promoted to the old
+ * generation would keep closed streams alive.
  */
 
 const RING = 256;
@@ -25,7 +27,7 @@ export class StreamTable<S extends Identified> {
     return this.#displaced.size === 0 ? undefined : this.#displaced.get(id);
   }
 
-  /** `stream` is not in the table. */
+  /** `stream` must not be in the table yet. */
   add(stream: S): void {
     const slot = slotOf(stream.id);
     const before = this.#ring[slot];
@@ -44,13 +46,13 @@ export class StreamTable<S extends Identified> {
     }
   }
 
-  /** A copy: the table may change meanwhile. */
+  /** Returns a copy, so the table may change while the caller iterates. */
   all(): S[] {
     return [...this.#ring.filter((stream) => stream !== undefined), ...this.#displaced.values()];
   }
 }
 
-/** Ids of clients are odd. */
+/** Client stream IDs are odd. */
 function slotOf(id: number): number {
   return (id >>> 1) & (RING - 1);
 }

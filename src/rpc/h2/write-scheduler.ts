@@ -1,47 +1,52 @@
 /**
- * Decides which connections write to their sockets at the end of a turn of the event loop. Short answers all leave at once. Long ones
- * leave in portions, connection after connection, and only a few portions in a turn: a put needs several turns, and would otherwise wait
- * in each of them for every client that lists or catches up.
+ * Decides which connections write to their sockets at the end of an event-loop iteration.
+ *
+ * All small responses are written immediately. Large responses are written in chunks, round-robin across connections,
+ * and only a few chunks per iteration. A put takes several iterations, and would otherwise wait in each of them for
+ * every client that lists keys or catches up on a watch.
  */
 
 import type { Clock } from '../../ports/clock.ts';
 import type { MemoryBudget } from '../../server/callers/memory-budget.ts';
 
-/** Portions may always take this long in a turn. */
-const PORTIONS_MS_MIN = 0.05;
-/** They may take as long as all other work took since the last ones, so that many short calls do not starve them, but no longer than this. */
-const PORTIONS_MS_MAX = 4;
-/** For so long after a short answer, more short calls are expected. */
+/** Minimum time budget per iteration for writing chunks. */
+const CHUNKS_MS_MIN = 0.05;
+/**
+ * Maximum time budget. Within these bounds, chunks get as much time as all other work took since the previous chunks,
+ * so that many small calls cannot starve large responses.
+ */
+const CHUNKS_MS_MAX = 4;
+/** More small calls are expected for this long after a small response. */
 const QUIET_MS = 20;
 
 export interface ScheduledWriter {
-  /** Whether flush() will be called at the end of this turn. Only WriteScheduler changes it. */
+  /** Whether flush() will be called at the end of this iteration. Only WriteScheduler changes it. */
   isFlushDue: boolean;
-  /** Whether something is queued that the client and the socket have room for. */
+  /** Whether data is queued and both the send window and the socket have capacity for it. */
   readonly hasChunk: boolean;
-  /** Writes what is short. Returns whether a short answer was given since the last time. */
+  /** Writes control frames and small responses. Returns whether there was a small response since the last flush. */
   flush(): boolean;
-  /** `isQuiet` tells that no short calls would wait for a larger portion. */
-  sendPortion(isQuiet: boolean): void;
+  /** Writes one chunk. `isQuiet` means that no small calls are expected, so the chunk may be large. */
+  sendChunk(isQuiet: boolean): void;
 }
 
 export class WriteScheduler {
   readonly #clock: Clock;
-  readonly #held: Pick<MemoryBudget, 'isFull'>;
+  readonly #budget: Pick<MemoryBudget, 'isFull'>;
   #due: ScheduledWriter[] = [];
-  /** Those that wait to send a portion, the next one first. */
-  readonly #line = new Set<ScheduledWriter>();
+  /** Writers waiting to send a chunk, in round-robin order. */
+  readonly #waiting = new Set<ScheduledWriter>();
   #isScheduled = false;
-  #answeredMs = -Infinity;
-  /** When the last turn ended, if it left somebody in the line. The loop has not slept since. */
+  #respondedMs = -Infinity;
+  /** End of the previous iteration's writes, if writers were left waiting. The event loop has not slept since. */
   #leftMs: number | undefined;
 
-  constructor(clock: Clock, held: Pick<MemoryBudget, 'isFull'>) {
-    this.#held = held;
+  constructor(clock: Clock, budget: Pick<MemoryBudget, 'isFull'>) {
+    this.#budget = budget;
     this.#clock = clock;
   }
 
-  /** The sender has something new to write. */
+  /** Schedules a flush for a writer that has new output. */
   add(sender: ScheduledWriter): void {
     if (sender.isFlushDue) return;
     sender.isFlushDue = true;
@@ -52,39 +57,40 @@ export class WriteScheduler {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    setImmediate(() => this.#turn());
+    setImmediate(() => this.#run());
   }
 
-  #turn(): void {
+  #run(): void {
     this.#isScheduled = false;
     const due = this.#due;
     this.#due = [];
-    let hasAnswered = false;
+    let hasResponded = false;
     for (const sender of due) {
       sender.isFlushDue = false;
-      if (sender.flush()) hasAnswered = true;
-      if (sender.hasChunk) this.#line.add(sender);
+      if (sender.flush()) hasResponded = true;
+      if (sender.hasChunk) this.#waiting.add(sender);
     }
     const nowMs = this.#clock.monotonicMs();
-    if (hasAnswered) this.#answeredMs = nowMs;
-    if (this.#line.size > 0) this.#sendPortions(nowMs);
+    if (hasResponded) this.#respondedMs = nowMs;
+    if (this.#waiting.size > 0) this.#sendChunks(nowMs);
   }
 
-  #sendPortions(startMs: number): void {
+  #sendChunks(startMs: number): void {
     const othersMs = startMs - (this.#leftMs ?? startMs);
-    const endMs = startMs + Math.min(Math.max(othersMs, PORTIONS_MS_MIN), PORTIONS_MS_MAX);
-    // While memory is short, connections that send nothing for a moment are closed. Then nobody may be kept waiting for a later turn.
-    let owed = this.#held.isFull ? this.#line.size : 0;
-    const isQuiet = owed === 0 && startMs - this.#answeredMs > QUIET_MS;
+    const endMs = startMs + Math.min(Math.max(othersMs, CHUNKS_MS_MIN), CHUNKS_MS_MAX);
+    // When the memory budget is full, connections that briefly make no progress are closed. So every waiting writer
+    // must send a chunk in this iteration.
+    let owed = this.#budget.isFull ? this.#waiting.size : 0;
+    const isQuiet = owed === 0 && startMs - this.#respondedMs > QUIET_MS;
     let nowMs = startMs;
-    for (const sender of this.#line) {
-      this.#line.delete(sender);
-      if (sender.hasChunk) sender.sendPortion(isQuiet);
-      if (sender.hasChunk) this.#line.add(sender);
+    for (const sender of this.#waiting) {
+      this.#waiting.delete(sender);
+      if (sender.hasChunk) sender.sendChunk(isQuiet);
+      if (sender.hasChunk) this.#waiting.add(sender);
       nowMs = this.#clock.monotonicMs();
       if (--owed <= 0 && nowMs >= endMs) break;
     }
-    this.#leftMs = this.#line.size > 0 ? nowMs : undefined;
-    if (this.#line.size > 0) this.#schedule();
+    this.#leftMs = this.#waiting.size > 0 ? nowMs : undefined;
+    if (this.#waiting.size > 0) this.#schedule();
   }
 }

@@ -23,7 +23,7 @@ import type { ServiceRegistry } from '../service-registry.ts';
 import type { StreamCall, UnaryHandler } from '../transport.ts';
 import { drained } from './drained.ts';
 
-/** Changes of leader that an observer has not taken; beyond, it gets what is current when it does. */
+/** Backpressure: above this backlog, the stream waits for the observer and then continues with the current leader. */
 const OBSERVER_BACKLOG_BYTES = 256 * 1024;
 
 const STALLED = diskStalled().message;
@@ -76,12 +76,12 @@ async function observe(call: StreamCall, elections: ElectionApi, bytes: Uint8Arr
     }
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
-    // What it ends for is not told, neither by etcd.
+    // As in etcd, the client does not learn why the stream ended.
     call.end();
   }
 }
 
-/** In etcd these services are clients of the others, and an error passes through with its text only. */
+/** Maps error codes to Unknown. In etcd these services are clients of the others and pass on only an error's text. */
 function withoutCodes(handler: UnaryHandler): UnaryHandler {
   return async (ctx, request) => {
     try {
@@ -93,7 +93,7 @@ function withoutCodes(handler: UnaryHandler): UnaryHandler {
   };
 }
 
-/** A call that is cut off, by its client or with the server, is told so: the client may try another member. */
+/** Whether the client or the server interrupted the call. Such errors keep their code, so the client can fail over. */
 function isEnd({ code, message }: EtcdError): boolean {
   return code === Code.Canceled || code === Code.DeadlineExceeded || message === STOPPED || message === STALLED;
 }

@@ -2,7 +2,7 @@ import { Code, EtcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StreamCall } from '../transport.ts';
 
-/** Resolves when the client has taken most of what was sent, or is gone. */
+/** Resolves when the send backlog falls to DRAIN_MARK_BYTES or the call is cancelled. */
 export function drained(call: StreamCall): Promise<void> {
   return new Promise((resolve) => {
     call.onDrain(resolve);
@@ -10,7 +10,7 @@ export function drained(call: StreamCall): Promise<void> {
   });
 }
 
-/** As drained; rejects when the client has taken next to nothing for so long: what it holds up is wanted by others. */
+/** Like drained(), but rejects after `ms`, so that a slow client cannot hold a shared resource indefinitely. */
 export function drainedWithin(call: StreamCall, clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(ms, () => reject(new EtcdError(Code.DeadlineExceeded, 'the client reads too slowly')));

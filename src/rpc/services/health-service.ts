@@ -1,4 +1,4 @@
-/** grpc.health.v1.Health: the server as a whole, under the empty service name. */
+/** grpc.health.v1.Health. Reports the health of the entire server under the empty service name. */
 import { Code, EtcdError } from '../../base/etcd-error.ts';
 import {
   decodeHealthCheckRequest,
@@ -22,7 +22,10 @@ export class HealthStatus {
     return encodeHealthCheckResponse(this.#status);
   }
 
-  /** NOT_SERVING from the moment the server begins to stop, and during what it is told to make room for. */
+  /**
+   * The server reports NOT_SERVING while it stops, while a stalled disk makes it unavailable, and during
+   * defragmentation if StopGRPCServiceOnDefrag is set.
+   */
   setServing(serving: boolean): void {
     if (serving === this.#serving) return;
     this.#serving = serving;
@@ -52,7 +55,7 @@ export class HealthStatus {
     );
   }
 
-  /** The status now and at each change; of a service that is not known, that it is not. */
+  /** Sends the current status and every change. An unknown service gets SERVICE_UNKNOWN once. */
   #watch(call: StreamCall, service: string): void {
     if (service !== '') {
       call.send(encodeHealthCheckResponse({ status: ServingStatus.SERVICE_UNKNOWN }));

@@ -17,7 +17,7 @@ import type { ServiceRegistry } from '../service-registry.ts';
 import { BufferList, type UnaryResponse } from '../transport.ts';
 import { drained } from './drained.ts';
 
-/** Pages that the client has not taken; beyond, reading on waits. */
+/** Backpressure: above this backlog, RangeStream waits before it reads the next page. */
 const STREAM_BACKLOG_BYTES = 4 * 1024 * 1024;
 
 export function registerKv(
@@ -57,26 +57,26 @@ export function registerKv(
     return encodeCompactionResponse(core.withHeader(response));
   });
   registry.serverStream(RangeStream.path, async (call, bytes) => {
-    for await (const pieces of kv.rangeStream(call.ctx, decodeRangeRequest(bytes))) {
+    for await (const segments of kv.rangeStream(call.ctx, decodeRangeRequest(bytes))) {
       if (call.ctx.cancelled) return;
-      call.sendSegments(new BufferList(pieces, true));
+      call.sendSegments(new BufferList(segments, true));
       if (call.backlogBytes > STREAM_BACKLOG_BYTES) await drained(call);
     }
     call.end();
   });
 }
 
-/** Up to this size the pieces of an answer are joined: one write is cheaper than several. */
+/** Up to this size, the segments of a response are concatenated: one write is cheaper than several. */
 const JOINED_BYTES_MAX = 16 * 1024;
 
-/** Of what was read for this answer. */
-function ownMessageOf(pieces: readonly Uint8Array[]): UnaryResponse {
-  return messageOf(pieces, true);
+/** For segments that were read for this response, so the transport may free them (see BufferList.isOwn). */
+function ownMessageOf(segments: readonly Uint8Array[]): UnaryResponse {
+  return messageOf(segments, true);
 }
 
-function messageOf(pieces: readonly Uint8Array[], isOwn = false): UnaryResponse {
-  const [only] = pieces;
-  if (only !== undefined && pieces.length === 1) return only;
-  const message = new BufferList(pieces, isOwn);
-  return message.length <= JOINED_BYTES_MAX ? Buffer.concat(pieces) : message;
+function messageOf(segments: readonly Uint8Array[], isOwn = false): UnaryResponse {
+  const [only] = segments;
+  if (only !== undefined && segments.length === 1) return only;
+  const message = new BufferList(segments, isOwn);
+  return message.length <= JOINED_BYTES_MAX ? Buffer.concat(segments) : message;
 }

@@ -18,10 +18,10 @@ import type { ServiceRegistry } from '../service-registry.ts';
 import type { StreamCall } from '../transport.ts';
 import { statusOf } from '../status.ts';
 
-/** Answers that a client has not taken; beyond, its requests are not read. */
+/** Backpressure: above this backlog of responses, the stream stops reading requests. */
 const KEEP_ALIVE_BACKLOG_BYTES = 64 * 1024;
 
-/** `onBadMessage`: told of a keep-alive stream that ends because a message of the client cannot be read. */
+/** `onBadMessage` is called when a keep-alive stream ends because a request cannot be decoded. */
 export function registerLease(
   registry: ServiceRegistry,
   core: ServerCore,
@@ -44,7 +44,7 @@ export function registerLease(
   registry.bidi(LeaseKeepAlive.path, (call) => serveKeepAlive(call, leases, onBadMessage));
 }
 
-/** Answers in the order of the requests: one that waits for an expired lease holds back those behind it, as in etcd. */
+/** Responds in request order. As in etcd, a request that waits for an expired lease delays the requests behind it. */
 function serveKeepAlive(call: StreamCall, leases: LeaseApi, onBadMessage: () => void): void {
   let last: Promise<void> = Promise.resolve();
   let waiting = 0;
@@ -52,7 +52,7 @@ function serveKeepAlive(call: StreamCall, leases: LeaseApi, onBadMessage: () => 
   const endWhenIdle = (): void => {
     if (halfClosed && waiting === 0) call.end();
   };
-  const answer = async (ID: bigint): Promise<void> => {
+  const respond = async (ID: bigint): Promise<void> => {
     call.send(encodeLeaseKeepAliveResponse(await leases.keepAlive(call.ctx, ID)));
   };
   const read = (bytes: Uint8Array): bigint => {
@@ -68,7 +68,7 @@ function serveKeepAlive(call: StreamCall, leases: LeaseApi, onBadMessage: () => 
     waiting++;
     if (waiting > 1 || call.backlogBytes > KEEP_ALIVE_BACKLOG_BYTES) call.pauseReading();
     last = last
-      .then(() => answer(ID))
+      .then(() => respond(ID))
       .catch((error: unknown) => call.fail(statusOf(error)))
       .finally(() => {
         waiting--;

@@ -27,13 +27,13 @@ import type { ServiceRegistry } from '../service-registry.ts';
 import { BufferList, type StreamCall } from '../transport.ts';
 import { drainedWithin } from './drained.ts';
 
-/** For clients, at a time: each may need a copy of the database on disk, and takes its time. */
+/** Limit on concurrent client snapshots. Each is slow and may need a copy of the database on disk. */
 const SNAPSHOTS_MAX = 4;
-/** As etcd sends them. */
+/** Same chunk size as etcd. */
 const SNAPSHOT_CHUNK_BYTES = 32 * 1024;
-/** Snapshot bytes that the client has not taken; beyond, reading the snapshot pauses. */
+/** Backpressure: above this backlog, reading the snapshot pauses. */
 const SNAPSHOT_BACKLOG_BYTES = 1024 * 1024;
-/** For the client to take most of them: only so many snapshots can be open. */
+/** Timeout for the client to drain the backlog. A stalled client would occupy one of the SNAPSHOTS_MAX slots. */
 const SNAPSHOT_STALL_MS = 60_000;
 
 export function registerMaintenance(
@@ -90,7 +90,10 @@ export function registerMaintenance(
 /** Tag of SnapshotResponse.blob. */
 const BLOB_TAG = 0x1a;
 
-/** A SnapshotResponse up to the bytes of its blob, which is so not copied: fields may come in any order. */
+/**
+ * Encodes a SnapshotResponse up to the start of the blob's bytes, so the blob can follow without a copy. Protobuf
+ * allows fields in any order.
+ */
 function beforeBlob(remainingBytes: number, version: string, blobBytes: number): Uint8Array {
   const fields = encodeSnapshotResponse({ remainingBytes, version });
   const out = new Uint8Array(fields.length + FIELD_PREFIX_BYTES_MAX);
@@ -98,7 +101,7 @@ function beforeBlob(remainingBytes: number, version: string, blobBytes: number):
   return out.subarray(0, putFieldPrefix(out, fields.length, BLOB_TAG, blobBytes));
 }
 
-/** Chunks of the file, then one with its SHA-256; the client checks that the size is a multiple of 512 plus 32. */
+/** Sends the file in chunks, then its SHA-256. The client checks that the total size is a multiple of 512 plus 32. */
 async function streamSnapshot(call: StreamCall, snapshots: SnapshotSource, clock: Clock): Promise<void> {
   const snapshot = await snapshots.open(SNAPSHOT_CHUNK_BYTES);
   try {

@@ -1,4 +1,4 @@
-/** etcdserverpb.Watch: connects a stream of the transport with one of the watch hub. */
+/** etcdserverpb.Watch: connects a gRPC stream to a stream of the watch hub. */
 import type { AuthInfo } from '../../auth/auth-info.ts';
 import { Code, EtcdError } from '../../base/etcd-error.ts';
 import { decodeWatchRequest, type WatchRequest } from '../../gen/rpc.ts';
@@ -11,10 +11,10 @@ import type { ServiceRegistry } from '../service-registry.ts';
 import { BufferList, type StreamCall } from '../transport.ts';
 import { statusOf } from '../status.ts';
 
-/** What a watch needs of the server to know who may see what. */
+/** The parts of the server that authorize a watch. */
 export type WatchServiceDeps = Pick<Server, 'auth' | 'authenticator'>;
 
-/** `onBadMessage`: told of a stream that ends because a message of the client cannot be read. */
+/** `onBadMessage` is called when a stream ends because a request cannot be decoded. */
 export function registerWatch(
   registry: ServiceRegistry,
   server: WatchServiceDeps,
@@ -29,9 +29,9 @@ class WatchCall {
   readonly #server: WatchServiceDeps;
   readonly #stream: WatchStream;
   readonly #onBadMessage: () => void;
-  /** Who the caller is, or why that cannot be told; as of the create request in hand. Undefined while auth is off. */
+  /** The caller's identity or authentication error for the current create request. Undefined while auth is off. */
   #caller: AuthInfo | EtcdError | undefined;
-  /** A create request waits for the caller to be identified; the requests behind it wait too, in order. */
+  /** Set while a create request waits for authentication. Later requests queue behind it in order. */
   #pending: Promise<void> | undefined;
 
   constructor(call: StreamCall, server: WatchServiceDeps, hub: WatchHub, onBadMessage: () => void) {
@@ -48,7 +48,7 @@ class WatchCall {
       this.#stream.drained();
       this.#resume();
     });
-    // A client that has said all it wants to say goes on watching.
+    // Watches continue after the client half-closes.
     call.onHalfClose(() => {});
     call.ctx.onCancel(() => this.#stream.close());
   }
@@ -73,7 +73,7 @@ class WatchCall {
     void this.#untilIdle();
   }
 
-  /** Undefined where the request is handled already. */
+  /** Returns undefined if the request was handled synchronously. */
   #take(request: WatchRequest): Promise<void> | undefined {
     const { auth, authenticator } = this.#server;
     if (request.createRequest === undefined || !auth.enabled) {
@@ -115,7 +115,7 @@ class WatchCall {
       this.#fail(error);
       return;
     }
-    // Their answers take memory too: a client that does not read gets no more of its requests read.
+    // Backpressure: responses use memory too, so stop reading requests from a client that does not read responses.
     if (this.#stream.full) this.#call.pauseReading();
   }
 
@@ -128,7 +128,7 @@ class WatchCall {
     this.#call.fail(statusOf(error));
   }
 
-  /** In the words of etcd, which hands a gRPC status on as a text. */
+  /** Returns why the caller may not watch the range, if so. The text is a stringified gRPC status, as in etcd. */
   #refusal(key: Uint8Array, rangeEnd: Uint8Array): string | undefined {
     const caller = this.#caller;
     if (caller === undefined) return undefined;
@@ -144,7 +144,10 @@ class WatchCall {
   }
 }
 
-/** This is a class because V8 looks up the members of an object literal with a getter by name, which would happen for every event and watcher. */
+/**
+ * A class for speed: V8 looks up the members of an object literal with a getter by name, which would happen for every
+ * event and watcher.
+ */
 class CallSink implements WatchSink {
   readonly #call: StreamCall;
 

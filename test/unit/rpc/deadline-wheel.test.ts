@@ -35,7 +35,7 @@ describe('DeadlineWheel', () => {
     expect(clock.timers).toBe(0);
   });
 
-  it('expires a deadline that has passed already soon, not after a turn of the ring', () => {
+  it('expires a deadline that has passed already soon, not after a revolution of the wheel', () => {
     const clock = new FakeClock();
     const wheel = new DeadlineWheel(clock);
     let expired = 0;

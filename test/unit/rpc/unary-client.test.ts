@@ -96,7 +96,7 @@ describe('unary calls', () => {
         stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
         stream.end(Buffer.from([0, 0, 0, 0, 9, 1]));
       },
-      /cut short/,
+      /response is truncated/,
     ],
     [
       'a message without end',
@@ -104,7 +104,7 @@ describe('unary calls', () => {
         stream.respond(OK);
         stream.write(Buffer.alloc(2 << 20));
       },
-      /more than 1048576 bytes/,
+      /response exceeds 1048576 bytes/,
     ],
   ])('reject at %s', async (_what, how, expected) => {
     answer = how;

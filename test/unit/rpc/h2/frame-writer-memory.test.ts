@@ -72,17 +72,17 @@ class SlowSocket extends LateSocket {
   }
 }
 
-test('a shared answer is whole for clients at any pace, and is freed when the last one has it', () => {
+test('a shared response is complete for clients at any pace, and is freed when the last one has it', () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);
     const pieces = Array.from({ length: 6 }, () =>
       new Uint8Array(17_000 + random.below(50_000)).map((_, at) => at % 251),
     );
     const expected = Buffer.concat(pieces);
-    const clients = [true, true, false].map((borrows) => {
+    const clients = [true, true, false].map((zeroCopy) => {
       const outbound = new Outbound();
       outbound.pushSegments(new BufferList(pieces, true));
-      return { borrows, outbound, writer: new FrameWriter({ borrows }), socket: new SlowSocket() };
+      return { zeroCopy, outbound, writer: new FrameWriter({ zeroCopy }), socket: new SlowSocket() };
     });
     for (const piece of pieces) shareAmong(piece, clients.length);
     while (clients.some(({ outbound }) => outbound.bytes > 0)) {
@@ -95,42 +95,42 @@ test('a shared answer is whole for clients at any pace, and is freed when the la
       writer.flushTo(socket as unknown as Socket);
       if (random.below(2) === 0) socket.read();
     }
-    for (const { borrows, writer, socket } of clients) {
+    for (const { zeroCopy, writer, socket } of clients) {
       socket.read();
-      writer.taken();
+      writer.releaseInFlight();
       expect(socket.payload().subarray(5).equals(expected), `seed ${seed}`).toBe(true);
-      expect(pieces.some(({ buffer }) => socket.buffers.has(buffer))).toBe(borrows);
+      expect(pieces.some(({ buffer }) => socket.buffers.has(buffer))).toBe(zeroCopy);
     }
     expect(pieces.filter(({ length }) => length > 0)).toHaveLength(0);
   }
 });
 
-test.each([true, false])('a block is lent to one socket at a time (sockets that borrow: %s)', (borrows) => {
+test.each([true, false])('a block is written in place to one socket at a time (zero-copy sockets: %s)', (zeroCopy) => {
   const { pieces } = new FramedBlock(new Uint8Array(BLOCK_BYTES).map((_, at) => at % 251));
   const expected = Buffer.concat(pieces);
   shareAmong(pieces[0]!, 3);
   const send = (streamId: number) => {
-    const [outbound, writer, socket] = [new Outbound(), new FrameWriter({ borrows }), new SlowSocket()];
+    const [outbound, writer, socket] = [new Outbound(), new FrameWriter({ zeroCopy }), new SlowSocket()];
     outbound.pushSegments(new BufferList(pieces, true));
-    let lentBytes = 0;
+    let blockBytes = 0;
     while (outbound.bytes > 0) {
       writer.prepareFor(BLOCK_BYTES);
       const lent = outbound.lend(streamId, 2 ** 30, writer);
-      lentBytes += lent;
+      blockBytes += lent;
       if (lent === 0) {
         const bytes = Math.min(outbound.frameBytes, 16_384);
         writer.beginData(streamId, 0, bytes);
         outbound.take(bytes, writer);
       }
-      // Over TLS a block is lent only at the beginning of a turn.
+      // Over TLS a block is written in place only at the start of a flush.
       if (outbound.bytes > 400_000 || outbound.bytes === 0) writer.flushTo(socket as unknown as Socket);
     }
     const read = (): void => {
       socket.read();
-      writer.taken();
+      writer.releaseInFlight();
       expect(socket.payload(streamId).subarray(5).equals(expected)).toBe(true);
     };
-    return { hasLent: lentBytes > 0, read };
+    return { hasLent: blockBytes > 0, read };
   };
   const [first, second] = [send(1), send(3)];
   first.read();

@@ -106,7 +106,7 @@ describe('MessageAssembler', () => {
 function take(outbound: Outbound, bytes: number): Buffer {
   const parts: Uint8Array[] = [];
   const copy = (part: Uint8Array): void => void parts.push(part);
-  outbound.take(bytes, { copy, borrow: copy, spend: () => {} });
+  outbound.take(bytes, { copy, writeOwned: copy, freeAfterWrite: () => {} });
   const taken = Buffer.concat(parts);
   expect(taken.length).toBe(bytes);
   return taken;
@@ -137,7 +137,7 @@ describe('Outbound', () => {
     }
   });
 
-  it('does not keep the memory that a short answer was cut from', () => {
+  it('does not keep the memory that a short response was cut from', () => {
     const outbound = new Outbound();
     const answers = new SingleKeyResponse();
     answers.begin({ revision: 7 });
