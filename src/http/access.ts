@@ -1,4 +1,4 @@
-/** What stands before every path of the client port (etcd-behaviour §5.1): old path prefix, host whitelist, CORS. */
+/** Middleware for every path of the client port (etcd-behaviour §5.1): host whitelist, CORS and the /v3beta/ prefix. */
 
 import { plainStatus } from './http-message.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
@@ -28,20 +28,22 @@ export function withAccessControl(options: AccessOptions, next: HttpHandler): Ht
   };
 }
 
-/** Whether the client may go on with a WebSocket: browsers let every page open one to everywhere, and leave the rest to the server. */
-export function mayConnect({ cors = [ANY], hostWhitelist = [ANY] }: AccessOptions, request: Asking): boolean {
+/**
+ * Whether the client may open a WebSocket. Browsers do not apply CORS to WebSockets, so the server checks the origin.
+ */
+export function mayConnect({ cors = [ANY], hostWhitelist = [ANY] }: AccessOptions, request: RequestHead): boolean {
   const origin = request.header('origin');
   const isOriginAllowed = origin === undefined || cors.includes(ANY) || cors.includes(origin);
   return isOriginAllowed && isHostAllowed(new Set(hostWhitelist), request);
 }
 
-type Asking = Pick<HttpRequest, 'header' | 'isTls'>;
+type RequestHead = Pick<HttpRequest, 'header' | 'isTls'>;
 
-function isHostAllowed(hosts: ReadonlySet<string>, request: Asking): boolean {
+function isHostAllowed(hosts: ReadonlySet<string>, request: RequestHead): boolean {
   return request.isTls || hosts.size === 0 || hosts.has(ANY) || hosts.has(hostOf(request));
 }
 
-function hostOf(request: Asking): string {
+function hostOf(request: RequestHead): string {
   return hostnameOf(request.header('host') ?? '');
 }
 

@@ -1,6 +1,6 @@
-/** Paths of sloppy base URLs: with a slash too many, or with dots. */
+/** Normalizes paths with doubled slashes or dot segments, which careless base URLs produce. */
 
-/** Without empty and dot segments, as etcd's HTTP library cleans them; a slash at the end stays. */
+/** Removes empty and dot segments as Go's net/http does. A trailing slash is kept. */
 export function cleanPath(path: string): string {
   if (path.startsWith('/') && !/\/(?:\/|\.{1,2}(?:\/|$))/.test(path)) return path;
   const kept: string[] = [];

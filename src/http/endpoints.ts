@@ -21,7 +21,7 @@ export interface EndpointOptions {
   readonly metrics: MetricsSource;
 }
 
-/** For --listen-metrics-urls: /metrics, /health, /livez, /readyz, and what `more` adds. */
+/** For --listen-metrics-urls: /metrics, /health, /livez, /readyz, and the routes that `more` adds. */
 export function metricsEndpoints(options: EndpointOptions, more?: (routes: Routes) => void): HttpHandler {
   const routes = new Routes();
   addMonitoring(routes, options);

@@ -1,4 +1,4 @@
-/** GET /livez, /readyz and their single checks (etcd-behaviour §5.2). */
+/** GET /livez, /readyz and their individual checks (etcd-behaviour §5.2). */
 
 import { messageOf } from '../base/thrown.ts';
 import { withTimeout } from './health-source.ts';
@@ -59,7 +59,7 @@ function probeHandler(options: HealthOptions, type: ProbeType, checks: readonly 
       options.metrics.check(type, check.name, outcome.fault === undefined);
       outcomes.push(outcome);
     }
-    return answer(options, request, outcomes);
+    return probeResponse(options, request, outcomes);
   };
 }
 
@@ -82,7 +82,7 @@ async function runCheck({ clock, requestTimeoutMs }: HealthOptions, { name, run 
   }
 }
 
-function answer(options: HealthOptions, request: HttpRequest, outcomes: readonly Outcome[]): HttpResponse {
+function probeResponse(options: HealthOptions, request: HttpRequest, outcomes: readonly Outcome[]): HttpResponse {
   const lines = outcomes.map(({ name, fault }) =>
     fault === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${fault}\n`,
   );

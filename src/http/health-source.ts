@@ -1,9 +1,9 @@
-/** What the health endpoints ask of the server, and what they tell the metrics. */
+/** The server state that the health endpoints read, and the metrics that they record. */
 
 import type { Clock } from '../ports/clock.ts';
 
 export interface HealthSource {
-  /** Names of the active alarms of all members: NOSPACE, CORRUPT, or whatever else there may be. */
+  /** Names of the active alarms of all members, such as NOSPACE or CORRUPT. */
   alarms(): readonly string[];
   hasLeader(): boolean;
   isLearner(): boolean;
@@ -14,7 +14,7 @@ export interface HealthSource {
 }
 
 export interface HealthMetrics {
-  /** A /health answer. */
+  /** Records the result of a /health request. */
   health(isHealthy: boolean): void;
   /** The result of one check of /livez or /readyz. */
   check(type: 'livez' | 'readyz', name: string, isHealthy: boolean): void;
@@ -22,7 +22,7 @@ export interface HealthMetrics {
 
 export const noHealthMetrics: HealthMetrics = { health: () => {}, check: () => {} };
 
-/** Settles like `work`, or rejects after `timeoutMs` with the text that clients of etcd know. */
+/** Settles like `work`, or rejects after `timeoutMs` with the same text as etcd. */
 export async function withTimeout(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<void> {
   let cancel: (() => void) | undefined;
   const timeout = new Promise<never>((_resolve, reject) => {

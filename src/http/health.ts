@@ -1,4 +1,4 @@
-/** GET /health (etcd-behaviour §5.2): alarms, then the leader, then a read. */
+/** GET /health (etcd-behaviour §5.2): checks the alarms, then the leader, then a read. */
 
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -33,7 +33,7 @@ export function healthHandler(options: HealthOptions): HttpHandler {
   };
 }
 
-/** The empty string when there is none. */
+/** Returns why the member is unhealthy, or the empty string if it is healthy. */
 async function findFault(options: HealthOptions, excluded: Set<string>, isSerializable: boolean): Promise<string> {
   const { source } = options;
   for (const alarm of source.alarms()) {

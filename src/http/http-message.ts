@@ -1,27 +1,27 @@
-/** HTTP as the endpoints see it, whatever carries it. */
+/** HTTP requests and responses as the endpoints see them, independent of the HTTP version. */
 
 export interface HttpRequest {
   readonly method: string;
   /** Without the query. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** The query as it came, with its question mark; empty if there is none. */
+  /** The raw query string including its question mark, or empty if there is none. */
   readonly search: string;
   /** `name` in lower case. */
   header(name: string): string | undefined;
   readonly isTls: boolean;
-  /** To be read once, or not at all. Throws when the client is gone before its end. */
+  /** May be read at most once. Throws if the client disconnects before the body ends. */
   readonly body: AsyncIterable<Uint8Array>;
-  /** Aborted when the client is gone before it got the whole answer. */
+  /** Aborted if the client disconnects before it has received the complete response. */
   readonly signal: AbortSignal;
-  /** Ends its connection, whatever was answered. */
+  /** Closes the request's connection (on HTTP/2, its stream), even in the middle of a response. */
   abort(): void;
 }
 
 export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** An iterable is sent as it comes, and returned when the client is gone. */
+  /** An iterable is streamed. Its iterator is closed if the client disconnects. */
   readonly body: string | Uint8Array | AsyncIterable<string>;
 }
 
@@ -29,12 +29,12 @@ export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpR
 
 const TEXT = 'text/plain; charset=utf-8';
 
-/** A plain answer. */
+/** A plain-text response. */
 export function text(status: number, body: string): HttpResponse {
   return { status, headers: { 'Content-Type': TEXT }, body };
 }
 
-/** An error (or short status) in the words and headers that etcd's HTTP library gives it: the text, a newline, no sniffing. */
+/** An error or short status, formatted like Go's http.Error: the text, a newline and a `nosniff` header. */
 export function plainStatus(status: number, message: string, headers: Record<string, string> = {}): HttpResponse {
   return {
     status,
@@ -47,7 +47,7 @@ export function notFound(): HttpResponse {
   return plainStatus(404, '404 page not found');
 }
 
-/** The same request is to be made at `path`. The page for those who look is that of etcd's HTTP library. */
+/** A 307 redirect to `path`, with the same HTML body as Go's net/http. */
 export function movedTo(path: string, { method, search }: Pick<HttpRequest, 'method' | 'search'>): HttpResponse {
   const location = encodeURI(path).replace(/[?#]/g, encodeURIComponent) + search;
   const headers = { Location: location };
@@ -72,7 +72,7 @@ export function methodNotAllowed(allowed: string): HttpResponse {
   return plainStatus(405, 'Method Not Allowed', { Allow: allowed });
 }
 
-/** JSON as Go writes it: also escapes what HTML would take for markup. */
+/** JSON as Go encodes it: characters that are special in HTML are escaped too. */
 export function goJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[<>&\u2028\u2029]/g,

@@ -1,4 +1,4 @@
-/** HTTP/1.1 over connections that somebody else accepted. */
+/** An HTTP/1.1 server for connections accepted by a listener. */
 
 import http from 'node:http';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -12,19 +12,19 @@ import { SafeHandler } from './safe-handler.ts';
 
 /** How long a connection may stay without a request, or without the next byte of one. */
 export const IDLE_TIMEOUT_MS = 300_000;
-/** From the first byte of a request to the end of its headers. */
+/** Time limit from the first byte of a request to the end of its headers. */
 const HEADERS_TIMEOUT_MS = 20_000;
 
 /**
- * The overhead of chunked encoding that a request may have: so many bytes, and so many for each byte of its body. A body in
- * chunks of one byte takes six times its length.
+ * Limit on a request's size on the wire: a fixed allowance plus a multiple of the body size. It rejects tiny chunks: in
+ * chunked encoding, a body of one-byte chunks takes six times its length.
  */
-const WRAPPING_MIN = 256 * 1024;
-const WRAPPING_FACTOR = 4;
+const CHUNKING_OVERHEAD_BYTES = 256 * 1024;
+const CHUNKING_FACTOR = 4;
 
-/** Takes over connections that go on as WebSockets. */
+/** Takes ownership of connections that upgrade to WebSocket. */
 export interface WebSocketHandler {
-  /** Whether this request asks for an upgrade that is known here; others are answered as if they had not asked. */
+  /** Whether to accept this upgrade request. Otherwise it is served as an ordinary request. */
   isFor(message: IncomingMessage): boolean;
   accept(message: IncomingMessage, socket: Socket, head: Buffer): void;
 }
@@ -32,9 +32,9 @@ export interface WebSocketHandler {
 export class HttpServer {
   readonly #handler: SafeHandler;
   readonly #server: http.Server;
-  /** Open connections, and for each how many requests it is being answered. */
+  /** Open connections, each with its number of in-flight requests. */
   readonly #busy = new Map<Socket, number>();
-  readonly #turns = new RequestQueue();
+  readonly #requestQueue = new RequestQueue();
   readonly #webSockets: WebSocketHandler | undefined;
   #isStopping = false;
   #onEmpty: (() => void) | undefined;
@@ -53,15 +53,14 @@ export class HttpServer {
       requestTimeout: 0,
       headersTimeout: headersTimeoutMs,
       connectionsCheckingInterval: headersTimeoutMs / 4,
-      // Whoever would rather speak another protocol, such as HTTP/2, is answered in this one.
+      // Requests to upgrade to any other protocol, such as HTTP/2, are served over HTTP/1.1.
       shouldUpgradeCallback: (message: IncomingMessage) => this.#isWebSocket(message),
     };
     this.#server = http.createServer(options, (request, response) => void this.#serve(request, response));
     this.#server.on('upgrade', (message: IncomingMessage, socket: Socket, head: Buffer) => {
       this.#upgrade(message, socket, head);
     });
-    // Node enforces headersTimeout only for a server that listens. This one gets its connections from elsewhere, so it is
-    // told that it does.
+    // Node enforces headersTimeout only after 'listening'. This server never listens itself, so emit the event.
     this.#server.emit('listening');
     // The only timeout that works for a server that does not listen itself.
     this.#server.setTimeout(idleTimeoutMs, (socket) => {
@@ -83,7 +82,7 @@ export class HttpServer {
     this.#server.emit('connection', socket);
   }
 
-  /** Closes idle connections now, busy ones after their answer or, by force, after `graceMs`. */
+  /** Closes idle connections now and busy ones after their response. Destroys any that remain after `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
     this.#server.close();
@@ -103,7 +102,7 @@ export class HttpServer {
     return message.headers.upgrade?.toLowerCase() === 'websocket' && this.#webSockets?.isFor(message) === true;
   }
 
-  /** From now on the connection is busy until it ends. */
+  /** An upgraded connection counts as busy until it closes. */
   #upgrade(message: IncomingMessage, socket: Socket, head: Buffer): void {
     this.#busy.set(socket, 1);
     socket.setTimeout(0);
@@ -113,7 +112,7 @@ export class HttpServer {
   async #serve(message: IncomingMessage, out: ServerResponse): Promise<void> {
     const { socket } = message;
     if (socket.destroyed) return;
-    const before = this.#turns.enter(socket, new Promise((resolve) => out.on('close', resolve)));
+    const before = this.#requestQueue.enter(socket, new Promise((resolve) => out.on('close', resolve)));
     if (before === false) {
       socket.destroy();
       return;
@@ -126,13 +125,13 @@ export class HttpServer {
       if (this.#isStopping && requests === 1) socket.end();
     });
     out.on('finish', () => {
-      // The next request would begin somewhere behind the rest of this one.
+      // The connection cannot be reused: the rest of this request's body precedes the next request.
       if (!message.complete) socket.end();
     });
     if (before !== undefined) await before;
     if (out.destroyed) return;
     const request = new NodeRequest(message, out);
-    const response = await this.#handler.answer(request);
+    const response = await this.#handler.handle(request);
     if (!request.isBodyRead) message.resume();
     if (this.#isStopping) out.setHeader('Connection', 'close');
     const { status, headers, body } = response;
@@ -154,14 +153,14 @@ export class HttpServer {
       }
       out.end();
     } catch (error) {
-      // The client sees that the answer is cut short.
+      // Destroy the connection, so that the client can tell that the response is truncated.
       this.#handler.logFailure(path, error);
       out.destroy();
     }
   }
 }
 
-/** Resolves when more can be written, or never will. */
+/** Resolves when the response drains or closes. */
 function drained(out: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
@@ -211,14 +210,14 @@ class NodeRequest implements HttpRequest {
     return Array.isArray(value) ? value[0] : value;
   }
 
-  /** Reading may stop early without an end of the connection. */
+  /** The reader may stop early without closing the connection. */
   async *#parts(): AsyncGenerator<Uint8Array> {
     const { socket } = this.#message;
     const before = socket.bytesRead;
     let bytes = 0;
     for await (const chunk of this.#message.iterator({ destroyOnReturn: false })) {
       bytes += (chunk as Uint8Array).length;
-      if (socket.bytesRead - before > WRAPPING_MIN + WRAPPING_FACTOR * bytes) {
+      if (socket.bytesRead - before > CHUNKING_OVERHEAD_BYTES + CHUNKING_FACTOR * bytes) {
         socket.destroy();
         throw new Error('the body comes in chunks that are too small');
       }

@@ -1,9 +1,9 @@
-/** What a request asks for, as `path?query`. */
+/** Parses the request target, `path?query`. */
 export interface HttpTarget {
-  /** Without percent-encoding. */
+  /** Percent-decoded. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** The query as it came, with its question mark; empty if there is none. */
+  /** The raw query string including its question mark, or empty if there is none. */
   readonly search: string;
 }
 
@@ -13,7 +13,7 @@ export function parseTarget(target: string): HttpTarget {
   return { path: decode(at < 0 ? target : target.slice(0, at)), query: new URLSearchParams(search), search };
 }
 
-/** A path that is not valid percent-encoding stands for itself: no route has it. */
+/** Returns a path with invalid percent-encoding unchanged. It then matches no exact route. */
 function decode(path: string): string {
   if (!path.includes('%')) return path;
   try {

@@ -1,4 +1,4 @@
-/** The HTTP endpoints over HTTP/2, whose connections and streams are the business of the transports of gRPC. */
+/** Serves the HTTP endpoints over HTTP/2. The gRPC transports manage the connections and streams. */
 import type { Logger } from '../ports/logger.ts';
 import type { HttpExchange, HttpExchangeHandler } from '../server/callers/http-exchange.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
@@ -12,7 +12,7 @@ export function overHttp2(handler: HttpHandler, logger: Logger): HttpExchangeHan
   return (exchange) => {
     const request = requestOf(exchange);
     serve(safe, exchange, request).catch((error: unknown) => {
-      // The client sees that the answer is cut short.
+      // Abort, so that the client can tell that the response is truncated.
       safe.logFailure(request.path, error);
       exchange.abort();
     });
@@ -20,7 +20,7 @@ export function overHttp2(handler: HttpHandler, logger: Logger): HttpExchangeHan
 }
 
 async function serve(handler: SafeHandler, exchange: HttpExchange, request: HttpRequest): Promise<void> {
-  const { status, headers, body } = await handler.answer(request);
+  const { status, headers, body } = await handler.handle(request);
   const fields = fieldsOf(headers);
   const isHead = exchange.method === 'HEAD';
   if (typeof body === 'string' || body instanceof Uint8Array) {
@@ -36,7 +36,7 @@ async function serve(handler: SafeHandler, exchange: HttpExchange, request: Http
   }
 }
 
-/** As they go over the wire: names in lower case, values as the bytes of their UTF-8, one char each, without line ends. */
+/** Converts headers to wire form: lower-case names, and values as UTF-8 (one char per byte) without line breaks. */
 function fieldsOf(headers: HttpResponse['headers']): Record<string, string> {
   const fields: Record<string, string> = { date: new Date().toUTCString() };
   for (const [name, value] of Object.entries(headers)) {
@@ -45,7 +45,7 @@ function fieldsOf(headers: HttpResponse['headers']): Record<string, string> {
   return fields;
 }
 
-/** Begins with the first part even when nobody waits for it: only then does what makes them clean up behind itself. */
+/** Starts the iterator even if the client needs no body, because a generator only runs its cleanup once started. */
 async function sendParts(
   exchange: HttpExchange,
   parts: Exclude<HttpResponse['body'], string | Uint8Array>,

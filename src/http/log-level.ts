@@ -1,14 +1,14 @@
 /**
- * GET and PUT of the log level, as zap's AtomicLevel serves it. etcd had `PUT /config/local/log` until 3.4 and has nothing in its place;
- * what its users sent there is understood here.
+ * GET and PUT of the log level, in the format of zap's AtomicLevel. Also accepts the body format of `PUT
+ * /config/local/log`, which etcd had until 3.4 and did not replace.
  */
 import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
 
-/** What names a level is shorter by far. */
+/** Far above the size of any valid body. */
 const BODY_BYTES_MAX = 1024;
 
 export interface LogLevelControl {
-  /** Why this caller may not; undefined when it may. `authorization`: the header. */
+  /** Returns why the caller is denied, or undefined if it is allowed. `authorization` is the header's value. */
   refusal(authorization: string | undefined): Promise<string | undefined>;
   level(): string;
   /** False when there is no level of that name. */
@@ -29,7 +29,7 @@ export function logLevelHandler(control: LogLevelControl): HttpHandler {
   };
 }
 
-/** curl calls every body a form, so what it is shows in the body alone: `{"level":"debug"}` or `level=debug`. */
+/** Detects the format from the body, `{"level":"debug"}` or `level=debug`, because curl labels every body as a form. */
 function nameIn(body: string): string | undefined {
   if (!body.trimStart().startsWith('{')) return new URLSearchParams(body).get('level') ?? undefined;
   let fields: object;
@@ -38,7 +38,7 @@ function nameIn(body: string): string | undefined {
   } catch {
     return undefined;
   }
-  // Go reads names of fields in any case, and etcd's users wrote `Level`.
+  // Go matches field names case-insensitively, and etcd's users send `Level`.
   const value: unknown = Object.entries(fields).find(([name]) => name.toLowerCase() === 'level')?.[1];
   return typeof value === 'string' ? value : undefined;
 }
@@ -48,7 +48,7 @@ async function readBody({ body }: HttpRequest): Promise<string> {
   let bytes = 0;
   for await (const chunk of body) {
     bytes += chunk.length;
-    // What is longer names no level, and is not kept to find out.
+    // An oversized body cannot be valid, so stop buffering it.
     if (bytes > BODY_BYTES_MAX) return '';
     chunks.push(chunk);
   }

@@ -1,18 +1,18 @@
-/** What one request of HTTP holds in memory: its body as it comes, or its answer until it is taken. */
+/** Charges one HTTP request to the memory budget: its body while it is received, or its response until it is sent. */
 import type { MemoryBudget, Holder } from '../server/callers/memory-budget.ts';
 
 export class RequestMemory implements Holder {
-  readonly #all: MemoryBudget;
+  readonly #budget: MemoryBudget;
   readonly #end: () => void;
   #heldBytes = 0;
   #releasedBytes = 0;
   #isOver = false;
 
-  /** `end`: ends the connection, and the request with it. */
-  constructor(all: MemoryBudget, end: () => void) {
-    this.#all = all;
+  /** `end` aborts the request. It is called when the budget evicts the request. */
+  constructor(budget: MemoryBudget, end: () => void) {
+    this.#budget = budget;
     this.#end = end;
-    all.join(this);
+    budget.join(this);
   }
 
   get heldBytes(): number {
@@ -23,19 +23,19 @@ export class RequestMemory implements Holder {
     return this.#releasedBytes;
   }
 
-  /** So much more; less where it is negative. */
+  /** Records a change in memory use. `byBytes` may be negative. */
   changed(byBytes: number): void {
     if (this.#isOver) return;
     this.#heldBytes += byBytes;
     if (byBytes < 0) this.#releasedBytes -= byBytes;
-    this.#all.changed(byBytes);
+    this.#budget.changed(byBytes);
   }
 
   over(): void {
     if (this.#isOver) return;
     this.changed(-this.#heldBytes);
     this.#isOver = true;
-    this.#all.leave(this);
+    this.#budget.leave(this);
   }
 
   evict(): void {

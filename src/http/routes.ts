@@ -1,4 +1,4 @@
-/** Paths and what serves them. */
+/** Maps paths to HTTP handlers. */
 
 import { cleanPath } from './clean-path.ts';
 import { movedTo, notFound } from './http-message.ts';

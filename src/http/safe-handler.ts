@@ -1,4 +1,4 @@
-/** A handler whose mistakes answer 500 and are logged. */
+/** Wraps a handler so that its exceptions are logged and yield status 500. */
 import type { Logger } from '../ports/logger.ts';
 import { plainStatus } from './http-message.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
@@ -12,7 +12,7 @@ export class SafeHandler {
     this.#logger = logger;
   }
 
-  async answer(request: HttpRequest): Promise<HttpResponse> {
+  async handle(request: HttpRequest): Promise<HttpResponse> {
     try {
       return await this.#handler(request);
     } catch (error) {

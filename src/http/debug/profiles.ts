@@ -1,4 +1,4 @@
-/** /debug/pprof/ (--enable-pprof): the paths of Go's profiles, with those of Node where there are such. */
+/** /debug/pprof/ (--enable-pprof): serves Node's profiles at Go's pprof paths, where an equivalent exists. */
 
 import { methodNotAllowed, movedTo, plainStatus, text } from '../http-message.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from '../http-message.ts';
@@ -7,7 +7,7 @@ import type { Routes } from '../routes.ts';
 const PREFIX = '/debug/pprof/';
 const CPU_SECONDS = 30;
 const HEAP_SECONDS = 10;
-/** A profile gathers as long as it lasts. */
+/** Limits the duration, because a profile accumulates data for as long as it runs. */
 const SECONDS_MAX = 120;
 
 export type ProfileKind = 'cpu' | 'heap' | 'allocations';
@@ -16,7 +16,7 @@ export type ProfileKind = 'cpu' | 'heap' | 'allocations';
 export interface Profiler {
   /** The profile as JSON, after `seconds` or when `signal` is aborted. */
   profile(kind: ProfileKind, seconds: number, signal: AbortSignal): Promise<string>;
-  /** All objects of the heap. Nothing else goes on meanwhile. */
+  /** A snapshot of the entire heap. Taking it blocks the process. */
   heapSnapshot(): AsyncIterable<string>;
 }
 
@@ -32,7 +32,7 @@ const PROFILES: Readonly<Record<string, ProfileSpec>> = {
   allocs: { kind: 'allocations', secondsByDefault: HEAP_SECONDS, fileName: 'allocs.heapprofile' },
 };
 
-/** What Go has and Node has not, and where to look instead. */
+/** Go profiles without a Node equivalent, and what to use instead. */
 const ELSEWHERE: Readonly<Record<string, string>> = {
   goroutine: 'There are no goroutines. What the one JavaScript thread does: /debug/pprof/profile.',
   threadcreate: 'Threads are made at the start only. What the JavaScript thread does: /debug/pprof/profile.',
@@ -56,7 +56,7 @@ One at a time, of at most ${SECONDS_MAX} seconds. Other paths of Go's pprof tell
 ${Object.keys(ELSEWHERE).join(', ')}.
 `;
 
-/** `load` makes the profiler when the first profile is asked for. */
+/** `load` creates the profiler. It is not called until a profile is requested. */
 export function addProfiles(routes: Routes, load: () => Promise<Profiler>, commandLine: () => readonly string[]): void {
   const profiles = new Profiles(load);
   routes.exact(PREFIX.slice(0, -1), (request) => movedTo(PREFIX, request));
@@ -70,7 +70,7 @@ export function addProfiles(routes: Routes, load: () => Promise<Profiler>, comma
 
 class Profiles {
   readonly #load: () => Promise<Profiler>;
-  /** One profile is being taken: two would measure each other. */
+  /** Whether a profile is running. Concurrent profiles would measure each other. */
   #isBusy = false;
 
   constructor(load: () => Promise<Profiler>) {

@@ -1,9 +1,9 @@
-/** GET /debug/vars: what etcd's expvar page says (etcd-behaviour §5.2), of a process that is not written in Go. */
+/** GET /debug/vars: the equivalent of etcd's expvar page (etcd-behaviour §5.2). */
 
 import { goJson, methodNotAllowed } from '../http-message.ts';
 import type { HttpHandler } from '../http-message.ts';
 
-/** Bytes. */
+/** All values are in bytes. */
 export interface MemoryFigures {
   readonly rss: number;
   readonly heapTotal: number;
@@ -56,7 +56,7 @@ export function varsHandler(vars: DebugVars): HttpHandler {
   };
 }
 
-/** Under Go's names what there is here too, so that tools that plot them go on; then Node's own figures. */
+/** Uses Go's names where Node has an equivalent, so existing tools keep working. Node's own figures follow. */
 function memoryJson(memory: MemoryFigures): Record<string, number> {
   return {
     Alloc: memory.heapUsed + memory.external,

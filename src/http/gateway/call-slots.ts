@@ -1,6 +1,6 @@
 /**
- * How many calls of the gateway go on at a time: --max-concurrent-streams, as if all of them came on one connection, which in
- * etcd they do. The others wait for their turn.
+ * A semaphore that limits concurrent gateway calls to --max-concurrent-streams. The limit applies to all calls
+ * together, because etcd's gateway sends them over one connection. Excess calls wait in FIFO order.
  */
 export class CallSlots {
   readonly #max: number;
@@ -12,33 +12,33 @@ export class CallSlots {
     this.#max = max;
   }
 
-  /** Whether there was a free slot, which the caller then has to give back. */
-  takeNow(): boolean {
+  /** Acquires a slot if one is free, and returns whether it did. The caller must release it. */
+  tryAcquire(): boolean {
     if (this.#taken >= this.#max) return false;
     this.#taken++;
     return true;
   }
 
-  /** Resolves with true when the caller has a slot to give back, with false when `signal` is aborted first. */
-  take(signal: AbortSignal): Promise<boolean> {
+  /** Resolves with true once the caller holds a slot, or with false if `signal` is aborted first. */
+  acquire(signal: AbortSignal): Promise<boolean> {
     if (signal.aborted) return Promise.resolve(false);
-    if (this.takeNow()) return Promise.resolve(true);
+    if (this.tryAcquire()) return Promise.resolve(true);
     return new Promise((resolve) => {
-      const onTurn = (): void => {
+      const onAcquired = (): void => {
         signal.removeEventListener('abort', onAbort);
         resolve(true);
       };
       const onAbort = (): void => {
-        this.#waiting.delete(onTurn);
+        this.#waiting.delete(onAcquired);
         resolve(false);
       };
-      this.#waiting.add(onTurn);
+      this.#waiting.add(onAcquired);
       signal.addEventListener('abort', onAbort, { once: true });
     });
   }
 
-  /** The slot goes to who has waited longest. */
-  giveBack(): void {
+  /** Passes the slot to the oldest waiter, if any. */
+  release(): void {
     const [next] = this.#waiting;
     if (next === undefined) {
       this.#taken--;

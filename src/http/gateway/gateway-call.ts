@@ -1,15 +1,15 @@
-/** One call of the gateway, as the gRPC side sees a call of the wire. */
+/** One gateway call. To the dispatcher it looks like a call from a gRPC transport. */
 import type { HttpRequest } from '../http-message.ts';
 import type { GatewayCalls, GatewayReceiver, GatewayTransportCall } from './ports.ts';
 import { InvalidArgument, StatusError, type Status } from './status.ts';
 
-/** As transports do: told of when the backlog falls to it. */
+/** The receiver is notified when the backlog falls to this size, as with the gRPC transports. */
 const DRAIN_MARK_BYTES = 64 * 1024;
 const METADATA_PREFIX = 'grpc-metadata-';
 const PERMANENT_PREFIX = 'grpcgateway-';
 
 export class GatewayCall implements GatewayTransportCall {
-  /** The certificate of a client says nothing here: as in etcd, where the gateway calls with its own. */
+  /** Has no common name: as in etcd, a client certificate does not authenticate a gateway call. */
   readonly peer: GatewayTransportCall['peer'];
   readonly timeoutMs: number | undefined;
   readonly #request: HttpRequest;
@@ -19,7 +19,7 @@ export class GatewayCall implements GatewayTransportCall {
   #status: Status | undefined;
   #receiver: GatewayReceiver | undefined;
   #isPaused = false;
-  /** Wakes those who wait for the next message, or for reading to go on. */
+  /** Waiters in next() and readable(). */
   readonly #waiting = new Set<() => void>();
 
   /** `onOver` is called once, however the call ends. Throws StatusError. */
@@ -39,7 +39,7 @@ export class GatewayCall implements GatewayTransportCall {
     return receiver;
   }
 
-  /** The caller is gone. */
+  /** Cancels the call because the client is gone. */
   cancel(): void {
     if (this.#status !== undefined) return;
     this.#messages.length = 0;
@@ -47,7 +47,7 @@ export class GatewayCall implements GatewayTransportCall {
     this.#receiver?.reset();
   }
 
-  /** Set once the call is over, whatever was not taken yet. */
+  /** Set once the call has ended, even if messages remain unread. */
   get status(): Status | undefined {
     return this.#status;
   }
@@ -67,7 +67,7 @@ export class GatewayCall implements GatewayTransportCall {
     }
   }
 
-  /** Resolves when the handler wants more of the client's messages, or none at all any more. */
+  /** Resolves when the handler accepts more requests or the call has ended. */
   async readable(): Promise<void> {
     while (this.#isPaused && this.#status === undefined) await this.#change();
   }

@@ -1,6 +1,6 @@
 /**
- * The JSON gateway (etcd-behaviour §5.3): gRPC methods as POST requests below /v3/. A call is made where calls of the wire are
- * made, so whatever holds for those holds here: checks, limits, deadlines, metrics.
+ * The JSON gateway (etcd-behaviour §5.3): serves gRPC methods as POST requests under /v3/. Its calls go through the
+ * same dispatcher as gRPC calls, so the same checks, limits, deadlines and metrics apply.
  */
 import { JSON_METHODS } from '../../gen/json-schema.ts';
 import { ALL_SERVICES } from '../../gen/services.ts';
@@ -14,7 +14,7 @@ import { JsonScanner, JsonSyntaxError } from './json-scanner.ts';
 import { GATEWAY_PATHS } from './paths.ts';
 import type { GatewayCalls, GatewayReceiver } from './ports.ts';
 import { decodeRequest, RequestError } from './request-decoder.ts';
-import { ResponsePrinter, type Turns } from './response-printer.ts';
+import { ResponsePrinter, type TimeSlices } from './response-printer.ts';
 import { messageSchema, type MessageSchema } from './schema.ts';
 import {
   httpStatusOf,
@@ -29,21 +29,21 @@ import {
 
 const PREFIX = '/v3/';
 const JSON_TYPE = { 'Content-Type': 'application/json' };
-/** What etcd's gateway hands on of the headers that it is answered with. */
+/** Includes the gRPC response header that etcd's gateway forwards. */
 const OK_HEADERS = { ...JSON_TYPE, 'Grpc-Metadata-Content-Type': 'application/grpc' };
-/** Base64 makes a third more of a message; the rest is for names, spaces and escapes. */
+/** Base64 adds a third to a message's size. The rest allows for field names, whitespace and escapes. */
 const BODY_FACTOR = 2;
 const BODY_OVERHEAD_BYTES = 64 * 1024;
-/** Bodies beyond it take their time to decode. */
+/** Bodies above this size are slow to decode, so only one is decoded per event-loop iteration. */
 const LARGE_BODY_BYTES = 64 * 1024;
-/** Answers up to this length are sent in one piece. */
-const SHORT_ANSWER_CHARS = 64 * 1024;
-/** How long printing may hold up others. */
-const TURN_MS = 5;
+/** Responses up to this length are sent as one string. Longer ones are streamed. */
+const SHORT_RESPONSE_CHARS = 64 * 1024;
+/** How long printing may block the event loop before it yields. */
+const SLICE_MS = 5;
 
-/** With a space after each comma, as some builds of etcd and not others: protobuf for Go promises nothing about spaces. */
+/** Prints a space after each comma, as some etcd builds do. Go's protojson does not guarantee its whitespace. */
 const unaryPrinter = new ResponsePrinter({ separator: ', ', quote: (text) => JSON.stringify(text) });
-/** Results of streams are set once more by Go's encoder: without spaces, and with markup escaped. */
+/** etcd re-encodes stream results with Go's JSON encoder, which removes spaces and escapes HTML characters. */
 const streamPrinter = new ResponsePrinter({ separator: ',', quote: goJson });
 
 interface Route {
@@ -61,10 +61,10 @@ export class JsonGateway {
   readonly bodyBytesMax: number;
   readonly #held: MemoryBudget;
   readonly #slots: CallSlots;
-  /** Large bodies, one in a turn of the event loop. */
+  /** Promise chain that admits one large body per event-loop iteration. */
   #decoded: Promise<void> = Promise.resolve();
 
-  /** `callsMax`: how many calls may go on at a time; the others wait. */
+  /** `callsMax` limits concurrent calls. Further calls wait. */
   constructor(calls: GatewayCalls, held: MemoryBudget, callsMax: number) {
     this.#slots = new CallSlots(callsMax);
     this.#calls = calls;
@@ -83,7 +83,7 @@ export class JsonGateway {
       const route = this.#routes.get(request.path.slice(PREFIX.length));
       if (route === undefined) throw new StatusError(NotFound, 'Not Found');
       if (request.method !== 'POST') throw new StatusError(Unimplemented, 'Method Not Allowed');
-      const call = new GatewayCall(request, () => this.#slots.giveBack());
+      const call = new GatewayCall(request, () => this.#slots.release());
       if (route.requestStream) {
         await this.#takeSlot(request, call);
         return await this.#bidi(route, request, call);
@@ -93,17 +93,17 @@ export class JsonGateway {
       const receiver = call.open(this.#calls, route.path);
       receiver.message(message);
       receiver.halfClosed();
-      if (route.responseStream) return await streamAnswer(route, call);
-      return await unaryAnswer(route, call, new RequestMemory(this.#held, () => request.abort()));
+      if (route.responseStream) return await streamResponse(route, call);
+      return await unaryResponse(route, call, new RequestMemory(this.#held, () => request.abort()));
     } catch (error) {
-      return errorAnswer(statusOf(error));
+      return errorResponse(statusOf(error));
     }
   }
 
   async #takeSlot({ signal }: HttpRequest, { timeoutMs }: GatewayCall): Promise<void> {
-    if (this.#slots.takeNow()) return;
+    if (this.#slots.tryAcquire()) return;
     const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs ?? Infinity), TIMER_MS_MAX));
-    if (await this.#slots.take(AbortSignal.any([signal, late]))) return;
+    if (await this.#slots.acquire(AbortSignal.any([signal, late]))) return;
     const { code, message } = signal.aborted ? GONE : LATE;
     throw new StatusError(code, message);
   }
@@ -111,10 +111,10 @@ export class JsonGateway {
   async #bidi(route: Route, request: HttpRequest, call: GatewayCall): Promise<HttpResponse> {
     const receiver = call.open(this.#calls, route.path);
     void this.#pump(route, request, call, receiver);
-    return streamAnswer(route, call);
+    return streamResponse(route, call);
   }
 
-  /** Hands the client's messages on until they end, or one cannot be read: then no more are taken, as if they had ended. */
+  /** Forwards the client's messages to the handler. An invalid message is treated as the end of the request stream. */
   async #pump(route: Route, request: HttpRequest, call: GatewayCall, receiver: GatewayReceiver): Promise<void> {
     const scanner = new JsonScanner(this.bodyBytesMax);
     const take = async (json: Buffer): Promise<void> => {
@@ -130,12 +130,12 @@ export class JsonGateway {
       const last = scanner.end();
       if (last !== undefined) await take(last);
     } catch {
-      // What was wrong with it is not told: the answers to the messages before go on.
+      // The client does not see this error. Responses to its earlier messages continue.
     }
     if (call.status === undefined) receiver.halfClosed();
   }
 
-  /** The one message of a request without a stream: the first value in the body; none at all stands for an empty message. */
+  /** Reads a non-streaming request: the first JSON value in the body. An empty body is an empty message. */
   async #readRequest(route: Route, request: HttpRequest): Promise<Uint8Array> {
     const body = new GrowingBuffer();
     const held = new RequestMemory(this.#held, () => request.abort());
@@ -146,7 +146,7 @@ export class JsonGateway {
         if (body.length > this.bodyBytesMax) throw tooLarge(body.length, this.#calls.maxReceiveBytes);
         held.changed(body.capacity - before);
       }
-      if (body.length > LARGE_BODY_BYTES) await this.#turn();
+      if (body.length > LARGE_BODY_BYTES) await this.#awaitDecodeSlot();
       const scanner = new JsonScanner(this.bodyBytesMax);
       for (const json of scanner.push(body.bytes)) return this.#decode(route, json);
       const last = scanner.end();
@@ -156,7 +156,7 @@ export class JsonGateway {
     }
   }
 
-  #turn(): Promise<void> {
+  #awaitDecodeSlot(): Promise<void> {
     this.#decoded = this.#decoded.then(() => new Promise((resolve) => setImmediate(resolve)));
     return this.#decoded;
   }
@@ -179,24 +179,24 @@ function makeRoutes(): Map<string, Route> {
     ),
   );
   return new Map(
-    Object.entries(GATEWAY_PATHS).map(([place, path]) => {
+    Object.entries(GATEWAY_PATHS).map(([gatewayPath, path]) => {
       const [request, response] = JSON_METHODS[path] ?? [];
       const kind = streams.get(path);
       if (request === undefined || response === undefined || kind === undefined) throw new Error(`no method ${path}`);
-      return [place, { path, request: messageSchema(request), response: messageSchema(response), ...kind }];
+      return [gatewayPath, { path, request: messageSchema(request), response: messageSchema(response), ...kind }];
     }),
   );
 }
 
-async function unaryAnswer(route: Route, call: GatewayCall, held: RequestMemory): Promise<HttpResponse> {
+async function unaryResponse(route: Route, call: GatewayCall, held: RequestMemory): Promise<HttpResponse> {
   let body: HttpResponse['body'] | undefined;
   try {
     const message = await call.next();
-    if (message === undefined) return errorAnswer(call.status ?? UNKNOWN);
+    if (message === undefined) return errorResponse(call.status ?? UNKNOWN);
     held.changed(message.length);
-    const pieces = await unaryPrinter.printInTurns(route.response, message, new EventLoopTurns());
-    const chars = pieces.reduce((sum, piece) => sum + piece.length, 0);
-    body = chars <= SHORT_ANSWER_CHARS ? pieces.join('') : inChunks(pieces, held);
+    const segments = await unaryPrinter.printInSlices(route.response, message, new EventLoopSlices());
+    const chars = segments.reduce((sum, segment) => sum + segment.length, 0);
+    body = chars <= SHORT_RESPONSE_CHARS ? segments.join('') : inChunks(segments, held);
     held.changed(chars - message.length);
     return { status: 200, headers: OK_HEADERS, body };
   } finally {
@@ -204,8 +204,8 @@ async function unaryAnswer(route: Route, call: GatewayCall, held: RequestMemory)
   }
 }
 
-/** Comes with the first message, or with the end where there is none. */
-async function streamAnswer(route: Route, call: GatewayCall): Promise<HttpResponse> {
+/** Resolves once the first message arrives, or when the call ends without one. */
+async function streamResponse(route: Route, call: GatewayCall): Promise<HttpResponse> {
   const first = await call.next();
   if (first !== undefined) return { status: 200, headers: OK_HEADERS, body: results(route, call, first) };
   const status = call.status ?? UNKNOWN;
@@ -213,7 +213,7 @@ async function streamAnswer(route: Route, call: GatewayCall): Promise<HttpRespon
   return { ...headOf(status), body: only(errorLine(status)) };
 }
 
-/** A line for each message, and one for an error at the end. */
+/** Yields one line per message, and a final line if the call ends with an error. */
 async function* results(route: Route, call: GatewayCall, first: Uint8Array): AsyncGenerator<string> {
   try {
     for (let message: Uint8Array | undefined = first; message !== undefined; message = await call.next()) {
@@ -232,12 +232,12 @@ async function* only(text: string): AsyncGenerator<string> {
   yield text;
 }
 
-async function* inChunks(pieces: readonly string[], held: RequestMemory): AsyncGenerator<string> {
+async function* inChunks(segments: readonly string[], held: RequestMemory): AsyncGenerator<string> {
   try {
     let chunk = '';
-    for (const piece of pieces) {
-      chunk += piece;
-      if (chunk.length < SHORT_ANSWER_CHARS) continue;
+    for (const segment of segments) {
+      chunk += segment;
+      if (chunk.length < SHORT_RESPONSE_CHARS) continue;
       yield chunk;
       held.changed(-chunk.length);
       chunk = '';
@@ -248,11 +248,11 @@ async function* inChunks(pieces: readonly string[], held: RequestMemory): AsyncG
   }
 }
 
-class EventLoopTurns implements Turns {
+class EventLoopSlices implements TimeSlices {
   #beganMs = performance.now();
 
   isOver(): boolean {
-    return performance.now() - this.#beganMs > TURN_MS;
+    return performance.now() - this.#beganMs > SLICE_MS;
   }
 
   async next(): Promise<void> {
@@ -261,7 +261,7 @@ class EventLoopTurns implements Turns {
   }
 }
 
-/** Node's timers wait no longer than 25 days. */
+/** The longest delay that Node's timers support, about 25 days. */
 const TIMER_MS_MAX = 0x7fff_ffff;
 const GONE: Status = { code: 1, message: 'context canceled' };
 const LATE: Status = { code: 4, message: 'context deadline exceeded' };
@@ -272,12 +272,12 @@ function statusOf(error: unknown): Status {
   if (error instanceof JsonSyntaxError || error instanceof RequestError) {
     return { code: InvalidArgument, message: error.message };
   }
-  // The connection broke within the body: nobody will see the answer.
+  // The connection broke while the body was being read, so the client will not see the response.
   if (error instanceof Error && 'code' in error && error.code === 'ECONNRESET') return GONE;
   throw error;
 }
 
-function errorAnswer(status: Status): HttpResponse {
+function errorResponse(status: Status): HttpResponse {
   return { ...headOf(status), body: `{"code":${status.code}, "message":${JSON.stringify(status.message)}}` };
 }
 

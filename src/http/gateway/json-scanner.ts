@@ -1,6 +1,6 @@
 /**
- * Finds where a JSON value ends, as its bytes come in, and what is wrong with it: in the words of Go's scanner, which clients of
- * etcd get to see. Keeps no more of the nesting than a byte a level, so that depth costs no stack.
+ * An incremental JSON scanner that finds the end of each value and detects syntax errors. Error messages match Go's
+ * scanner, because etcd clients see them. Nesting is tracked in an array, so depth uses no call stack.
  */
 
 import { GrowingBuffer } from '../../server/callers/growing-buffer.ts';
@@ -39,25 +39,25 @@ export class JsonScanner {
   readonly #bytesMax: number;
   #state: number = State.value;
   readonly #nesting: number[] = [];
-  /** The string at hand is a key. */
+  /** Whether the current string is an object key. */
   #isKey = false;
   #hexDigits = 0;
   #literal = '';
   #literalAt = 0;
-  /** What there is of the current value, from its first byte on. */
+  /** The bytes of the current value received so far. */
   readonly #pending = new GrowingBuffer();
 
-  /** Throws for a value that is longer. */
+  /** push() throws if an incomplete value exceeds `bytesMax`. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** What it keeps takes so much memory. */
+  /** Memory used by the buffered bytes. */
   get heldBytes(): number {
     return this.#pending.capacity;
   }
 
-  /** Every value that is complete with this chunk; valid until the next chunk. Throws JsonSyntaxError where one can not go on like that. */
+  /** Yields every value that this chunk completes. A value is valid until the next push(). Throws JsonSyntaxError. */
   *push(chunk: Uint8Array): Generator<Buffer> {
     let at = this.#pending.length;
     let data = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
@@ -93,7 +93,7 @@ export class JsonScanner {
     if (this.#pending.length === 0) this.#pending.clear();
   }
 
-  /** The bytes end here: a number may be complete now. Throws for a value that is not. */
+  /** Ends the input. Returns a trailing number, if any. Throws if a value is incomplete. */
   end(): Buffer | undefined {
     const rest = this.#pending.bytes;
     if (rest.length === 0) return undefined;
@@ -102,7 +102,7 @@ export class JsonScanner {
     return rest;
   }
 
-  /** `here`: the value ends with this byte; `before`: it ended with the one before. */
+  /** Returns `here` if the value ends with this byte, and `before` if it ended with the previous byte. */
   #step(byte: number): 'on' | 'here' | 'before' {
     switch (this.#state) {
       case State.string:
@@ -235,7 +235,7 @@ export class JsonScanner {
   }
 }
 
-/** What follows in a number; undefined: it ended before this byte. */
+/** Returns the next state within a number, or undefined if the number ended before this byte. */
 function numberState(state: number, byte: number): number | undefined {
   const isExponent = byte === 0x65 || byte === 0x45;
   switch (state) {
@@ -263,7 +263,7 @@ function isNumberEnd(state: number): boolean {
   return [State.zero, State.digits, State.fraction, State.exponentDigits].some((end) => end === state);
 }
 
-/** Past the bytes of a string that mean nothing. */
+/** Returns the offset of the next quote, backslash or control character in a string. */
 function skipPlain(data: Buffer, from: number): number {
   let at = from;
   for (; at < data.length; at++) {
@@ -301,7 +301,7 @@ const SHORT_ESCAPES: Readonly<Record<number, string>> = {
   0x5c: '\\\\',
 };
 
-/** A byte as Go shows it, which takes it for a code point. */
+/** Quotes a byte as Go does, treating it as a code point. */
 function quoted(byte: number): string {
   const short = SHORT_ESCAPES[byte];
   if (short !== undefined) return `'${short}'`;

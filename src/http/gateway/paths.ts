@@ -1,4 +1,4 @@
-/** Which path stands for which method (etcd-behaviour §1.2); below /v3/. */
+/** Maps gateway paths under /v3/ to gRPC methods (etcd-behaviour §1.2). */
 
 const KV = '/etcdserverpb.KV/';
 const LEASE = '/etcdserverpb.Lease/';

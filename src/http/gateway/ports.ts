@@ -1,6 +1,6 @@
-/** The gRPC side as the gateway sees it: every call goes in where those of the wire do. */
+/** The gateway's view of the RPC dispatcher, which also handles the calls of the gRPC transports. */
 
-/** What the gateway gives for a call: see TransportCall of the RPC layer. */
+/** The gateway's side of a call. Mirrors TransportCall in src/rpc/transport.ts. */
 export interface GatewayTransportCall {
   readonly peer: { readonly address: string; readonly isTls: boolean; readonly commonName: string | undefined };
   readonly metadata: { get(name: string): string | undefined };

@@ -1,9 +1,9 @@
-/** JSON to protobuf, with the rules and the words of protobuf's JSON mapping in Go. Unknown fields are ignored. */
+/** Converts JSON to protobuf with the rules and error messages of Go's protojson. Unknown fields are ignored. */
 import { isUtf8 } from 'node:buffer';
 import { sharedWriter, type WireWriter } from '../../base/wire.ts';
 import type { FieldSchema, MessageSchema } from './schema.ts';
 
-/** As deep as the wire format may nest here. */
+/** Matches the nesting limit of the protobuf decoder. */
 const DEPTH_MAX = 100;
 const PLAIN_BYTES_MAX = 64;
 const VARINT = 0;
@@ -16,7 +16,7 @@ interface Token {
   readonly end: number;
 }
 
-/** `json`: one value that a JsonScanner has found. Throws RequestError. */
+/** `json` is one value that a JsonScanner has validated. Throws RequestError. */
 export function decodeRequest(schema: MessageSchema, json: Buffer): Uint8Array {
   const writer = sharedWriter();
   new RequestDecoder(json, writer).message(schema, 0);
@@ -95,33 +95,33 @@ class RequestDecoder {
     }
   }
 
-  /** False: this is no value for the field. Zeros are left out where that means the same. */
+  /** Returns false if the token is invalid for the field. Omits zero values unless presence matters. */
   #write(field: FieldSchema, token: Token): boolean {
     const writer = this.#writer;
-    const isTold = field.repeated || field.oneof !== undefined;
+    const keepsZero = field.repeated || field.oneof !== undefined;
     const first = this.#json[token.start];
     switch (field.kind) {
       case 'bool': {
         if (first !== 0x74 && first !== 0x66) return false;
-        if (isTold || first === 0x74) writer.bool(tagOf(field, VARINT), first === 0x74);
+        if (keepsZero || first === 0x74) writer.bool(tagOf(field, VARINT), first === 0x74);
         return true;
       }
       case 'string': {
         if (first !== 0x22) return false;
         const text = this.#text(token);
-        if (isTold || text !== '') writer.string(tagOf(field, LENGTH), text);
+        if (keepsZero || text !== '') writer.string(tagOf(field, LENGTH), text);
         return true;
       }
       case 'bytes': {
         const bytes = first === 0x22 ? fromBase64(this.#text(token)) : undefined;
         if (bytes === undefined) return false;
-        if (isTold || bytes.length > 0) writer.bytes(tagOf(field, LENGTH), bytes);
+        if (keepsZero || bytes.length > 0) writer.bytes(tagOf(field, LENGTH), bytes);
         return true;
       }
       default: {
         const value = field.enumeration === undefined ? this.#integer(field.kind, token) : this.#enum(field, token);
         if (value === undefined) return false;
-        if (value !== IGNORED && (isTold || value !== 0n)) writer.bigint64(tagOf(field, VARINT), value);
+        if (value !== IGNORED && (keepsZero || value !== 0n)) writer.bigint64(tagOf(field, VARINT), value);
         return true;
       }
     }
@@ -132,7 +132,7 @@ class RequestDecoder {
     return parseInteger(kind, isText ? this.#text(token) : this.#raw(token));
   }
 
-  /** A name that is unknown counts as an unknown field. */
+  /** An unknown enum name is ignored, like an unknown field. */
   #enum({ enumeration }: FieldSchema, token: Token): bigint | typeof IGNORED | undefined {
     if (this.#json[token.start] !== 0x22) return parseInteger('int32', this.#raw(token));
     const name = this.#text(token);
@@ -141,7 +141,7 @@ class RequestDecoder {
     return number === undefined ? IGNORED : BigInt(number);
   }
 
-  /** The next byte that is no space, where the cursor stands then. */
+  /** Skips whitespace and returns the byte at the cursor. */
   #peek(): number {
     for (;;) {
       const byte = this.#json[this.#at] ?? 0;
@@ -150,7 +150,7 @@ class RequestDecoder {
     }
   }
 
-  /** A token of any kind; of an object or a list its bracket. */
+  /** Reads the next token. For an object or array, the token is its opening bracket. */
   #scalar(): Token {
     const start = this.#at;
     const byte = this.#peek();
@@ -183,7 +183,7 @@ class RequestDecoder {
     return text;
   }
 
-  /** Without recursion: what is unknown may nest as deep as it likes. */
+  /** Iterative, because an unknown field may be nested arbitrarily deep. */
   #skipValue(): void {
     let depth = 0;
     do {
@@ -205,21 +205,21 @@ class RequestDecoder {
   }
 
   #syntaxError(token: Token, text: string): RequestError {
-    return new RequestError(`${PROTO}syntax error ${this.#place(token)}: ${text}`);
+    return new RequestError(`${PROTO}syntax error ${this.#position(token)}: ${text}`);
   }
 
   #error(token: Token, text: string): RequestError {
-    return new RequestError(`${PROTO}${this.#place(token)}: ${text}`);
+    return new RequestError(`${PROTO}${this.#position(token)}: ${text}`);
   }
 
-  #place({ start }: Token): string {
+  #position({ start }: Token): string {
     const before = this.#json.toString('utf8', 0, start);
     const lines = before.split('\n');
     return `(line ${lines.length}:${Array.from(lines.at(-1) ?? '').length + 1})`;
   }
 }
 
-/** With a no-break space, as in the builds of etcd that put spaces after commas: see the printers. */
+/** Ends in a no-break space, as in the etcd builds that print a space after commas (see unaryPrinter in gateway.ts). */
 const PROTO = 'proto:\u00a0';
 
 const IGNORED = Symbol('ignored');
@@ -232,7 +232,7 @@ function isWordByte(byte: number): boolean {
   return byte > 0x20 && byte !== 0x2c && byte !== 0x7d && byte !== 0x5d && byte !== 0x3a;
 }
 
-/** Short and without anything that has to be decoded: as nearly all names and most values are. */
+/** Whether the string is short ASCII without escapes. This fast path covers nearly all names and most values. */
 function isPlain(json: Buffer, { start, end }: Token): boolean {
   if (end - start > PLAIN_BYTES_MAX) return false;
   for (let at = start + 1; at < end - 1; at++) {
@@ -250,7 +250,7 @@ function endOfString(json: Buffer, start: number): number {
   }
 }
 
-/** Half of a pair of surrogates, in the words for it: what follows it, where its other half should be. */
+/** The error text for an unpaired surrogate. */
 function loneSurrogate(raw: string): string {
   const match = /\\u[dD][89abAB][0-9a-fA-F]{2}/.exec(raw) ?? /\\u[dD][c-fC-F][0-9a-fA-F]{2}/.exec(raw);
   return `invalid escape code ${JSON.stringify(match?.[0] ?? '')} in string`;
@@ -263,10 +263,10 @@ const RANGES: Readonly<Record<string, readonly [bigint, bigint]>> = {
   uint64: [0n, 2n ** 64n - 1n],
 };
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
-/** No integer of 64 bits has more. */
+/** The most decimal digits in a 64-bit integer. */
 const DIGITS_MAX = 20;
 
-/** `1.0` and `1e3` are integers, `1.5` is none. */
+/** Accepts `1.0` and `1e3` as integers, but not `1.5`. */
 function parseInteger(kind: string, text: string): bigint | undefined {
   const match = NUMBER.exec(text);
   if (match === null) return undefined;
@@ -284,7 +284,7 @@ function parseInteger(kind: string, text: string): bigint | undefined {
   return value >= low && value <= high ? value : undefined;
 }
 
-/** Either alphabet; padding may be left out altogether. Line breaks between are allowed. */
+/** Accepts the standard and the URL-safe alphabet, with full padding or none. Line breaks are ignored. */
 function fromBase64(text: string): Uint8Array | undefined {
   const isUrl = text.includes('-') || text.includes('_');
   const isPadded = text.length % 4 === 0;

@@ -1,20 +1,20 @@
-/** Protobuf to JSON: fields in the order of declaration under their own names, zeros left out. */
+/** Converts protobuf to JSON. Fields appear in declaration order under their proto names; zero values are omitted. */
 import { WireReader } from '../../base/wire.ts';
 import type { FieldSchema, MessageSchema } from './schema.ts';
 
-/** How the text is set. */
+/** Formatting options for the JSON text. */
 export interface Style {
   readonly separator: string;
   readonly quote: (text: string) => string;
 }
 
-/** Where a long answer lets others have their turn. */
-export interface Turns {
+/** Lets the printing of a large response yield to the event loop. */
+export interface TimeSlices {
   isOver(): boolean;
   next(): Promise<void>;
 }
 
-/** What was read of each field, by its index. */
+/** The printed values of each field, by field index. */
 type Slots = (string[] | undefined)[];
 
 export class ResponsePrinter {
@@ -28,13 +28,13 @@ export class ResponsePrinter {
     return this.#message(schema, new WireReader(bytes));
   }
 
-  /** The same text in pieces, made bit by bit. */
-  async printInTurns(schema: MessageSchema, bytes: Uint8Array, turns: Turns): Promise<string[]> {
+  /** Like print(), but returns the text in segments and yields to the event loop between time slices. */
+  async printInSlices(schema: MessageSchema, bytes: Uint8Array, slices: TimeSlices): Promise<string[]> {
     const reader = new WireReader(bytes);
     const slots: Slots = [];
     while (reader.more()) {
       this.#read(schema, reader, slots);
-      if (turns.isOver()) await turns.next();
+      if (slices.isOver()) await slices.next();
     }
     return this.#assemble(schema, slots);
   }
@@ -94,20 +94,20 @@ export class ResponsePrinter {
 
   #assemble(schema: MessageSchema, slots: Slots): string[] {
     const { separator } = this.#style;
-    const pieces = ['{'];
+    const segments = ['{'];
     for (const { index, name, repeated } of schema.fields) {
       const texts = slots[index];
       if (texts === undefined) continue;
-      pieces.push(`${pieces.length > 1 ? separator : ''}"${name}":${repeated ? '[' : ''}`);
-      for (const [i, text] of texts.entries()) pieces.push(i > 0 ? separator + text : text);
-      if (repeated) pieces.push(']');
+      segments.push(`${segments.length > 1 ? separator : ''}"${name}":${repeated ? '[' : ''}`);
+      for (const [i, text] of texts.entries()) segments.push(i > 0 ? separator + text : text);
+      if (repeated) segments.push(']');
     }
-    pieces.push('}');
-    return pieces;
+    segments.push('}');
+    return segments;
   }
 }
 
-/** What the zero of each kind prints as. An enum's is recognised by its number. */
+/** The printed zero value of each kind. An enum's zero is recognised by its number and prints as ENUM_ZERO. */
 const ENUM_ZERO = '';
 const ZEROS: Readonly<Record<string, string>> = {
   bytes: '""',

@@ -1,4 +1,4 @@
-/** The messages as the translators use them: found by name and by number, linked with each other. */
+/** Message schemas for JSON conversion, with fields indexed by name and by number. */
 import { JSON_ENUMS, JSON_MESSAGES, type JsonField } from '../../gen/json-schema.ts';
 
 export interface EnumSchema {
@@ -7,9 +7,9 @@ export interface EnumSchema {
 }
 
 export interface FieldSchema {
-  /** Place among the message's fields. */
+  /** Position among the message's fields. */
   readonly index: number;
-  /** As declared: what answers use. */
+  /** The proto name, which responses use. */
   readonly name: string;
   /** In lowerCamelCase: requests may use it too. */
   readonly jsonName: string;

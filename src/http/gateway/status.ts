@@ -1,4 +1,4 @@
-/** An answer other than OK, and what it is in HTTP. */
+/** gRPC error statuses and their HTTP status codes. */
 
 export const InvalidArgument = 3;
 export const NotFound = 5;
@@ -20,7 +20,7 @@ export class StatusError extends Error {
   }
 }
 
-/** By gRPC code, from 0. */
+/** Indexed by gRPC code. */
 const HTTP_STATUS = [200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401];
 
 export function httpStatusOf(code: number): number {

@@ -1,6 +1,7 @@
 /**
- * The gateway over WebSockets, for clients whose HTTP cannot send while it receives: each message is a part of the request's body,
- * each line of the answer a message (etcd-behaviour §5.3). A token comes as the subprotocol after `Bearer`, or in a cookie.
+ * The JSON gateway over WebSockets, for clients without full-duplex HTTP (etcd-behaviour §5.3). Each incoming message
+ * is a part of the request body, and each line of the response is sent as a message. The auth token comes in a cookie,
+ * or as the subprotocol after `Bearer`.
  */
 import { on } from 'node:events';
 import type { IncomingMessage } from 'node:http';
@@ -18,7 +19,7 @@ const BEARER = 'Bearer';
 const TOKEN_COOKIE = /(?:^|;)\s*token=([^;]*)/;
 const FORWARDED: ReadonlySet<string> = new Set(['origin', 'referer']);
 const LINE_END = Buffer.from('\n');
-/** Messages that wait to be read, before the client is held back. */
+/** Backpressure: the socket is paused above this number of unread messages. */
 const WAITING_MAX = 1;
 const GOING_AWAY = 1001;
 const FAILED = 1011;
@@ -36,19 +37,19 @@ export class WebSocketGateway {
       clientTracking: true,
       maxPayload: gateway.bodyBytesMax,
       perMessageDeflate: false,
-      // It offers the token, too: that must not be echoed.
+      // The client also offers its token as a subprotocol, and that must not be echoed.
       handleProtocols: (protocols) => (protocols.has(BEARER) ? BEARER : false),
     });
   }
 
-  /** Takes the connection over, and answers it. */
+  /** Upgrades the connection and serves it. */
   accept(message: IncomingMessage, socket: Socket, head: Buffer): void {
     this.#server.handleUpgrade(message, socket, head, (client) => {
       void this.#serve(message, client);
     });
   }
 
-  /** Tells every client to go. */
+  /** Closes every WebSocket with "going away". */
   stop(): void {
     for (const client of this.#server.clients) client.close(GOING_AWAY);
   }
@@ -93,7 +94,7 @@ export class WebSocketGateway {
   }
 }
 
-/** As etcd does it: the cookie wins. undefined: there is none. */
+/** Returns the auth token, if any. As in etcd, the cookie takes precedence. */
 function tokenOf({ headers }: IncomingMessage): string | undefined {
   const cookie = TOKEN_COOKIE.exec(headers.cookie ?? '')?.[1];
   if (cookie !== undefined) return `${BEARER} ${cookie}`;
@@ -101,10 +102,10 @@ function tokenOf({ headers }: IncomingMessage): string | undefined {
   return token === undefined ? undefined : `${BEARER} ${token.trim()}`;
 }
 
-/** Listens from now on, so that no message is missed before somebody reads. */
+/** Subscribes immediately, so that no message is lost before the body is read. */
 function partsOf(client: WebSocket, socket: Socket, held: RequestMemory): AsyncIterable<Uint8Array> {
   const messages = on(client, 'message', { close: ['close'], highWaterMark: WAITING_MAX, lowWaterMark: WAITING_MAX });
-  // The library keeps what it has of a message until that is whole.
+  // `ws` buffers an incomplete message, so count those bytes against the memory budget.
   let unfinishedBytes = 0;
   socket.prependListener('data', (chunk: Buffer) => {
     unfinishedBytes += chunk.length;
@@ -123,7 +124,10 @@ function partsOf(client: WebSocket, socket: Socket, held: RequestMemory): AsyncI
   })();
 }
 
-/** The client goes on listening, and does not end its side: the first whole value is all that a request without a stream has. */
+/**
+ * Ends the body after the first complete JSON value. A non-streaming request has only one, and a WebSocket client
+ * cannot half-close to mark the end.
+ */
 async function* firstValue(parts: AsyncIterable<Uint8Array>, bytesMax: number): AsyncGenerator<Uint8Array> {
   const scanner = new JsonScanner(bytesMax);
   for await (const part of parts) {
@@ -134,7 +138,7 @@ async function* firstValue(parts: AsyncIterable<Uint8Array>, bytesMax: number): 
   }
 }
 
-/** Empty ones are left out. */
+/** Splits the body into lines and skips empty ones. */
 async function* linesOf(body: HttpResponse['body']): AsyncGenerator<string> {
   let rest = '';
   const parts = typeof body === 'string' || body instanceof Uint8Array ? [Buffer.from(body).toString()] : body;
@@ -146,7 +150,7 @@ async function* linesOf(body: HttpResponse['body']): AsyncGenerator<string> {
   if (rest !== '') yield rest;
 }
 
-/** Resolves when the system has taken it, or the client is gone. */
+/** Resolves when the line is written to the socket or the client is gone. */
 function send(client: WebSocket, line: string): Promise<void> {
   return new Promise((resolve) => client.send(line, () => resolve()));
 }

@@ -1,6 +1,6 @@
 /**
- * The files of the dashboard. Beside the sources they are built when they are first asked for; in the bundle, scripts/build.ts
- * puts a module with their contents in place of this one.
+ * The dashboard's static files. When running from source, they are built on first request. In the bundle,
+ * scripts/build.ts replaces this module with one that contains them.
  */
 export interface UiAsset {
   readonly type: string;
@@ -11,7 +11,7 @@ export interface UiAsset {
 export type UiAssets = Readonly<Record<string, UiAsset>>;
 
 export async function loadAssets(): Promise<UiAssets> {
-  // Not for whoever follows imports: the server does not contain its build.
+  // A computed specifier hides this import from bundlers and import checks: the server does not ship its build code.
   const builder = new URL('../../../scripts/ui-assets.ts', import.meta.url).href;
   const { buildUiAssets } = (await import(builder)) as { readonly buildUiAssets: () => Promise<UiAssets> };
   return buildUiAssets();

@@ -1,4 +1,4 @@
-/** The state of all members, as far as they answer. However many dashboards are open, members are asked once a second. */
+/** Collects the status of all reachable members, at most once per second however many dashboards are open. */
 import type { Clock } from '../../ports/clock.ts';
 import type { ClusterView, MemberView } from '../../ui/cluster-view.ts';
 import { messageOf } from '../../base/thrown.ts';
@@ -6,7 +6,7 @@ import type { ClusterSource, KnownMember } from './cluster-source.ts';
 
 export const CACHED_MS = 1000;
 const STATUS_TIMEOUT_MS = 1500;
-/** Far more than any cluster has; the rest would be listed without a status. */
+/** Far above any real cluster size. Further members are listed without a status. */
 const MEMBERS_ASKED_MAX = 32;
 
 type Collected = Omit<ClusterView, 'gateway'>;
@@ -21,11 +21,11 @@ export class ClusterCollector {
     this.#clock = clock;
   }
 
-  /** The cluster as it was a moment ago. Rejects with an EtcdError if who shows this token may not look. */
+  /** Returns the cluster state, cached for CACHED_MS. Rejects with an EtcdError if `token` is not authorized. */
   async view(token: string | undefined): Promise<Collected> {
     await this.#source.permit(token);
     const nowMs = this.#clock.monotonicMs();
-    // Shared by all who may look: what members say is the same for any user.
+    // All authorized users share the cache, because a member's status does not depend on the user.
     if (this.#latest === undefined || nowMs - this.#latest.startedMs >= CACHED_MS) {
       this.#latest = { startedMs: nowMs, view: this.#collect(token) };
     }

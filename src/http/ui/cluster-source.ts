@@ -1,8 +1,8 @@
-/** What the dashboard's server side asks of the member that it runs in. */
+/** The interface through which the dashboard's server side queries its member. */
 import type { AlarmView, BackupsView, MemberView, StatusView } from '../../ui/cluster-view.ts';
 import type { KeySource } from './objects.ts';
 
-/** What this member knows by itself. */
+/** This member's local view of the cluster. */
 export interface OwnView {
   readonly clusterId: string;
   readonly memberId: string;
@@ -21,9 +21,9 @@ export interface OwnView {
 export type KnownMember = Omit<MemberView, 'status' | 'error'>;
 
 export interface ClusterSource extends KeySource {
-  /** Whether who shows this token may look. Rejects with an EtcdError. */
+  /** Rejects with an EtcdError if `token` is not authorized to view the dashboard. */
   permit(token: string | undefined): Promise<void>;
   own(): OwnView;
-  /** Asks another member. Rejects within `timeoutMs` if there is no answer. */
+  /** Fetches another member's status. Rejects within `timeoutMs` if the member does not respond. */
   status(clientURLs: readonly string[], token: string | undefined, timeoutMs: number): Promise<StatusView>;
 }

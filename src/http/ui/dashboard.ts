@@ -1,4 +1,4 @@
-/** GET /ui/…: the dashboard's page and its files, and what it asks about the cluster (docs/ui.md). Nothing here changes anything. */
+/** GET /ui/…: the dashboard's page, static files and API (docs/ui.md). All routes are read-only. */
 import { createHash } from 'node:crypto';
 import { EtcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -15,7 +15,7 @@ const JSON_TYPE = 'application/json';
 export interface DashboardOptions {
   readonly source: ClusterSource;
   readonly clock: Clock;
-  /** Files by name; without, the dashboard's own. */
+  /** Files by name. Default: the dashboard's built-in files. */
   readonly assets?: Readonly<Record<string, UiAsset>>;
 }
 
@@ -43,7 +43,7 @@ export class Dashboard {
     if (path === '/ui') return movedTo('/ui/', request);
     const name = path === '/ui/' ? PAGE : path.slice('/ui/'.length);
     if (name === 'api/cluster') return this.#cluster(request, gateway);
-    // What is in the keys is told only where they can be read.
+    // Expose object metadata only at addresses where the gateway already makes keys readable.
     if (name === 'api/objects' && gateway) return this.#objects(request, gateway);
     return this.#file(request, name);
   }
@@ -62,18 +62,18 @@ export class Dashboard {
   }
 
   #cluster(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
-    return answer<ClusterView>(request, gateway, async (token) => ({
+    return apiResponse<ClusterView>(request, gateway, async (token) => ({
       ...(await this.#collector.view(token)),
       gateway,
     }));
   }
 
   #objects(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
-    return answer<ObjectView[]>(request, gateway, (token) => readObjects(this.#source, token, request.query));
+    return apiResponse<ObjectView[]>(request, gateway, (token) => readObjects(this.#source, token, request.query));
   }
 }
 
-async function answer<View extends object>(
+async function apiResponse<View extends object>(
   request: HttpRequest,
   gateway: boolean,
   view: (token: string | undefined) => Promise<View>,
@@ -96,7 +96,7 @@ function json(request: HttpRequest, status: number, value: object): HttpResponse
   return { status, headers, body: goJson(value) };
 }
 
-/** What the page may ask for, beside its own files: nothing in this list can write. A slash at the end: everything below. */
+/** Paths that the page may request besides its own files. None of them writes. A trailing slash matches a subtree. */
 const READ_ONLY_PATHS = [
   '/metrics',
   '/ui/api/',
@@ -105,12 +105,13 @@ const READ_ONLY_PATHS = [
   '/v3/lease/timetolive',
   '/v3/auth/authenticate',
 ];
-/** Other spellings (of IPv6 addresses, for one) a policy cannot name. */
+/** Hosts that a Content Security Policy can name. IPv6 addresses, for example, cannot be named. */
 const NAMEABLE_HOST = /^[a-z0-9.-]+(:\d+)?$/i;
 
 /**
- * Even script that somebody managed to get into the page could not load anything from elsewhere, send anything elsewhere, or
- * write here: the browser keeps the page to the paths above.
+ * The Content Security Policy limits the page to its own files and READ_ONLY_PATHS. Even an injected script could not
+ * load from or send to another origin, or write to this server. If the host cannot be named in a policy, the page is
+ * limited only to its own origin.
  */
 export function securityHeaders(host: string | undefined): Record<string, string> {
   const isNameable = host !== undefined && NAMEABLE_HOST.test(host);

@@ -1,7 +1,9 @@
 /**
- * What kind of object Kubernetes stored in a value, and its name and labels. An API server writes protobuf behind a mark (runtime.Unknown
- * around the object), or JSON for custom resources. ObjectMeta is field 1 of every kind, with the same fields. Nothing else is read:
- * annotations, too, may hold what a Secret keeps.
+ * Extracts the kind, name and labels of a Kubernetes object from a stored value.
+ *
+ * The API server writes protobuf after a magic prefix (runtime.Unknown wraps the object), or JSON for custom resources.
+ * ObjectMeta is field 1 of every kind and always has the same fields. Annotations are not read, because they may
+ * contain a Secret's data.
  */
 import { WireError, WireReader } from '../../base/wire.ts';
 import type { ObjectView } from '../../ui/cluster-view.ts';
@@ -12,12 +14,12 @@ type Facts = { -readonly [Name in keyof ObjectFacts]: ObjectFacts[Name] };
 type Field = (reader: WireReader) => void;
 
 const MARK = Buffer.from('k8s\0');
-/** Parsing more would hold up others, and all of it has to be parsed. */
+/** JSON must be parsed in full, and a larger value would block the event loop too long. */
 const JSON_BYTES_MAX = 256 * 1024;
 const LABELS_MAX = 64;
 const BRACE = 0x7b;
 
-/** Undefined: it is no such object. */
+/** Returns undefined if the value is not a Kubernetes object. */
 export function objectFacts(value: Uint8Array): ObjectFacts | undefined {
   if (value[0] === BRACE && value.length <= JSON_BYTES_MAX) return fromJson(value);
   if (Buffer.compare(value.subarray(0, MARK.length), MARK) !== 0) return undefined;
@@ -55,7 +57,7 @@ function fromProtobuf(bytes: Uint8Array): ObjectFacts {
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
 
-/** Calls the functions by the numbers of their fields; passes what has none, or is of another wire type. */
+/** Calls the reader for each field number. Skips fields that have no reader or a different wire type. */
 function readFields(bytes: Uint8Array, fields: Readonly<Record<number, Field>>, type = LENGTH_DELIMITED): void {
   const reader = new WireReader(bytes);
   while (reader.more()) {
@@ -67,7 +69,7 @@ function readFields(bytes: Uint8Array, fields: Readonly<Record<number, Field>>, 
 }
 
 function textInto<Name extends string>(target: Record<Name, string>, name: Name): Field {
-  // What is no UTF-8 is shown with replacements: it is for people to read.
+  // The text is only displayed, so invalid UTF-8 may become replacement characters.
   return (reader) => void (target[name] = Buffer.from(reader.bytes()).toString() as (typeof target)[Name]);
 }
 

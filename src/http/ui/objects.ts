@@ -1,6 +1,6 @@
 /**
- * GET /ui/api/objects: what Kubernetes keeps below some keys, without what is in it. The page could read the values itself; then those of
- * Secrets would be in the browser.
+ * GET /ui/api/objects: metadata of the Kubernetes objects in a key range, without their contents. The server extracts
+ * it so that the values of Secrets do not reach the browser.
  */
 import { setImmediate } from 'node:timers/promises';
 import { successor } from '../../base/bytes.ts';
@@ -20,23 +20,23 @@ export interface FirstKeyRequest {
 }
 
 export interface KeySource {
-  /** The first key of the range, if who shows this token may read the range. Rejects with an EtcdError. */
+  /** Returns the first key-value in the range. Rejects with an EtcdError if `token` may not read the range. */
   firstKey(token: string | undefined, request: FirstKeyRequest): Promise<KeyValue | undefined>;
 }
 
-/** `query`: key and end in base64, limit, revision. One value is in memory at a time, however large they are. */
+/** `query` has `key` and `end` (base64), `limit` and `revision`. Reads one value at a time to bound memory. */
 export async function readObjects(
   source: KeySource,
   token: string | undefined,
   query: URLSearchParams,
 ): Promise<ObjectView[]> {
   const bytes = (name: string): Uint8Array => Buffer.from(query.get(name) ?? '', 'base64');
-  const whole = (name: string): number => Math.max(0, Math.trunc(Number(query.get(name))) || 0);
+  const integer = (name: string): number => Math.max(0, Math.trunc(Number(query.get(name))) || 0);
   const rangeEnd = bytes('end');
-  const revision = Math.min(whole('revision'), Number.MAX_SAFE_INTEGER);
+  const revision = Math.min(integer('revision'), Number.MAX_SAFE_INTEGER);
   const objects: ObjectView[] = [];
   let key = bytes('key');
-  for (let left = Math.min(whole('limit') || 1, OBJECTS_MAX); left > 0; left--) {
+  for (let left = Math.min(integer('limit') || 1, OBJECTS_MAX); left > 0; left--) {
     const found = await source.firstKey(token, { key, rangeEnd, revision });
     if (found === undefined) break;
     const facts = objectFacts(found.value);

@@ -95,7 +95,7 @@ describe('HttpServer', () => {
     expect(signal?.aborted).toBe(true);
   });
 
-  it('cuts an answer short whose parts fail, and logs it', async () => {
+  it('cuts a response short whose parts fail, and logs it', async () => {
     const error = vi.fn<Logger['error']>();
     const parts = async function* (): AsyncGenerator<string> {
       yield 'begin';
@@ -128,7 +128,7 @@ describe('HttpServer', () => {
     expect(error.mock.calls[0]?.[1]).toMatchObject({ path: '/path' });
   });
 
-  it('stops: idle connections at once, busy ones after their answer', async () => {
+  it('stops: idle connections at once, busy ones after their response', async () => {
     let release: (() => void) | undefined;
     const { url, server } = await serve(async (request) => {
       if (request.path === '/slow') await new Promise<void>((resolve) => (release = resolve));
@@ -156,7 +156,7 @@ describe('HttpServer', () => {
     expect(await failed).toBe('failed');
   });
 
-  it('closes connections that stay without a request, not those that wait for an answer', async () => {
+  it('closes connections that stay without a request, not those that wait for a response', async () => {
     const handler: HttpHandler = async () => {
       await new Promise((resolve) => setTimeout(resolve, 1200));
       return text(200, 'late');

@@ -49,14 +49,14 @@ const answers: Readonly<Record<string, fc.Arbitrary<Plain>>> = {
   'etcdserverpb.AuthUserListResponse': fc.record({ users: fc.array(fc.string()) }),
 };
 
-describe('an answer', () => {
+describe('a response', () => {
   it.each(Object.keys(answers))('%s says in JSON what it says on the wire', (name) => {
     const type = messageType(name);
     fc.assert(
       fc.property(answers[name] ?? fc.constant({}), (message) => {
         const wire = encode(type, message);
         const json = printer.print(messageSchema(name), wire);
-        // Back by way of the requests' decoder: an answer is a message like any other.
+        // Back by way of the requests' decoder: a response is a message like any other.
         expect(decode(type, decodeRequest(messageSchema(name), Buffer.from(json)))).toEqual(decode(type, wire));
         const plain = JSON.parse(json) as { header?: { revision?: string }; kvs?: { value?: string }[] };
         const { header: given, kvs } = message as { header?: { revision: bigint }; kvs?: { value: Uint8Array }[] };
@@ -77,15 +77,15 @@ describe('an answer', () => {
     expect(print({})).toBe('{}');
   });
 
-  it('in turns is the same as at once', async () => {
+  it('in time slices is the same as at once', async () => {
     const name = 'etcdserverpb.RangeResponse';
     const kvs = Array.from({ length: 50 }, (_, i) => ({ key: `key${i}`, value: 'v', mod_revision: i }));
     const wire = encode(messageType(name), { kvs, count: 50n });
-    let turns = 0;
-    const counting = { isOver: () => true, next: async () => void turns++ };
-    const pieces = await printer.printInTurns(messageSchema(name), wire, counting);
+    let slices = 0;
+    const counting = { isOver: () => true, next: async () => void slices++ };
+    const pieces = await printer.printInSlices(messageSchema(name), wire, counting);
     expect(pieces.join('')).toBe(printer.print(messageSchema(name), wire));
-    expect(turns).toBe(51);
+    expect(slices).toBe(51);
   });
 });
 
