@@ -1,4 +1,4 @@
-/** The dashboard's view of this member, and its way to the others. Read when the dashboard is first asked for. */
+/** Supplies the dashboard with this member's state and the status of the other members. Loaded on first request. */
 import type { LookupFunction } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { concatBytes } from '../base/bytes.ts';
@@ -24,7 +24,7 @@ import type { KvApi } from '../server/api/kv-api.ts';
 import type { StatusView } from '../ui/cluster-view.ts';
 import { BackupOverview, type ListBackup } from '../member/backup-overview.ts';
 
-/** What the dashboard shows of this member. */
+/** The parts of the server that the dashboard reads. */
 type ShownServer = Pick<
   Server,
   | 'alarms'
@@ -46,10 +46,10 @@ export interface DashboardDeps {
   readonly kv: KvApi;
   readonly maintenance: MaintenanceApi;
   readonly clock: Clock;
-  /** Towards other members' client URLs: what a client of theirs would use. */
+  /** TLS options for connecting to other members' client URLs. */
   readonly tls: (() => ConnectionOptions) | undefined;
   readonly lookup: LookupFunction;
-  /** Lists the backup that the members write; undefined: they write none. */
+  /** Lists the backup that the members write. Undefined if backups are off. */
   readonly listBackup: ListBackup | undefined;
 }
 
@@ -109,20 +109,20 @@ class MemberSource implements ClusterSource {
     };
   }
 
-  /** The page names the revision that this member told it: no other member has to be asked. */
+  /** A serializable read suffices, because the page requests a revision that this member reported to it. */
   async firstKey(
     token: string | undefined,
     { key, rangeEnd, revision }: FirstKeyRequest,
   ): Promise<KeyValue | undefined> {
     const request = { ...rangeOf(key, rangeEnd), revision, limit: 1, serializable: true };
-    const answer = await this.#kv.range({ ...SELF, token }, request);
-    const [first] = decodeRangeResponse(concatBytes(...answer)).kvs;
+    const response = await this.#kv.range({ ...SELF, token }, request);
+    const [first] = decodeRangeResponse(concatBytes(...response)).kvs;
     return first === undefined ? undefined : decodeKeyValue(first);
   }
 
   async status(clientURLs: readonly string[], token: string | undefined, timeoutMs: number): Promise<StatusView> {
     const urls = clientURLs.filter((url) => /^https?:/.test(url));
-    if (urls.length === 0) throw new Error('it advertises no client URL that can be asked');
+    if (urls.length === 0) throw new Error('the member advertises no http or https client URL');
     let failure: unknown;
     for (const url of urls) {
       try {

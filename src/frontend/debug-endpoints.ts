@@ -1,4 +1,4 @@
-/** /debug/… of the client URLs, fed by this process. */
+/** Adds the /debug/… routes of the client URLs. */
 import { addProfiles } from '../http/debug/profiles.ts';
 import { varsHandler } from '../http/debug/vars.ts';
 import type { Routes } from '../http/routes.ts';

@@ -1,4 +1,4 @@
-/** What clients talk to: the gRPC services and the HTTP endpoints of a member. */
+/** The client-facing side of a member: its gRPC services and HTTP endpoints. */
 import type { LookupFunction } from 'node:net';
 import { AssertionError } from '../base/assert.ts';
 import { diskStalled } from '../base/etcd-error.ts';
@@ -39,7 +39,7 @@ import type { ListBackup } from '../member/backup-overview.ts';
 import { addDebugEndpoints } from './debug-endpoints.ts';
 import type { RunningDashboard } from './dashboard.ts';
 import { ServerHealth } from './health.ts';
-import { HttpAlone } from './http-only-server.ts';
+import { HttpOnlyServer } from './http-only-server.ts';
 import { LazyGateway } from './json-gateway.ts';
 import { ReadDurations } from '../member/metrics/request-durations.ts';
 import type { ClientSinks } from './listeners.ts';
@@ -51,7 +51,7 @@ import type { Monitoring } from './monitoring.ts';
 export interface FrontEndDeps {
   readonly config: ServerConfig;
   readonly member: LocalMember;
-  /** It answers since the process began; from now on, for this member. */
+  /** Has served probes since the process started. The front end attaches this member to it. */
   readonly monitoring: Monitoring;
   readonly clock: Clock;
   readonly logger: RootLogger;
@@ -59,12 +59,12 @@ export interface FrontEndDeps {
   readonly metrics: EtcdMetrics;
   readonly transport: TransportClass;
   readonly held: MemoryBudget;
-  /** Without, calls are not traced. */
+  /** If absent, calls are not traced. */
   readonly tracer?: RpcTracer | undefined;
-  /** The TLS of client URLs: this member's, and towards other members'. */
+  /** Client TLS, for this member's client URLs and for connections to those of other members. */
   readonly tls: TlsEndpoint | undefined;
   readonly lookup: LookupFunction;
-  /** For the dashboard: the backup that this member writes, if it is to write one. */
+  /** Lists this member's backup for the dashboard. Undefined if backups are off. */
   readonly listBackup?: ListBackup | undefined;
   readonly onFatal: (what: string, error: Error) => void;
 }
@@ -79,7 +79,7 @@ export class FrontEnd {
   readonly #queue: KeyQueue;
   readonly #space: QuotaMonitor;
   readonly #transport: RpcTransport;
-  readonly #http: HttpAlone;
+  readonly #http: HttpOnlyServer;
   readonly #gateway: LazyGateway | undefined;
   #dashboard: Promise<RunningDashboard> | undefined;
 
@@ -129,7 +129,7 @@ export class FrontEnd {
       routes.prefix('/v3/', (request) => gateway.handle(request));
       routes.exact('/v3', (request) => movedTo('/v3/', request));
     });
-    this.#http = new HttpAlone(client, {
+    this.#http = new HttpOnlyServer(client, {
       ...deps,
       maxConcurrentStreams: config.maxConcurrentStreams,
       webSockets: gateway,
@@ -157,7 +157,7 @@ export class FrontEnd {
     this.#health.setServing(!this.#isStopping && !this.#isDefragmenting && !this.#member.core.isUnavailable);
   }
 
-  /** Read when the first request comes, as the gateway. */
+  /** Like the gateway, the dashboard is loaded on its first request. */
   #makeDashboard(
     deps: FrontEndDeps,
     kv: KvApi,
@@ -183,7 +183,7 @@ export class FrontEnd {
     };
   }
 
-  /** Ends every call and connection, at the latest after `graceMs`. */
+  /** Ends every call and connection within `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
     this.#updateHealth();
@@ -212,13 +212,13 @@ function makeDispatcher(deps: FrontEndDeps, services: ServiceRegistry, source: S
     warnUnaryMs: config.warningUnaryRequestMs,
     checkRequest: checkFields,
     onPanic: (error) => {
-      // A broken invariant may already have touched the state; any other mistake of a handler stays its own.
+      // A failed assertion is fatal, because the state may be corrupt. Any other handler error fails only its call.
       if (error instanceof AssertionError) onFatal('internal error', error);
     },
   });
 }
 
-/** `http`: answers plain HTTP on the same connections, unless that has URLs of its own. */
+/** `http` serves plain HTTP on the gRPC connections. It is undefined if HTTP has its own URLs. */
 function makeTransport(deps: FrontEndDeps, opener: Dispatcher, http: HttpHandler | undefined): RpcTransport {
   const { config, clock, logger, held, transport: Transport } = deps;
   return new Transport({

@@ -1,4 +1,4 @@
-/** What the health endpoints learn of the server. */
+/** The server's implementations of HealthSource. */
 import { rangeOf } from '../apply/range-of.ts';
 import { EMPTY } from '../base/bytes.ts';
 import { diskStalled } from '../base/etcd-error.ts';
@@ -67,8 +67,8 @@ export class ServerHealth implements HealthSource {
 }
 
 /**
- * Answers from the first moment of the process on. Until the member is open it is alive and not ready: there is nothing that could
- * be read, and yet a restart would only make it begin again.
+ * A health source that is available from process start. Until the member is open, it reports live but not ready: there
+ * is no data to read yet, and a restart would only begin the startup again.
  */
 export class HealthFromStart implements HealthSource {
   member: HealthSource | undefined;

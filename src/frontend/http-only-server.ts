@@ -1,4 +1,4 @@
-/** HTTP/1.1 and HTTP/2 on listeners that serve nothing else. */
+/** Serves HTTP/1.1 and HTTP/2 on listeners without gRPC. */
 import type { HttpHandler } from '../http/http-message.ts';
 import { HttpServer, IDLE_TIMEOUT_MS, type WebSocketHandler } from '../http/http-server.ts';
 import { overHttp2 } from '../http/http2-server.ts';
@@ -19,7 +19,7 @@ export interface HttpDeps {
   readonly webSockets?: WebSocketHandler | undefined;
 }
 
-export class HttpAlone implements Sinks {
+export class HttpOnlyServer implements Sinks {
   readonly http1: HttpServer;
   readonly http2: RpcTransport;
 

@@ -1,4 +1,4 @@
-/** The JSON gateway, over HTTP and over WebSockets; each is read from disk when first asked for, which on most servers is never. */
+/** Loads the JSON gateway and its WebSocket variant on first use. Most servers never need them. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -13,7 +13,7 @@ import type { MemoryBudget } from '../server/callers/memory-budget.ts';
 export interface GatewayOptions {
   readonly held: MemoryBudget;
   readonly access: AccessOptions;
-  /** How many calls may go on at a time; the others wait. */
+  /** Limit on concurrent calls. Further calls wait. */
   readonly callsMax: number;
 }
 

@@ -1,4 +1,7 @@
-/** The sockets a server listens on. They are bound before anything is written, and hold clients' connections back until it serves. */
+/**
+ * The server's client and metrics listeners. They are bound before any data is written, and they queue connections
+ * until the server is ready to serve them.
+ */
 import { messageOf } from '../base/thrown.ts';
 import type { Socket } from 'node:net';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -8,10 +11,10 @@ import { ClientListener, type ClientListenerOptions, type ListenAddress } from '
 import { listenHost } from '../server/listen-host.ts';
 import type { ConnectionSink, ListenerTls } from '../rpc/connection.ts';
 
-/** Connections that wait for the server to start; beyond, they are closed. */
+/** Limit on connections that wait for the server to start. Further ones are closed. */
 const WAITING_MAX = 4096;
 
-/** Keeps connections until it is opened. */
+/** Queues connections until open() provides their sink. */
 class Gate implements ConnectionSink {
   #sink: ConnectionSink | undefined;
   readonly #waiting = new Set<Socket>();
@@ -34,7 +37,7 @@ class Gate implements ConnectionSink {
     for (const socket of this.#waiting) socket.destroy();
   }
 
-  /** Nobody else looks after it meanwhile: one whose client gives up must not end the process. */
+  /** A queued socket has no other error listener, and an unhandled error would crash the process. */
   #keep(socket: Socket): void {
     this.#waiting.add(socket);
     socket.on('error', ignore);
@@ -54,16 +57,16 @@ class Gate implements ConnectionSink {
 
 function ignore(): void {}
 
-/** Where connections go, by what they speak. */
+/** The destination of connections, by protocol. */
 export interface Sinks {
   readonly http1: ConnectionSink;
   readonly http2: ConnectionSink;
 }
 
 export interface ClientSinks {
-  /** For the URLs that serve gRPC, mostly with HTTP beside it. */
+  /** For URLs that serve gRPC, usually together with HTTP. */
   readonly clients: Sinks;
-  /** For those that serve HTTP alone. */
+  /** For URLs that serve only HTTP. */
   readonly http: Sinks;
 }
 
@@ -97,7 +100,7 @@ export class Listeners {
     this.#logger = logger;
   }
 
-  /** `tls`: for URLs that are secure. Rejects with an Error that names the URL when an address cannot be had. */
+  /** `tls` is used for secure URLs. Rejects with an Error that names the URL if an address cannot be bound. */
   static async bind(config: ServerConfig, tls: ListenerTls | undefined, logger: Logger): Promise<Listeners> {
     const listeners = new Listeners(config, tls, logger);
     try {
@@ -109,14 +112,14 @@ export class Listeners {
     return listeners;
   }
 
-  /** From now on clients are served. */
+  /** Starts serving clients. */
   openToClients(sinks: ClientSinks): void {
     this.#gates.clients.open(sinks.clients);
     this.#gates.http.open(sinks.http);
     this.#report();
   }
 
-  /** From now on --listen-metrics-urls are served; probes ask there whether the process lives, while clients still wait. */
+  /** Starts serving --listen-metrics-urls, so that liveness probes succeed while clients still wait. */
   openToProbes(sinks: Sinks): void {
     this.#gates.metrics.open(sinks);
     for (const { text: address } of this.#config.listenMetricsUrls) this.#logger.info('serving metrics', { address });
@@ -137,14 +140,15 @@ export class Listeners {
     await this.#bindEach(listenMetricsUrls, metrics);
   }
 
-  /** Resolves with the port of each URL. One address may be given twice, with TLS and without: one listener serves both. */
+  /** Resolves with the port of each URL. If an address is given both with and without TLS, one listener serves both. */
   async #bindEach(
     urls: readonly UrlAddress[],
     serving: Pick<ClientListenerOptions, 'http1' | 'http2'>,
   ): Promise<number[]> {
-    const portByPlace = new Map<string, number>();
-    for (const [place, same] of Map.groupBy(urls, placeOf)) portByPlace.set(place, await this.#bind(same, serving));
-    return urls.map((url) => portByPlace.get(placeOf(url)) ?? 0);
+    const portByAddress = new Map<string, number>();
+    for (const [address, same] of Map.groupBy(urls, placeOf))
+      portByAddress.set(address, await this.#bind(same, serving));
+    return urls.map((url) => portByAddress.get(placeOf(url)) ?? 0);
   }
 
   async #bind(urls: readonly UrlAddress[], serving: Pick<ClientListenerOptions, 'http1' | 'http2'>): Promise<number> {

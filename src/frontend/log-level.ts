@@ -1,4 +1,4 @@
-/** /log/level of the client URLs, for the log of this process. */
+/** Adds the /log/level route of the client URLs, which controls this process's log level. */
 import { EtcdError } from '../base/etcd-error.ts';
 import { logLevelOf } from '../config/log-config.ts';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -40,7 +40,7 @@ export function addLogLevel(routes: Routes, { config, member, logger }: LogLevel
   routes.exact('/log/level', handler);
 }
 
-/** The line that tells of it is written whichever of the two levels lets it through: nobody silences the log unseen. */
+/** Always logs the change, whatever the old and new levels, so that the log cannot be silenced without a trace. */
 function changeLevel(logger: RootLogger, to: RootLogger['level']): void {
   const from = logger.level;
   logger.level = 'info';

@@ -1,6 +1,6 @@
 /**
- * What --listen-metrics-urls answer. They are served before the member's data are opened, because probes that get no answer have
- * the process killed: a take-over of large data, or a member that waits for the others, would never come to an end.
+ * Serves --listen-metrics-urls. This starts before the member opens its data, because failed liveness probes get the
+ * process killed. A long migration, or a member that waits for its peers, would otherwise never finish starting.
  */
 import type { ServerConfig } from '../config/server-config.ts';
 import { metricsEndpoints, type EndpointOptions } from '../http/endpoints.ts';
@@ -16,7 +16,7 @@ import { scrapes } from '../observability/scrape-metrics.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { MemoryBudget } from '../server/callers/memory-budget.ts';
 import { HealthFromStart } from './health.ts';
-import { HttpAlone } from './http-only-server.ts';
+import { HttpOnlyServer } from './http-only-server.ts';
 import type { Sinks } from './listeners.ts';
 import type { TransportClass } from './transport-class.ts';
 
@@ -34,7 +34,7 @@ export class Monitoring {
   /** The client port has the same health checks and metrics. */
   readonly endpoints: EndpointOptions;
   readonly #health = new HealthFromStart();
-  readonly #http: HttpAlone;
+  readonly #http: HttpOnlyServer;
   #handle: HttpHandler;
 
   constructor(deps: MonitoringDeps) {
@@ -47,18 +47,18 @@ export class Monitoring {
         clock,
         requestTimeoutMs: 5000 + 2 * config.electionMs,
       },
-      metrics: { contentType: CONTENT_TYPE, expose: oncePerTurn(scrapes(registry)) },
+      metrics: { contentType: CONTENT_TYPE, expose: coalesced(scrapes(registry)) },
     };
     this.#handle = metricsEndpoints(this.endpoints);
     const { maxConcurrentStreams } = config;
-    this.#http = new HttpAlone((request) => this.#handle(request), { ...deps, maxConcurrentStreams });
+    this.#http = new HttpOnlyServer((request) => this.#handle(request), { ...deps, maxConcurrentStreams });
   }
 
   get sinks(): Sinks {
     return this.#http;
   }
 
-  /** The member is open: what is asked from now on is answered from it. `more` adds paths that need it. */
+  /** Attaches the opened member to the health checks. `more` adds routes that need the member. */
   follow(member: HealthSource, more: (routes: Routes) => void): void {
     this.#health.member = member;
     this.#handle = metricsEndpoints(this.endpoints, more);
@@ -69,8 +69,8 @@ export class Monitoring {
   }
 }
 
-/** What takes its time and is the same for all who ask in one turn of the event loop is made once, in the next. */
-function oncePerTurn(make: () => string): () => Promise<Uint8Array> {
+/** Coalesces the callers of one event-loop iteration into a single deferred call of the expensive `make`. */
+function coalesced(make: () => string): () => Promise<Uint8Array> {
   let made: Promise<Uint8Array> | undefined;
   return () =>
     (made ??= new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** TLS towards clients and towards peers, from the configuration. */
+/** Builds the client and peer TLS endpoints from the configuration. */
 import type { LookupFunction } from 'node:net';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { RootLogger } from '../observability/logger.ts';
@@ -19,7 +19,7 @@ export interface SecureEndpointDeps {
   readonly lookup: LookupFunction;
 }
 
-/** Rejects with an Error that names the option and the file when one cannot be used. */
+/** Rejects with an Error that names the option and the file if a TLS file is unusable. */
 export async function secureEndpoints(config: ServerConfig, deps: SecureEndpointDeps): Promise<SecureEndpoints> {
   return {
     client: await endpointOf('client', config.clientTls, deps),

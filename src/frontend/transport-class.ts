@@ -1,11 +1,11 @@
-/** Which implementation of gRPC and HTTP/2 serves clients. */
+/** Selects the gRPC and HTTP/2 implementation that serves clients. */
 import { H2Transport } from '../rpc/h2/h2-transport.ts';
 import type { RpcTransport, TransportOptions } from '../rpc/transport-options.ts';
 
 export type TransportName = 'h2' | 'grpc-js';
 export type TransportClass = new (options: TransportOptions) => RpcTransport;
 
-/** grpc-js is large and seldom used: read from disk only where it is. */
+/** grpc-js is large and rarely used, so it is loaded only when selected. */
 export async function transportClass(name: TransportName): Promise<TransportClass> {
   if (name === 'h2') return H2Transport;
   return (await import('../rpc/grpc-js/grpc-js-transport.ts')).GrpcJsTransport;
