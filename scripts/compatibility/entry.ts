@@ -1,8 +1,8 @@
 /** A row of docs/compatibility.md. */
 
 /**
- * works: nobody who talks to it can tell the difference. differs: it does the same in another way, which `note` names.
- * not offered: `note` says why, or what to use.
+ * works: clients see the same behaviour as with etcd. differs: same purpose, and `note` describes the difference.
+ * not offered: `note` gives the reason or an alternative.
  */
 export type Status = 'works' | 'differs' | 'not offered';
 

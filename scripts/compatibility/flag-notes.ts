@@ -1,35 +1,31 @@
-/** Why a flag of etcd's has no effect here, or is not offered. Flags without a note get what their group says. */
+/** Why an etcd flag has no effect in quorate, or is not offered. Flags without a note show only their status. */
 
 export const FLAG_NOTES: Readonly<Record<string, string>> = {
   'backend-bbolt-freelist-type': 'The database is LMDB.',
-  'backend-batch-limit': 'Commits are as large as what has gathered.',
-  'socket-reuse-port': 'Sockets are not shared with other processes.',
-  'socket-reuse-address': 'Node always sets it.',
-  'raft-read-timeout': 'Always 5 s, which is the least in etcd.',
-  'raft-write-timeout': 'Always 5 s, which is the least in etcd.',
-  'memory-mlock': 'The database is mapped from its file; the system decides what stays in memory.',
+  'backend-batch-limit': 'Each commit takes all buffered writes.',
+  'memory-mlock': 'The database is memory-mapped; the operating system decides what stays in memory.',
   'disable-log-sampling':
-    'Of lines that anybody who can connect may cause, 50 are written at once and then 5 a second, whatever the flag says. No others are left out.',
-  'bootstrap-defrag-threshold-megabytes': 'A defragmentation is never needed for speed, and can be done while serving.',
+    'Log lines that any connecting client can trigger are always rate-limited, to a burst of 50 and then 5 per second. Other lines are never dropped.',
   'max-snapshots': 'No .snap files are written.',
   'v2-deprecation': 'There is no v2 API.',
-  'enable-v2': 'The v2 API, which etcd 3.6 has dropped.',
-  'experimental-enable-v2v3': 'The v2 API, which etcd 3.6 has dropped.',
-  'experimental-wait-cluster-ready-timeout': 'A member serves when it can.',
+  'enable-v2': 'The v2 API, which etcd 3.6 removed.',
+  'experimental-enable-v2v3': 'The v2 API, which etcd 3.6 removed.',
+  'experimental-wait-cluster-ready-timeout': 'A member starts serving as soon as it is able to.',
   discovery:
-    'Discovery by the v2 API, which etcd 3.7 has dropped. Use `--discovery-endpoints`, with any etcd or quorate as registry, or `--discovery-srv`.',
-  'discovery-proxy': 'See discovery.',
-  proxy: 'The v2 proxy, which etcd 3.6 has dropped.',
+    'Discovery through the v2 API, which etcd 3.7 removed. Use `--discovery-srv`, or `--discovery-endpoints` with any etcd or quorate cluster as the registry.',
+  'discovery-proxy': 'See `--discovery`.',
+  proxy: 'The v2 proxy, which etcd 3.6 removed.',
 };
 
-const UNREADABLE_LIST = 'A list that cannot be read ends the start: nobody would know whom it was to keep out.';
+const UNREADABLE_LIST =
+  'quorate refuses to start if the CRL is unreadable, because it cannot know which certificates are revoked.';
 
-/** What flags that have their effect do in another way than with etcd. */
+/** Supported flags that behave differently from etcd. */
 export const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
   'quota-backend-bytes':
-    "Counts what is in use, without free pages, and without the 40 kB by which an empty database is larger than that of etcd. The alarm NOSPACE is lifted when there is room again, because clusters should not wait for a person; `--auto-disarm=false` keeps etcd's rule.",
+    "Counts only pages in use, minus the 40 kB by which an empty database is larger than etcd's. The NOSPACE alarm clears itself once space is free, so that the cluster does not wait for an operator; `--auto-disarm=false` keeps etcd's behaviour.",
   'force-new-cluster':
-    'Refused while another member answers: there would be two clusters with the same ids. Does nothing when it is left for the next start, which would throw out who has joined since.',
+    'Refused while another member responds, because two clusters would have the same IDs. Commits the entire log, whereas etcd drops the uncommitted tail. Has no effect if it is still set at the next start, where it would remove the members that have joined since.',
   'client-crl-file': UNREADABLE_LIST,
   'peer-crl-file': UNREADABLE_LIST,
 };
@@ -37,6 +33,6 @@ export const FLAG_DIFFERENCES: Readonly<Record<string, string>> = {
 const PROXY_TIMES = /^proxy-/;
 
 export function flagNote(name: string): string {
-  if (PROXY_TIMES.test(name)) return 'See proxy.';
+  if (PROXY_TIMES.test(name)) return 'See `--proxy`.';
   return FLAG_NOTES[name] ?? '';
 }

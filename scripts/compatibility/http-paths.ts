@@ -1,8 +1,8 @@
-/** HTTP paths of etcd, what a probe of each answers there and here, and so what works. A test sends the probes to both. */
+/** etcd's HTTP paths, each with a probe and the status that etcd and quorate return. A test sends the probes to both. */
 import { GATEWAY_PATHS } from '../../src/http/gateway/paths.ts';
 import type { Status } from './entry.ts';
 
-/** Where a path is: on client URLs, on those of --listen-metrics-urls, on peer URLs. */
+/** Which URLs serve a path: client URLs, --listen-metrics-urls or peer URLs. */
 export type Listener = 'client' | 'metrics' | 'peer';
 
 export interface PathProbe {
@@ -13,7 +13,7 @@ export interface PathProbe {
   /** How it is shown, when not as `path`. */
   readonly shown?: string;
   readonly body?: string;
-  /** Answered by a real etcd, and here too where `own` is not given; one that an older Go has built says 301 for 307. */
+  /** etcd's status, and quorate's unless `own` is set. etcd built with an older Go returns 301 instead of 307. */
   readonly status: number;
   readonly own?: number;
   readonly is?: Status;
@@ -21,14 +21,15 @@ export interface PathProbe {
 }
 
 const PPROF = 'With --enable-pprof.';
+const STALLED = 'Also fails while the disk is stalled.';
 const MONITORING: readonly Omit<PathProbe, 'listener'>[] = [
-  { method: 'GET', path: '/health', status: 200 },
+  { method: 'GET', path: '/health', status: 200, note: STALLED },
   { method: 'GET', path: '/health?serializable=true', status: 200 },
   { method: 'GET', path: '/health?exclude=NOSPACE', status: 200 },
   { method: 'POST', path: '/health', status: 405 },
   { method: 'GET', path: '/livez', status: 200 },
   { method: 'GET', path: '/livez/serializable_read', status: 200 },
-  { method: 'GET', path: '/readyz', status: 200 },
+  { method: 'GET', path: '/readyz', status: 200, note: STALLED },
   { method: 'GET', path: '/readyz?verbose', status: 200 },
   { method: 'GET', path: '/readyz/data_corruption', status: 200 },
   { method: 'GET', path: '/readyz/serializable_read', status: 200 },
@@ -43,10 +44,10 @@ const DEBUG: readonly Omit<PathProbe, 'listener'>[] = [
     path: '/debug/vars',
     status: 200,
     is: 'differs',
-    note: "`memstats` has Node's figures, under Go's names where they mean the same.",
+    note: "`memstats` has Node's memory statistics, under Go's names where the meaning is the same.",
   },
   { method: 'GET', path: '/debug/pprof', status: 307, note: PPROF },
-  { method: 'GET', path: '/debug/pprof/', status: 200, is: 'differs', note: `${PPROF} Lists what there is here.` },
+  { method: 'GET', path: '/debug/pprof/', status: 200, is: 'differs', note: `${PPROF} Lists quorate's profiles.` },
   { method: 'GET', path: '/debug/pprof/cmdline', status: 200, note: PPROF },
   ...['profile', 'heap', 'allocs'].map((name): Omit<PathProbe, 'listener'> => ({
     method: 'GET',
@@ -64,49 +65,54 @@ const DEBUG: readonly Omit<PathProbe, 'listener'>[] = [
       status: 200,
       own: 501,
       is: 'not offered',
-      note: 'About the Go runtime. The answer says what to look at instead.',
+      note: 'Specific to the Go runtime. The response names an alternative.',
     }),
   ),
 ];
 
 const CLIENT: readonly Omit<PathProbe, 'listener'>[] = [
-  { method: 'GET', path: '/version', status: 200, note: 'With `storage`, as etcd since 3.6.' },
+  { method: 'GET', path: '/version', status: 200, note: 'Includes `storage`, as in etcd since 3.6.' },
   { method: 'POST', path: '/version', status: 405 },
   ...MONITORING,
   ...DEBUG,
   { method: 'GET', path: '/v3', status: 307 },
-  { method: 'POST', path: '//v3/kv/range', status: 307, note: 'To the clean path, as for all that are not.' },
+  {
+    method: 'POST',
+    path: '//v3/kv/range',
+    status: 307,
+    note: 'Redirects to the canonical path, as every non-canonical path does.',
+  },
   { method: 'GET', path: '/v3/kv/range', status: 501 },
   { method: 'POST', path: '/v3/unknown', status: 404 },
-  { method: 'POST', path: '/v3beta/kv/range', body: '{', shown: '/v3beta/…', status: 400, note: 'As /v3/….' },
+  { method: 'POST', path: '/v3beta/kv/range', body: '{', shown: '/v3beta/…', status: 400, note: 'Same as /v3/….' },
   { method: 'GET', path: '/', status: 404 },
   ...['/v2/keys', '/v2/members', '/v2/stats/self', '/v2/machines'].map((path): Omit<PathProbe, 'listener'> => ({
     method: 'GET',
     path,
     status: 404,
     is: 'not offered',
-    note: 'The v2 API, which etcd 3.5 has switched off too unless told otherwise, and 3.6 has dropped.',
+    note: 'The v2 API, which etcd 3.5 disables by default and 3.6 removed.',
   })),
   {
     method: 'GET',
     path: '/debug/requests',
     status: 404,
     is: 'not offered',
-    note: 'Pages of a Go library, only there at log level debug. See --enable-distributed-tracing.',
+    note: 'Trace pages of a Go library, which etcd serves only at log level debug. See --enable-distributed-tracing.',
   },
 ];
 
-/** Not with a body that is refused as JSON: it is read only after the answer has begun. */
+/** Client-streaming paths. Invalid JSON cannot probe them, because the body is read after the response has begun. */
 const STREAMS_IN: ReadonlySet<string> = new Set(['watch', 'lease/keepalive']);
 
-/** Every path of the JSON gateway; a body that is no JSON shows that it is there without doing anything. */
+/** Every path of the JSON gateway; an invalid JSON body shows that the path exists, without side effects. */
 const GATEWAY: readonly Omit<PathProbe, 'listener'>[] = Object.entries(GATEWAY_PATHS).map(([path, rpc]) => ({
   method: STREAMS_IN.has(path) ? 'GET' : 'POST',
   path: `/v3/${path}`,
   ...(!STREAMS_IN.has(path) && { body: '{' }),
   status: STREAMS_IN.has(path) ? 501 : 400,
   ...(STREAMS_IN.has(path) && { shown: `POST /v3/${path}` }),
-  note: `${rpc.slice(1)}${STREAMS_IN.has(path) ? ', over WebSockets too' : ''}`,
+  note: `${rpc.slice(1)}${STREAMS_IN.has(path) ? ', also over WebSockets' : ''}`,
 }));
 
 const PEER: readonly Omit<PathProbe, 'listener'>[] = [

@@ -1,15 +1,15 @@
-/** Where the metrics here differ from those of etcd 3.7, and why. Tests compare both; docs/compatibility.md shows it. */
+/** Where quorate's metrics differ from those of etcd 3.7, and why. Tests compare both; docs/compatibility.md shows it. */
 
 export interface MetricDifference {
   /** Names; a `*` stands for any characters. */
   readonly names: readonly string[];
   /**
-   * `not offered`: etcd has it. `additional`: etcd does not. `constant`: there, and always at 0 (counts of histograms may
-   * rise). `otherwise`: in both, and counted by another rule. `on occasion`: in both, once what it counts has happened; the list of etcd's metrics does not have it.
+   * `not offered`: only in etcd. `additional`: only in quorate. `constant`: exported, but always 0 (histogram counts may rise).
+   * `otherwise`: in both, but counted differently. `on occasion`: in both after the first event, so absent from etcd-metrics.json.
    */
   readonly kind: 'not offered' | 'additional' | 'constant' | 'otherwise' | 'on occasion';
   readonly reason: string;
-  /** The first, or the last, series of etcd that has them, where not all do. */
+  /** The first or last etcd release series that has these metrics, if not all do. */
   readonly since?: string;
   readonly until?: string;
 }
@@ -18,33 +18,33 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
   {
     names: ['go_*'],
     kind: 'not offered',
-    reason: 'They describe the Go runtime. Those of this one are nodejs_*.',
+    reason: 'Describes the Go runtime. See nodejs_* instead.',
   },
   {
     names: ['etcd_debugging_store_*'],
     kind: 'not offered',
-    reason: "They are of the store of etcd's v2 API, which is not offered.",
+    reason: "Describes etcd's v2 store. quorate has no v2 API.",
   },
   {
     names: ['etcd_grpc_proxy_*'],
     kind: 'not offered',
-    reason: 'They belong to the gRPC proxy, which is not part of quorate; an etcd server shows them as 0.',
+    reason: 'Belongs to the gRPC proxy, which is not part of quorate. An etcd server reports 0.',
   },
   {
     names: ['grpc_server_msg_sent_total', 'grpc_server_msg_received_total'],
     kind: 'otherwise',
     reason:
-      'What is sent and received. Since 3.6 etcd also counts an answer to a call that failed, and the end of a stream.',
+      'Counts only actual messages. Since 3.6, etcd also counts a response for a failed call, and the end of a stream.',
   },
   {
     names: ['nodejs_*'],
     kind: 'additional',
-    reason: 'The JavaScript runtime: heap, memory outside of it, and how long the event loop was held up.',
+    reason: 'Only in quorate. Describes the Node.js runtime: heap, external memory and event-loop lag.',
   },
   {
     names: ['quorate_disk_stalled', 'quorate_disk_stalls_total'],
     kind: 'additional',
-    reason: 'Writes of the WAL or the database that do not complete. etcd does not detect them.',
+    reason: 'Only in quorate. Reports stalled WAL or database writes, which etcd does not detect.',
   },
   {
     names: ['etcd_debugging_mvcc_range_total'],
@@ -56,7 +56,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     names: ['etcd_debugging_server_watch_send_loop_*'],
     kind: 'constant',
     since: '3.7',
-    reason: 'At 0: a response is handed to the connection at once, no loop waits for it.',
+    reason: 'Always 0: responses go directly to the connection, without a send loop.',
   },
   {
     names: [
@@ -69,7 +69,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
   {
     names: ['etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds'],
     kind: 'constant',
-    reason: 'There is no index in memory that a compaction would have to go through: observed as 0 ms.',
+    reason: 'There is no in-memory index to compact: every compaction is observed as 0 ms.',
   },
   {
     names: [
@@ -78,7 +78,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
       'etcd_debugging_snap_save_total_duration_seconds',
     ],
     kind: 'constant',
-    reason: 'No .snap files are written: the database itself says up to where it holds the log.',
+    reason: 'No .snap files are written: the database records its own applied index.',
   },
   {
     names: [
@@ -91,7 +91,7 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
       'etcd_debugging_server_alarms',
     ],
     kind: 'on occasion',
-    reason: 'Shown once it has happened, as in etcd.',
+    reason: 'Appears after the first such event, as in etcd.',
   },
 ];
 

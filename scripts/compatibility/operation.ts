@@ -1,13 +1,21 @@
-/** What someone who runs an etcd meets with quorate in its place, beyond single requests, paths and flags. */
+/** Differences that an operator notices, beyond individual requests, paths and flags. */
 
-export const IN_OPERATION = `- **Data**: the keys are in an LMDB file instead of a bbolt file, so that memory does not grow with them; the log is in etcd's format. A data directory that etcd 3.5, 3.6 or 3.7 left is
-  taken over at the first start ([backup.md](backup.md#start-quorate-on-what-etcd-left)). etcd and \`etcdutl\` do not open quorate's: the way back is a snapshot, or members that are
-  exchanged ([operations.md](operations.md#back-to-etcd), [migrate-from-etcd.md](migrate-from-etcd.md#the-way-back)).
-- **Versions**: in a cluster with etcd 3.5 or 3.6, quorate stands for that version. The cluster rises to 3.7 when the last older member has left.
-- **A member that lost its data** and comes back under its old name does not vote before it has caught up. In etcd it votes at once, and a write that was acknowledged with its
-  help can be lost.
-- **When the leader's process ends**, the others elect the next one at once instead of after an election timeout.
-- **A full disk**: writes are refused while a twentieth of the volume, at most 128 MiB, is free, so that the log has room to go on.
-- **Limits**: where etcd takes as much memory as clients ask for, quorate refuses, or ends the connections that hold most ([security.md](security.md#who-may-attack-and-with-what-result)).
-- **The log** has etcd's form, and the lines that its tools and tests wait for. All others are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.
+export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbolt, so memory use does not grow with their number. The WAL has etcd's format. On first start, quorate converts
+  a data directory of etcd 3.5, 3.6 or 3.7 ([backup.md](backup.md#start-quorate-on-what-etcd-left)). etcd and \`etcdutl\` cannot open quorate's directory. To return to etcd, restore a snapshot
+  or replace the members one at a time ([operations.md](operations.md#back-to-etcd), [migrate-from-etcd.md](migrate-from-etcd.md#the-way-back)).
+- **Versions**: in a cluster with etcd 3.5 or 3.6 members, quorate acts as a member of that version. The cluster version rises to 3.7 when the last older member has left.
+- **A member that starts without data** does not vote until enough other voters confirm that it never ran, or a leader has caught it up. In etcd it votes at once, which can
+  lose an acknowledged write. The wait costs availability while other voters are down ([operations.md](operations.md#members-run-and-none-leads)).
+- **A member whose disk was rolled back** rejoins in the same way, once the leader's heartbeat reveals the rollback ([operations.md](operations.md#a-disk-was-rolled-back)).
+- **A first member that lost its disk and bootstrapped again** stops when a member of the real cluster reaches it, and keeps its data for inspection
+  ([operations.md](operations.md#a-member-has-diverged)).
+- **When the leader's process exits**, the other members elect a new leader at once instead of after an election timeout.
+- **A stalled disk**: the member transfers leadership, responds with Unavailable, ends its watches and fails \`/readyz\` until the disk recovers. A single member keeps waiting
+  ([operations.md](operations.md#a-disk-is-stalled)).
+- **A full disk**: quorate refuses writes before the volume is full, and reserves space for the WAL and for deletes ([README](../README.md#limits)).
+- **Memory limits**: etcd allocates as much memory as its clients' requests need. quorate rejects requests, or closes the connections that hold the most
+  memory ([security.md](security.md#who-may-attack-and-with-what-result)).
+- **Logs** have etcd's format, and include the messages that etcd's tools and tests wait for. Other messages are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.
+
+[raft.md](raft.md) explains the differences in Raft and why they are safe.
 `;

@@ -7,39 +7,39 @@ interface Remark {
   readonly note: string;
 }
 
-/** Of what is worth a word. */
+/** Notes on the RPCs that need one. */
 const REMARKS: Readonly<Record<string, Remark>> = {
   'etcdserverpb.KV/Range': {
     status: 'differs',
-    note: 'With `keys_only` the keys have their `lease`, as in etcd up to 3.6; 3.7 leaves it out, because its index does not know it.',
+    note: 'With `keys_only`, each key includes its `lease`, as in etcd up to 3.6. etcd 3.7 omits it, because its index does not store leases.',
   },
   'etcdserverpb.KV/RangeStream': {
     status: 'differs',
-    note: 'Several messages say together what Range says. With a sort target other than the key etcd repeats and loses keys there.',
+    note: 'The merged messages always equal the Range response. With a sort target other than the key, etcd repeats some keys and omits others.',
   },
   'etcdserverpb.Maintenance/Downgrade': {
     status: 'differs',
-    note: 'Needs no other binary here: every member stands for the wanted version at once, so that a cluster goes on to the next one.',
+    note: 'Needs no other binary: every member acts as the target version at once, so the cluster can then be downgraded again.',
   },
   'v3electionpb.Election/Campaign': {
     status: 'differs',
-    note: 'Who waits while its lease ends is told at once. etcd tells it nothing, and elects it when its turn comes.',
+    note: 'A waiting candidate whose lease ends gets an error at once. etcd reports no error, and elects the candidate when it is next in line.',
   },
   'v3lockpb.Lock/Lock': {
     status: 'differs',
-    note: 'Who waits while its lease ends is told at once; by etcd when its turn comes.',
+    note: 'A waiting client whose lease ends gets an error at once. etcd returns the error only when the client is next in line.',
   },
   'etcdserverpb.Maintenance/Defragment': {
     status: 'differs',
-    note: 'Reads and writes go on meanwhile. It is never needed for speed: free pages are used again.',
+    note: 'Does not block reads or writes. It is never needed for performance, because free pages are reused.',
   },
   'etcdserverpb.Maintenance/Snapshot': {
     status: 'works',
-    note: 'A database file of etcd, made from the database here while the first bytes wait.',
+    note: "Returns a bbolt file in etcd's format. The stream starts after quorate has converted its database.",
   },
   'etcdserverpb.Maintenance/Status': {
     status: 'works',
-    note: 'The version is that of the etcd release that quorate behaves like; sizes are those of its own database.',
+    note: "`version` is the etcd release that quorate emulates. The sizes are those of quorate's database. `errors` also reports a stalled disk.",
   },
 };
 
@@ -50,7 +50,7 @@ export const RPCS: readonly Entry[] = ALL_SERVICES.flatMap(({ name: service, met
   }),
 );
 
-/** Remarks on RPCs that do not exist: none, if nobody mistyped one. */
+/** Remarks whose RPC does not exist. Empty unless a name is mistyped. */
 export const STRAY_REMARKS: readonly string[] = Object.keys(REMARKS).filter(
   (name) => !RPCS.some((rpc) => rpc.name === name),
 );

@@ -1,11 +1,11 @@
 /**
- * Commands of etcd's tools. Tests check that they are all that the real tools have, and that the named test runs the command, whose
- * output it compares with a real etcd's where both are asked.
+ * Commands of etcd's tools. Tests check that the list is complete, and that the named test runs the command. Where that test
+ * runs it against both servers, it compares the output.
  */
 import { isSubcommand } from '../../src/cli/subcommands.ts';
 import type { Status } from './entry.ts';
 
-/** Below test/integration, and the title of a test there. */
+/** A file in test/integration, and the title of a test in it. */
 export interface CommandTest {
   readonly file: string;
   readonly title: string;
@@ -15,9 +15,9 @@ export interface ToolCommand {
   readonly command: string;
   readonly status: Status;
   readonly note?: string;
-  /** undefined: the tool asks no server, and reads no file of one. */
+  /** undefined: the command contacts no server and reads no server's files. */
   readonly test?: CommandTest;
-  /** The first, or the last, series of etcd whose tools have it, where not all do. */
+  /** The first or last etcd release series that has the command, if not all do. */
   readonly since?: string;
   readonly until?: string;
 }
@@ -53,7 +53,7 @@ export const ETCDCTL_COMMANDS: readonly ToolCommand[] = [
   ...runBy(ALONE, 'snapshot save', 'snapshot status', 'snapshot restore').map((command) => ({
     ...command,
     until: '3.5',
-    note: 'Of etcdctl up to 3.5; now `etcdutl` has it.',
+    note: 'In etcdctl up to 3.5; now in `etcdutl`.',
   })),
   ...runBy(ALONE, 'downgrade', 'downgrade validate', 'downgrade enable', 'downgrade cancel').map((command) => ({
     ...command,
@@ -74,26 +74,26 @@ export const ETCDCTL_COMMANDS: readonly ToolCommand[] = [
   {
     command: 'check perf',
     status: 'works',
-    note: 'Tested by command: it takes a minute for each server.',
+    note: 'Tested only on request, because it takes a minute per server.',
     test: { file: ALONE, title: 'check perf' },
   },
   ...runBy(CLUSTER, 'move-leader', 'move-leader'),
   ...runBy(CLUSTER, 'a learner', 'member add', 'member list', 'member promote'),
   ...runBy(CLUSTER, 'update, and removal of a member', 'member update', 'member remove'),
-  ...LOCAL.map((command): ToolCommand => ({ command, status: 'works', note: 'Asks no server.' })),
-  { command: 'completion', status: 'works', note: 'Asks no server.', since: '3.6' },
-  { command: 'options', status: 'works', note: 'Asks no server.', since: '3.7' },
+  ...LOCAL.map((command): ToolCommand => ({ command, status: 'works', note: 'Contacts no server.' })),
+  { command: 'completion', status: 'works', note: 'Contacts no server.', since: '3.6' },
+  { command: 'options', status: 'works', note: 'Contacts no server.', since: '3.7' },
   ...['bash', 'fish', 'powershell', 'zsh'].map((shell): ToolCommand => {
-    return { command: `completion ${shell}`, status: 'works', note: 'Asks no server.', until: '3.5' };
+    return { command: `completion ${shell}`, status: 'works', note: 'Contacts no server.', until: '3.5' };
   }),
 ];
 
-/** What there is here instead, once it is. */
+/** Names quorate's equivalent subcommand, if there is one. */
 function own(command: string): string {
   return isSubcommand([command.split(' ')[0] ?? '']) ? ` \`quorate ${command}\` does the same.` : '';
 }
 
-const OWN_DATABASE = "For etcd's data directories; the database here is another.";
+const OWN_DATABASE = "Works only on etcd's data directories; quorate uses another database format.";
 
 export const ETCDUTL_COMMANDS: readonly ToolCommand[] = [
   { command: 'snapshot status', status: 'works', note: own('snapshot status').trim(), test: RESTORE },
@@ -101,19 +101,19 @@ export const ETCDUTL_COMMANDS: readonly ToolCommand[] = [
   {
     command: 'defrag',
     status: 'not offered',
-    note: `${OWN_DATABASE} \`etcdctl defrag\` works, and is hardly ever of use.`,
+    note: `${OWN_DATABASE} \`etcdctl defrag\` works, but is rarely needed.`,
   },
   { command: 'hashkv', status: 'not offered', note: `${OWN_DATABASE}${own('hashkv')}`, since: '3.6' },
   { command: 'migrate', status: 'not offered', note: `${OWN_DATABASE} Use \`etcdctl downgrade\`.`, since: '3.6' },
   { command: 'backup', status: 'not offered', note: `${OWN_DATABASE} Use \`etcdctl snapshot save\`.`, until: '3.5' },
   { command: 'check v2store', status: 'not offered', note: 'There is no v2 store.', until: '3.5' },
-  ...ETCDUTL_LOCAL.map((command): ToolCommand => ({ command, status: 'works', note: 'Asks no server.' })),
+  ...ETCDUTL_LOCAL.map((command): ToolCommand => ({ command, status: 'works', note: 'Contacts no server.' })),
 ];
 
-/** Of the program `etcd` itself: not part of quorate. */
+/** Subcommands of the `etcd` binary, which quorate does not include. */
 export const ETCD_SUBCOMMANDS: readonly ToolCommand[] = ['gateway', 'grpc-proxy'].map((command) => ({
   command,
   status: 'not offered',
-  note: "etcd's own works in front of quorate as in front of etcd.",
+  note: "Run etcd's binary for this; it works in front of quorate.",
   test: { file: 'proxies.test.ts', title: `etcd's ${command}` },
 }));

@@ -1,30 +1,30 @@
-/** What no table holds: how calls look on the wire, and how founders find each other. */
+/** Differences that fit no table: gRPC and HTTP on the wire, and discovery. */
 
-export const ON_THE_WIRE = `A test sends requests byte by byte to both servers and compares status, text and HTTP status of the answers: unknown methods,
-malformed timeouts, content types, methods, encodings and metadata, compressed messages; and on connections the limit of streams, pings of
-either side, and the end. What is left:
+export const ON_THE_WIRE = `A test sends raw requests to both servers, and compares the gRPC status, message and HTTP status of the responses. It covers unknown methods,
+compressed messages, and malformed timeouts, content types, methods, encodings and metadata. It also covers stream limits, pings in both
+directions, and connection shutdown. These differences remain:
 
-- Answers are never compressed; etcd compresses them for a client that says its requests could be (\`grpc-encoding: gzip\`).
-- Their content type is always \`application/grpc\`, without what the request's has behind it.
-- A unary call with two messages, none, or half of one is refused with Internal; etcd takes the first, or answers Unknown.
-- Requests without \`:scheme\` or \`:path\`, and a \`te\` other than \`trailers\`, are protocol errors, as RFC 9113 has it.
-- After data were sent, a client may ping a little more often before it is sent away.
-- A watch that catches up through several answers finds in the header of each how far it goes, and the current revision in the last. In etcd
-  all have the current one; clients that go on from there after a lost connection, such as npm's etcd3, then miss events.
-- A request without \`:authority\` and \`host\` is served, as by etcd 3.5; later ones refuse it.
-- A field of the wrong wire type is refused with Internal, as by etcd up to 3.6; 3.7 takes it for one that it does not know. Requests go into the log
-  as they came, and a member of etcd 3.5 could not read them there.
-- Calls that are open when the server stops end with a status; etcd closes the connection.
+- Responses are never compressed. etcd compresses them if the client sends \`grpc-encoding: gzip\`.
+- The content type of a response is always \`application/grpc\`, without the suffix of the request's content type.
+- A unary call with two messages, no message or a truncated message fails with Internal. etcd uses the first message, or returns Unknown.
+- A request without \`:scheme\` or \`:path\`, or with a \`te\` other than \`trailers\`, is a protocol error, as RFC 9113 requires.
+- After data has been sent, a client may ping slightly more often than with etcd before it is disconnected.
+- When a watch catches up over several responses, each header has the revision that this response reaches, and the last has the current revision. In etcd
+  every header has the current revision. Clients that resume from the header after a lost connection, such as npm's etcd3, then miss events.
+- A request with neither \`:authority\` nor \`host\` is served, as in etcd 3.5. Later etcd releases reject it.
+- A field with the wrong wire type is rejected with Internal, as in etcd up to 3.6; etcd 3.7 treats it as an unknown field. quorate writes requests to the Raft log
+  as received, and an etcd 3.5 member could not decode such an entry.
+- Calls that are open when the server stops end with a gRPC status. etcd closes the connection instead.
 `;
 
-export const OVER_HTTP = `- While authentication is on, etcd refuses requests to the gateway whose client shows a certificate with a common name. Here they are
-  served: the name counts for nothing there, a token does.
-- Without TLS, etcd refuses plain HTTP over HTTP/2 with 415. Here all paths answer.
-- WebSockets are closed with a reason, answer requests without a stream, too, and are refused to pages that \`--cors\` does not name.
+export const OVER_HTTP = `- With authentication on, etcd rejects gateway requests whose client certificate has a common name. quorate serves them: it ignores the
+  common name and authenticates by token.
+- Without TLS, etcd rejects non-gRPC requests over HTTP/2 with 415. quorate serves all paths over HTTP/2.
+- quorate closes WebSockets with a reason, and also serves unary calls over them. It rejects origins that \`--cors\` does not list.
 `;
 
-export const DISCOVERY = `- With \`--discovery-srv\` and no \`--peer-trusted-ca-file\`, the certificates of other members must be for the domain at every start; etcd
-  asks that at the first start only.
-- A member that lost its data does not found its cluster a second time through \`--discovery-token\`, as it does not by \`--initial-cluster\`;
-  etcd lets it.
+export const DISCOVERY = `- With \`--discovery-srv\` and no \`--peer-trusted-ca-file\`, peer certificates must be valid for the discovery domain at every start. etcd
+  requires this only at the first start.
+- A member that lost its data does not bootstrap its cluster again through \`--discovery-token\`, although etcd allows it. The same check applies
+  to \`--initial-cluster\`, if that lists other members ([raft.md](raft.md#members-without-data)).
 `;
