@@ -1,4 +1,4 @@
-/** Small things to do with whole files. */
+/** Helpers that read, replace and copy entire files. */
 import { runToEnd, type Work } from '../ports/job.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 
@@ -16,7 +16,7 @@ export function readFileBytes(files: FileSystem, path: string): Uint8Array {
   }
 }
 
-/** The file has these bytes, durably, or does not change. */
+/** Replaces the file's contents atomically and durably. */
 export function writeFileAtomic(files: FileSystem, path: string, bytes: Uint8Array): void {
   const temporary = `${path}.tmp`;
   removeIfThere(files, temporary);
@@ -30,12 +30,12 @@ export function writeFileAtomic(files: FileSystem, path: string, bytes: Uint8Arr
   files.syncDir(path.slice(0, path.lastIndexOf('/')));
 }
 
-/** The bytes are on disk when it returns, the name is when its directory is synced. Zeros take no room. */
+/** Copies a file, leaving holes for zeros. The data is durable on return; the caller must sync the directory. */
 export function copySparse(files: FileSystem, from: string, to: string): void {
   runToEnd(copySparseInSteps(files, from, to));
 }
 
-/** The same in steps that a disk does in a moment. */
+/** copySparse in short steps, each of which ends with a sync. */
 export function* copySparseInSteps(files: FileSystem, from: string, to: string): Work<void> {
   removeIfThere(files, to);
   const source = files.open(from, 'read');
@@ -61,7 +61,7 @@ export function* copySparseInSteps(files: FileSystem, from: string, to: string):
   }
 }
 
-/** As a copy, but without the time and the room for one where the file system has links. `from` must not change any more. */
+/** Creates a hard link, which takes no time or space, or else a copy. `from` must not change afterwards. */
 export function linkOrCopy(files: FileSystem, from: string, to: string): void {
   removeIfThere(files, to);
   try {

@@ -1,17 +1,17 @@
-/** Has the disk write a large file while more of it is made, instead of all of it at the end. */
+/** Syncs a large file in the background while it is being written, so that the final sync is short. */
 import type { File } from '../ports/file-system.ts';
 
 export class BackgroundSync {
   readonly #file: File;
   #syncing: Promise<void> | undefined;
-  /** The system tells of an error once. */
+  /** Remembered because the kernel reports a write error only once. */
   #error: Error | undefined;
 
   constructor(file: File) {
     this.#file = file;
   }
 
-  /** For what is written by now. False: an earlier one has not ended, and nothing was begun. */
+  /** Starts a sync of what has been written so far. Returns false, and starts none, if one is still running. */
   begin(): boolean {
     if (this.#syncing !== undefined) return false;
     this.#syncing = new Promise((resolve) => {

@@ -1,11 +1,12 @@
 /**
- * Keeps two processes from one data directory, wherever they run.
+ * Prevents two processes from using one data directory, wherever they run. There are two locks:
  *
- * - The newest file of the log is locked, as etcd does: neither starts on what the other has. The lock moves on with the log.
- * - `member/lock` is locked too: it is there before there is a log, and the first release of quorate knows no other lock. (That one
- *   takes it through SQLite, whose locks lie in the range that is locked here.)
+ * - The newest WAL file is locked, as in etcd, so that etcd and quorate exclude each other. This lock moves to each new
+ *   file.
+ * - `member/lock` exists before there is a WAL, and is the only lock that quorate's first release checks. That release
+ *   takes it through SQLite, whose locks lie within the byte range locked here.
  *
- * The kernel drops both when the process ends, however it ends.
+ * The kernel releases both when the process exits, even after a crash.
  */
 import { messageOf } from '../base/thrown.ts';
 import { join } from 'node:path';
@@ -17,10 +18,10 @@ export const LOCK_FILE = 'lock';
 
 export interface LockPaths {
   readonly files: FileSystem;
-  /** The one that etcd calls member. It must exist. */
+  /** The `member` directory. It must exist. */
   readonly memberDir: string;
   readonly walDir: string;
-  /** The process that has an flock on a file, where the system tells. */
+  /** Returns the PID that holds an flock on the file, if the operating system reports it. */
   readonly flockHolder?: ((path: string) => number | undefined) | undefined;
 }
 
@@ -29,17 +30,17 @@ export class DirectoryInUseError extends Error {
 }
 
 export class DirectoryLock implements LogLock {
-  readonly #places: LockPaths;
+  readonly #paths: LockPaths;
   readonly #member: File;
   /** The newest file of the log; undefined as long as there is none. */
   #newest: File | undefined;
   /** The file that comes after it, once it is being prepared. */
   #next: File | undefined;
 
-  /** Throws DirectoryInUseError where another has one of the locks, and an Error of one line where there can be none. */
-  constructor(places: LockPaths) {
-    this.#places = places;
-    const { memberDir, flockHolder } = places;
+  /** Throws DirectoryInUseError if another process holds a lock, and a one-line Error if locking is impossible. */
+  constructor(paths: LockPaths) {
+    this.#paths = paths;
+    const { memberDir, flockHolder } = paths;
     const etcd = flockHolder?.(join(memberDir, 'snap', 'db'));
     if (etcd !== undefined) throw inUse(memberDir, ` (etcd, pid ${etcd})`);
     const path = join(memberDir, LOCK_FILE);
@@ -72,15 +73,15 @@ export class DirectoryLock implements LogLock {
     for (;;) {
       const name = this.#newestName();
       if (name === undefined) return undefined;
-      const file = this.#lock(join(this.#places.walDir, name));
-      // Whoever had the lock until now may have begun another file before it ended.
+      const file = this.#lock(join(this.#paths.walDir, name));
+      // The previous holder may have started another file before it exited.
       if (this.#newestName() === name) return file;
       file.close();
     }
   }
 
   #newestName(): string | undefined {
-    const { files, walDir } = this.#places;
+    const { files, walDir } = this.#paths;
     if (!files.exists(walDir)) return undefined;
     const segments = files.list(walDir).flatMap((name) => parseSegmentName(name) ?? []);
     return segments.sort((a, b) => a.seq - b.seq).at(-1)?.name;
@@ -88,7 +89,7 @@ export class DirectoryLock implements LogLock {
 
   /** Makes the file if it is not there. */
   #lock(path: string): File {
-    const { files, memberDir } = this.#places;
+    const { files, memberDir } = this.#paths;
     let file: File | undefined;
     try {
       if (!files.exists(path)) files.open(path, 'create').close();
@@ -96,7 +97,7 @@ export class DirectoryLock implements LogLock {
       if (file.tryLock()) return file;
     } catch (error) {
       file?.close();
-      // Another process has made it in this moment.
+      // Another process has just created the file.
       if (error instanceof Error && 'code' in error && error.code === 'EEXIST') throw inUse(memberDir, '');
       throw new Error(`cannot lock data directory ${memberDir}: ${reasonOf(error)}`, { cause: error });
     }
@@ -109,7 +110,7 @@ function inUse(memberDir: string, by: string): DirectoryInUseError {
   return new DirectoryInUseError(`data directory ${memberDir} is in use by another process${by}`);
 }
 
-/** What a file system answers that has no locks, a network's for instance. */
+/** Error codes of file systems that do not support locks, such as some network file systems. */
 const NO_LOCKS: ReadonlySet<unknown> = new Set(['ENOLCK', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP', 'EINVAL']);
 
 function reasonOf(error: unknown): string {

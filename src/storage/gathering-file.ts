@@ -1,9 +1,9 @@
 import type { File } from '../ports/file-system.ts';
 
-/** Writes are gathered up to this size: with a megabyte, one took the event loop 6 to 10 ms on a machine that was short of free pages. */
+/** Buffer size. Writes of 1 MB blocked the event loop for 6 to 10 ms on a machine that was short of free pages. */
 const WRITE_BYTES = 128 * 1024;
 
-/** Joins writes that follow each other. */
+/** Coalesces contiguous writes. */
 export class GatheringFile implements Pick<File, 'write'> {
   readonly #file: Pick<File, 'write'>;
   readonly #buffer = new Uint8Array(WRITE_BYTES);

@@ -1,6 +1,6 @@
 /**
- * Writes a large file that comes in small pieces, off this thread: while one half of the memory is written, the other one is filled. A
- * disk that is busy holds up the pieces, not the thread.
+ * Writes a large file that arrives in small chunks, off this thread. It is double-buffered: one buffer is filled while
+ * the other is written. A busy disk causes backpressure on the caller and does not block the thread.
  */
 import type { File } from '../ports/file-system.ts';
 
@@ -12,25 +12,25 @@ export class StreamWriter {
   #filledBytes = 0;
   #other = new Uint8Array(HALF_BYTES);
   #position = 0;
-  /** Of #other. */
+  /** The write of #other. */
   #writing: Promise<void> = Promise.resolve();
 
   constructor(file: File) {
     this.#file = file;
   }
 
-  /** What the system has by now, or will soon. */
+  /** Bytes that are written or being written. */
   get writtenBytes(): number {
     return this.#position;
   }
 
-  /** Resolves when the next may come. `bytes` are free then. */
+  /** Resolves when the caller may write again and reuse `bytes`. */
   async write(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length;) {
-      const piece = bytes.subarray(at, at + HALF_BYTES - this.#filledBytes);
-      this.#filled.set(piece, this.#filledBytes);
-      this.#filledBytes += piece.length;
-      at += piece.length;
+      const chunk = bytes.subarray(at, at + HALF_BYTES - this.#filledBytes);
+      this.#filled.set(chunk, this.#filledBytes);
+      this.#filledBytes += chunk.length;
+      at += chunk.length;
       if (this.#filledBytes === HALF_BYTES) await this.#flush();
     }
   }
@@ -51,7 +51,7 @@ export class StreamWriter {
     this.#writing = new Promise((resolve, reject) => {
       this.#file.writeAsync(bytes, position, (error) => (error === undefined ? resolve() : reject(error)));
     });
-    // The next call looks at it.
+    // The next call awaits the promise and throws its error.
     this.#writing.catch(() => {});
   }
 }

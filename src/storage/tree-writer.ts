@@ -1,19 +1,20 @@
 /**
- * Writes one B+tree bottom-up from rows in key order: each page as soon as it is full, branches among the leaves, so that no step
- * has much to do. Memory holds one page that is being filled for each level of the tree. What the pages look like is the builders' affair.
+ * Bulk-loads a B+tree bottom-up from rows in key order. Each page is written as soon as it is full, so branches are
+ * interleaved with leaves and every step is short. Memory holds one unfinished page per level. The page builders define
+ * the page format.
  */
 import { EMPTY } from '../base/bytes.ts';
 import type { File } from '../ports/file-system.ts';
 
-/** Takes whole pages, in the order of their ids, and tells the id of the first. */
+/** Accepts complete pages in the order of their IDs. */
 export interface PageSink {
   /** The id that the next page will have. */
   readonly nextPage: number;
-  /** `pages` are the sink's during the call only. */
+  /** `pages` is valid only during the call. */
   write(pages: Uint8Array): void;
 }
 
-/** Pages that follow each other in a file. */
+/** Writes consecutive pages to a file. */
 export class PageAppender implements PageSink {
   readonly #file: Pick<File, 'write'>;
   readonly #pageBytes: number;
@@ -36,11 +37,11 @@ export type PageKind = 'branch' | 'leaf';
 /** Fills one page after the other, element by element, in key order. */
 export interface PageBuilder {
   readonly count: number;
-  /** A copy of it. */
+  /** Returns a copy of the page's first key. */
   firstKey(): Uint8Array;
   /**
-   * Whether one more element stays within the page. Behind it a branch may get a last one, with key `next`: there must be room for that, too,
-   * where pages cannot grow.
+   * Whether one more element fits in the page. A branch may still receive a final element with key `next`, so a builder
+   * whose pages cannot grow must leave space for that too.
    */
   fits(key: Uint8Array, value: Uint8Array, next: Uint8Array): boolean;
   /** `number`: the child page in a branch, the flags in a leaf. */
@@ -91,7 +92,10 @@ export class TreeWriter {
   }
 }
 
-/** One level of branches. The newest child waits until it is known whether it is the last: no page may be left with a single one. */
+/**
+ * One level of branch pages. The newest child is held back until it is known whether it is the last, because no page
+ * may end up with a single child.
+ */
 class BranchLevel {
   readonly #sink: PageSink;
   readonly #branch: PageBuilder;
@@ -103,12 +107,12 @@ class BranchLevel {
     this.#branch = branch;
   }
 
-  /** The child, when there was but one: then it needs no branch above it. */
+  /** The level's child if it has only one, in which case no branch is needed. */
   get onlyChild(): Child | undefined {
     return this.#children === 1 ? this.#waiting : undefined;
   }
 
-  /** Returns the page that this one did not fit into any more. */
+  /** Returns the finished page, if the current one was full. */
   add(child: Child): Child | undefined {
     const { firstKey, page } = this.#waiting ?? child;
     const isFirst = this.#waiting === undefined;
@@ -120,7 +124,7 @@ class BranchLevel {
     return full;
   }
 
-  /** The last page, which takes the child that waits. */
+  /** Writes the last page, including the child that was held back. */
   finish(): Child {
     const { firstKey, page } = this.#waiting as Child;
     this.#branch.add(firstKey, EMPTY, page);

@@ -1,7 +1,9 @@
 /**
- * Reads a database file of etcd: its buckets, and the rows of one in key order. Holds a few pages and the path to them in memory.
- * The file may come from another member or from a broken disk: whatever it holds, reading it ends, and in nothing but a
- * DatabaseError. Pages have no checksums: what is found is what contradicts itself.
+ * Reads an etcd database file: its buckets, and each bucket's rows in key order. Memory holds only a few pages and the
+ * path to them.
+ *
+ * The file may come from another member or a failing disk. Whatever it contains, reading terminates, and damage causes
+ * only DatabaseError. Pages have no checksums, so only structural inconsistencies are detected.
  */
 import { EMPTY, getUint32LE, getUint64LE } from '../../base/bytes.ts';
 import { Slab } from '../../base/slab.ts';
@@ -22,11 +24,11 @@ const PAGE_BYTES_MAX = 64 * 1024;
 const PAGE_BYTES_MIN = 512;
 
 /**
- * Pages whose rows somebody keeps are in pieces of so much memory. From 128 kB on malloc has the system map each anew (docs/adr/0004-garbage.md),
- * which took eight times as long as reading.
+ * Slab size for pages whose rows the caller may retain. From 128 kB, malloc uses a new mmap for each allocation
+ * (docs/adr/0004-garbage.md), which took eight times as long as the read.
  */
 const KEPT_BYTES = 120 * 1024;
-/** What a read takes of the pages that follow, where one was asked for close behind the last: they mostly lie in the order of the tree. */
+/** Read-ahead size, used when a page closely follows the previous read. Pages are mostly stored in tree order. */
 const AHEAD_BYTES = 56 * 1024;
 
 /** Deeper than any tree of 2^64 rows. */
@@ -35,7 +37,7 @@ const DEPTH_MAX = 64;
 /** A branch on the way through a tree. */
 interface Visited {
   readonly branch: BranchPage;
-  /** Its child that comes next. */
+  /** Index of the next child to visit. */
   next: number;
 }
 
@@ -65,17 +67,17 @@ export class DatabaseReader {
     return this.#meta.highWater;
   }
 
-  /** For those who wait: about how many of `pages` were read. */
+  /** Approximate number of pages read, for progress reports. */
   get pagesRead(): number {
     return this.#pagesRead;
   }
 
-  /** The size of the database in bytes; behind it there may be the checksum of a snapshot. */
+  /** The size of the database in bytes. In a snapshot file, a checksum may follow. */
   get sizeBytes(): number {
     return this.#meta.highWater * this.#pageBytes;
   }
 
-  /** Where each bucket is, by its name. */
+  /** Returns each bucket's value, which locates its tree, by bucket name. */
   buckets(): Map<string, Uint8Array> {
     const buckets = new Map<string, Uint8Array>();
     for (const leaf of this.#tree(this.#meta.rootPage)) {
@@ -88,7 +90,7 @@ export class DatabaseReader {
     return buckets;
   }
 
-  /** The rows of a bucket, in key order. The bytes are the caller's, in memory that many rows share. */
+  /** The rows of a bucket, in key order. The caller may retain the bytes, which are in a slab shared by many rows. */
   *rows(bucket: Uint8Array): Generator<DatabaseRow> {
     const kept = new Slab(KEPT_BYTES, PAGE_BYTES_MAX);
     for (const leaf of this.leaves(bucket)) {
@@ -97,7 +99,10 @@ export class DatabaseReader {
     }
   }
 
-  /** The same, many at once. What is yielded is the same object each time, and its bytes stay until the next leaf but one. */
+  /**
+   * The leaves of a bucket, in key order. The same object is yielded each time. A leaf's bytes stay valid while the
+   * next leaf is in use, but no longer.
+   */
   leaves(bucket: Uint8Array): Iterable<LeafPage> {
     if (bucket.length < BUCKET_HEADER_BYTES) throw new DatabaseError(`a bucket of ${bucket.length} bytes`);
     const root = getUint64LE(bucket, 0);
@@ -105,7 +110,7 @@ export class DatabaseReader {
     return root === 0 ? inlined(bucket.subarray(BUCKET_HEADER_BYTES)) : this.#tree(root);
   }
 
-  /** The leaves of a tree, in key order. It holds no page twice. */
+  /** The leaves of a tree, in key order. A valid tree contains no page twice, which bounds the walk. */
   *#tree(root: number): Generator<LeafPage> {
     const leaf = new LeafPage();
     const path: Visited[] = [];
@@ -113,7 +118,8 @@ export class DatabaseReader {
     let pageId = root;
     let keys: KeyBounds = ALL_KEYS;
     for (;;) {
-      if (pagesLeft-- === 0 || path.length === DEPTH_MAX) throw new DatabaseError('the tree has no end');
+      if (pagesLeft-- === 0 || path.length === DEPTH_MAX)
+        throw new DatabaseError('the B+tree has a cycle or is too deep');
       const page = this.#page(pageId);
       if (isBranch(page)) path.push({ branch: new BranchPage(page.slice(), keys), next: 0 });
       else {
@@ -134,7 +140,7 @@ export class DatabaseReader {
     }
   }
 
-  /** What the high water mark admits is in the file. */
+  /** The constructor has checked that every page below the high-water mark is in the file. */
   #page(id: number): Uint8Array {
     if (id >= this.#meta.highWater) throw new DatabaseError(`page ${id} is beyond the end`);
     const first = this.#read(id, this.#pageBytes);
@@ -162,24 +168,24 @@ export class DatabaseReader {
 }
 
 /**
- * What pages are read into, again and again: memory of their own for all would cost more than reading them, and a garbage collection every
+ * Reusable read buffers. Allocating one per page would cost more than the read, and cause a garbage collection every
  * few thousand pages.
  */
 class LeafMemory {
-  readonly #pieces: Uint8Array[] = Array.from({ length: 3 }, () => new Uint8Array(AHEAD_BYTES));
+  readonly #buffers: Uint8Array[] = Array.from({ length: 3 }, () => new Uint8Array(AHEAD_BYTES));
   #last = 0;
-  /** Those with the last leaf and the one before: they are not read into. */
+  /** The buffers that hold the last two leaves. They must not be overwritten. */
   #kept: readonly [number, number] = [0, 0];
 
   take(length: number): Uint8Array {
     this.#last = [0, 1, 2].find((at) => !this.#kept.includes(at)) as number;
-    const piece = this.#pieces[this.#last] as Uint8Array;
-    const taken = piece.length < length ? new Uint8Array(length) : piece;
-    this.#pieces[this.#last] = taken;
+    const buffer = this.#buffers[this.#last] as Uint8Array;
+    const taken = buffer.length < length ? new Uint8Array(length) : buffer;
+    this.#buffers[this.#last] = taken;
     return taken.subarray(0, length);
   }
 
-  /** The last page that was read is a leaf. */
+  /** Protects the buffer that was taken last, because it holds a leaf. */
   keep(): void {
     if (this.#kept[0] !== this.#last) this.#kept = [this.#last, this.#kept[0]];
   }
@@ -187,13 +193,13 @@ class LeafMemory {
 
 /** A small bucket has no page of its own, but one leaf within the row that names it. */
 function inlined(bytes: Uint8Array): LeafPage[] {
-  if (isBranch(bytes)) throw new DatabaseError('a small bucket that is no leaf');
+  if (isBranch(bytes)) throw new DatabaseError('an inline bucket is not a leaf page');
   const leaf = new LeafPage();
   leaf.open(bytes, ALL_KEYS);
   return [leaf];
 }
 
-/** The metas that are whole: in page 0 and in page 1, wherever that begins. */
+/** Returns the valid metas in pages 0 and 1. The page size is not known yet, so every possible one is tried. */
 function candidates(file: File): { meta: Meta; pageBytes: number }[] {
   const found: { meta: Meta; pageBytes: number }[] = [];
   const head = new Uint8Array(PAGE_BYTES_MAX + PAGE_BYTES_MIN);

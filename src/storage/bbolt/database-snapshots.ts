@@ -1,6 +1,7 @@
 /**
- * Snapshots of the database in etcd's own file format. Another thread makes one piece by piece while it is sent, so that nothing is written to the disk.
- * Without such a thread, or where holding the state costs too much, they go through a temporary file with the same bytes.
+ * Snapshots of the database in etcd's bbolt format. A worker thread generates a snapshot while it is being sent, so
+ * nothing is written to disk. If no thread is available, or pinning the state becomes too costly, the same bytes come
+ * from a temporary file instead.
  */
 import { createHash } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
@@ -15,19 +16,20 @@ import { type FileJob, SnapshotCopy, type SnapshotCopyDeps } from './snapshot-co
 import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
 
-const PIECE_BYTES = 256 * 1024;
-/** Smaller pieces share a turn of the event loop, and so a write to the socket, up to this size. */
-const TURN_BYTES = 128 * 1024;
+const SEGMENT_BYTES = 256 * 1024;
+/** Smaller segments share one event-loop iteration, and so one socket write, up to this size. */
+const ITERATION_BYTES = 128 * 1024;
 const SUFFIX = '.snapshot.tmp';
 
 /**
- * While a state is held, the database cannot use the pages again that later writes replace, and a file that a defragmentation
- * has replaced stays on the disk. So the rest of a snapshot comes from a copy once the database's size has changed by so much, or after so long.
+ * While a state is pinned, LMDB cannot reuse the pages that later writes replace, and a file replaced by
+ * defragmentation stays on disk. So the rest of a snapshot comes from a temporary file once the database's size has
+ * changed by CHANGE_BYTES_MAX, or after PINNED_MS_MAX.
  */
 const CHANGE_BYTES_MAX = 32 * 1024 ** 2;
-const HELD_MS_MAX = 5 * 60_000;
-/** Most snapshots are over before the first look. */
-const LOOK_MS = 5000;
+const PINNED_MS_MAX = 5 * 60_000;
+/** Most snapshots finish before the first poll. */
+const POLL_MS = 5000;
 
 export interface DatabaseSnapshotsDeps extends SnapshotCopyDeps {
   /** Where the temporary file goes: on the volume of the database. */
@@ -39,7 +41,7 @@ export interface DatabaseSnapshotsDeps extends SnapshotCopyDeps {
   /** Version of the storage schema; empty where the database does not say. */
   readonly version: () => string;
   readonly threads?: SnapshotThreads | undefined;
-  /** From the start of a copy until it is passed on. */
+  /** Time from opening a snapshot until it is closed. */
   readonly seconds?: Histogram | undefined;
 }
 
@@ -47,7 +49,7 @@ export interface DatabaseSnapshotsDeps extends SnapshotCopyDeps {
 export interface SnapshotThreads {
   /** Returns a job that has a thread write the file. If none can, it runs `local`, which does the same on this thread. */
   write(local: FileJob, path: string, meta: MetaRows): FileJob;
-  /** Returns undefined if no thread can make the pieces just now. */
+  /** Returns undefined if no thread can generate the stream now. */
   stream(order: SnapshotOrder): SnapshotStream | undefined;
   /** The size of the database's own file. */
   databaseBytes(): number;
@@ -65,22 +67,22 @@ export class DatabaseSnapshots implements SnapshotSource {
     }
   }
 
-  async open(pieceBytes = PIECE_BYTES): Promise<DatabaseSnapshot> {
+  async open(pieceBytes = SEGMENT_BYTES): Promise<DatabaseSnapshot> {
     const { dir, clock, threads, seconds } = this.#deps;
     const startMs = clock.monotonicMs();
     const path = `${dir}/${this.#next++}${SUFFIX}`;
     const [meta, version] = [this.#deps.meta(), this.#deps.version()];
     const copy = new SnapshotCopy(this.#deps, path, this.#fileJob(path, meta));
     const stream = threads?.stream({ meta, pieceBytes });
-    const stopLooking = threads && stream && limitHolding(clock, threads, stream, copy);
-    const letGo = (): void => {
-      stopLooking?.();
+    const stopPolling = threads && stream && limitPinning(clock, threads, stream, copy);
+    const release = (): void => {
+      stopPolling?.();
       stream?.close();
       copy.close();
     };
     const close = (): void => {
       seconds?.observe((clock.monotonicMs() - startMs) / 1000);
-      letGo();
+      release();
     };
     try {
       const sizeBytes = (stream && (await stream.sizeBytes)) ?? (await copy.written()).sizeBytes;
@@ -88,9 +90,9 @@ export class DatabaseSnapshots implements SnapshotSource {
       const pieces = async function* (): AsyncGenerator<Uint8Array> {
         assert(!isBegun, 'a snapshot is read twice');
         isBegun = true;
-        yield* allPieces(stream, copy, { sizeBytes, pieceBytes, clock });
-        // The receiver may take long to confirm, and nothing has to be held for that.
-        letGo();
+        yield* allSegments(stream, copy, { sizeBytes, pieceBytes, clock });
+        // The receiver may take long to confirm, and the state need not stay pinned meanwhile.
+        release();
       };
       return { sizeBytes, version, pieces, close };
     } catch (error) {
@@ -99,7 +101,7 @@ export class DatabaseSnapshots implements SnapshotSource {
     }
   }
 
-  /** Makes one where it is to stay, with its hash behind it: without a second copy for the time of the first. Durable when it resolves. */
+  /** Writes a snapshot, followed by its hash, directly to `path`, without a temporary copy. Durable when it resolves. */
   async save(path: string): Promise<void> {
     const { files, jobs, clock, meta } = this.#deps;
     const job = this.#fileJob(path, meta());
@@ -107,7 +109,8 @@ export class DatabaseSnapshots implements SnapshotSource {
     const file = files.open(path, 'write');
     try {
       const hash = createHash('sha256');
-      for await (const piece of piecesOf(file, 0, { sizeBytes, pieceBytes: PIECE_BYTES, clock })) hash.update(piece);
+      for await (const segment of segmentsOf(file, 0, { sizeBytes, pieceBytes: SEGMENT_BYTES, clock }))
+        hash.update(segment);
       file.write(hash.digest(), sizeBytes);
       file.sync();
     } finally {
@@ -115,7 +118,7 @@ export class DatabaseSnapshots implements SnapshotSource {
     }
   }
 
-  /** It writes the state of the moment in which this is called. */
+  /** The job writes the state as of this call. */
   #fileJob(path: string, meta: MetaRows): FileJob {
     const { files, buffer, threads } = this.#deps;
     const job = new SnapshotFileJob(files, path, buffer.pin(), meta);
@@ -123,17 +126,20 @@ export class DatabaseSnapshots implements SnapshotSource {
   }
 }
 
-/** Has the copy written when holding the state costs too much, and ends the stream once it is there. The function that it returns cancels this. */
-function limitHolding(clock: Clock, threads: SnapshotThreads, stream: SnapshotStream, copy: SnapshotCopy): () => void {
-  const lastMs = clock.monotonicMs() + HELD_MS_MAX;
+/**
+ * Once pinning the state becomes too costly, writes the temporary file and then closes the stream. Returns a function
+ * that cancels the polling.
+ */
+function limitPinning(clock: Clock, threads: SnapshotThreads, stream: SnapshotStream, copy: SnapshotCopy): () => void {
+  const lastMs = clock.monotonicMs() + PINNED_MS_MAX;
   const firstBytes = threads.databaseBytes();
   const end = (): void => stream.close();
-  const look = (): void => {
+  const poll = (): void => {
     const changeBytes = Math.abs(threads.databaseBytes() - firstBytes);
-    if (changeBytes <= CHANGE_BYTES_MAX && clock.monotonicMs() < lastMs) cancel = clock.after(LOOK_MS, look);
+    if (changeBytes <= CHANGE_BYTES_MAX && clock.monotonicMs() < lastMs) cancel = clock.after(POLL_MS, poll);
     else copy.written().then(end, end);
   };
-  let cancel = clock.after(LOOK_MS, look);
+  let cancel = clock.after(POLL_MS, poll);
   return () => cancel();
 }
 
@@ -143,30 +149,30 @@ interface Pace {
   readonly clock: Clock;
 }
 
-/** What the stream gives, then the rest from the copy. */
-async function* allPieces(
+/** Yields the stream's segments, then any remainder from the temporary file. */
+async function* allSegments(
   stream: SnapshotStream | undefined,
   copy: SnapshotCopy,
   pace: Pace,
 ): AsyncGenerator<Uint8Array> {
   let at = 0;
-  for (let portion = await stream?.next(); portion !== undefined; portion = await stream?.next()) {
-    for (const piece of portion) {
-      at += piece.length;
-      yield piece;
-      if (at % TURN_BYTES === 0) await new Promise<void>((resolve) => pace.clock.soon(resolve));
+  for (let chunk = await stream?.next(); chunk !== undefined; chunk = await stream?.next()) {
+    for (const segment of chunk) {
+      at += segment.length;
+      yield segment;
+      if (at % ITERATION_BYTES === 0) await new Promise<void>((resolve) => pace.clock.soon(resolve));
     }
   }
   if (at === pace.sizeBytes) return;
   const { file, sizeBytes } = await copy.written();
   assert(sizeBytes === pace.sizeBytes, 'a snapshot and its copy differ', { sizeBytes, streamed: pace.sizeBytes });
-  yield* piecesOf(file, at, pace);
+  yield* segmentsOf(file, at, pace);
 }
 
-function piecesOf(file: File, from: number, { sizeBytes, pieceBytes, clock }: Pace): AsyncGenerator<Uint8Array> {
+function segmentsOf(file: File, from: number, { sizeBytes, pieceBytes, clock }: Pace): AsyncGenerator<Uint8Array> {
   const read = (into: Uint8Array, at: number): void => {
     const count = file.read(into, from + at);
     assert(count === into.length, 'snapshot file shorter than written', { at: from + at, count });
   };
-  return fileChunks(read, sizeBytes - from, pieceBytes, clock, Math.ceil(TURN_BYTES / pieceBytes));
+  return fileChunks(read, sizeBytes - from, pieceBytes, clock, Math.ceil(ITERATION_BYTES / pieceBytes));
 }

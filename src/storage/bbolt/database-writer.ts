@@ -14,9 +14,9 @@ import {
 } from './format.ts';
 import { PageBuilder } from './page-builder.ts';
 
-/** Where the file goes: appended in order, but for the two meta pages at the start, which come last. */
+/** The output. Writes are sequential, except that the first HEAD_BYTES are written last. */
 export interface DatabaseFile {
-  /** `bytes` are the file's during the call only. */
+  /** `bytes` is valid only during the call. */
   write(bytes: Uint8Array, position: number): void;
 }
 
@@ -34,7 +34,7 @@ export class DatabaseWriter {
   readonly #isLayoutOnly: boolean;
   #tree: TreeWriter | undefined;
 
-  /** With `isLayoutOnly` the size and the first HEAD_BYTES are right, and nothing else is. */
+  /** With `isLayoutOnly`, only the size and the first HEAD_BYTES are correct. */
   constructor(file: DatabaseFile, { isLayoutOnly } = { isLayoutOnly: false }) {
     this.#isLayoutOnly = isLayoutOnly;
     this.#file = file;

@@ -1,4 +1,4 @@
-/** Makes our database from one of etcd: what a leader sends, and what an etcd left in its data directory. */
+/** Converts an etcd database to quorate's: a snapshot from a leader, or the database in an etcd data directory. */
 import { EMPTY } from '../../base/bytes.ts';
 import { steppedBy, WriteBatch, type Backend, type Batch, type Operations, type Table } from '../../mvcc/backend.ts';
 import { IndexBuilder } from '../../mvcc/index-builder.ts';
@@ -19,17 +19,17 @@ const ETCDS_IN_ORDER: ReadonlySet<Table> = new Set(BUCKETS.map(({ table }) => ta
 const INDEXES_IN_ORDER: ReadonlySet<Table> = new Set(['hist', 'cur', 'blocks']);
 const NONE_IN_ORDER: ReadonlySet<Table> = new Set();
 
-/** How far it is: from 0 to 1. */
+/** Reports progress, from 0 to 1. */
 export type FillProgress = (doneShare: number) => void;
 
 /** Reading etcd's file takes about this share of the time. */
 const READING_SHARE = 0.6;
 
-/** What is filled: there is nothing in it yet. */
+/** The destination, which must be empty. */
 export interface EmptyStore {
-  /** As a backend's. */
+  /** Same contract as Backend.commit. */
   commit(batch: Batch, done: (error: Error | undefined) => void, onTaken: () => void): void;
-  /** With all that was committed, to be read and changed. */
+  /** Returns a readable and writable backend with all committed rows. */
   backend(): Backend;
 }
 
@@ -61,7 +61,7 @@ export async function fillDatabase(
   onProgress(1);
 }
 
-/** All that etcd stores, for the tables that hold the same here. */
+/** Iterates over the rows of etcd's buckets, as puts into the corresponding tables. */
 class StoredRows implements Operations {
   table: Table = 'rev';
   key = EMPTY;
@@ -70,7 +70,7 @@ class StoredRows implements Operations {
   readonly #buckets: ReadonlyMap<string, Uint8Array>;
   readonly #index: IndexBuilder;
   readonly #version = new VersionRow();
-  /** Those that were begun. */
+  /** Number of buckets started. */
   #begun = 0;
   #leaves: Iterator<LeafPage> = [][Symbol.iterator]();
   #leaf: LeafPage | undefined;
@@ -113,7 +113,7 @@ class StoredRows implements Operations {
   }
 }
 
-/** One of several: only the first finds empty tables. */
+/** Commits one run of index rows. Only the first run can be appended, because the tables are still empty then. */
 function commitRun(commits: Commits, index: IndexBuilder): Promise<void> {
   const inOrder = index.hasRun ? NONE_IN_ORDER : INDEXES_IN_ORDER;
   return commitAll(commits, new RowStream(index.rows(), inOrder));
@@ -123,7 +123,7 @@ async function commitAll(commits: Commits, stream: RowStream): Promise<void> {
   while (!stream.isOver) await stream.commitSome(commits);
 }
 
-/** Commits that follow each other: the next rows are made while the last ones are written. */
+/** Pipelines commits: the next batch is produced while the previous one is written. */
 class Commits {
   readonly #store: EmptyStore;
   #last: Promise<void> = Promise.resolve();
@@ -132,7 +132,7 @@ class Commits {
     this.#store = store;
   }
 
-  /** Resolves when the next may come. Rejects when this one or the one before failed. */
+  /** Resolves when the next batch may be submitted. Rejects if this commit or the previous one failed. */
   async next(batch: Batch): Promise<void> {
     const before = this.#last;
     await new Promise<void>((resolve, reject) => {
@@ -148,7 +148,7 @@ class Commits {
         };
         this.#store.commit(batch, done, resolve);
       });
-      // It is looked at later, by the next call or by end().
+      // The next call, or end(), awaits the promise and throws its error.
       this.#last.catch(() => {});
     });
     await before;
@@ -160,9 +160,7 @@ class Commits {
   }
 }
 
-/**
- * Rows that are made while they are committed. Gathered in batches first, they would be most of the work of the garbage collector.
- */
+/** Produces rows lazily while they are committed. Collecting them in batches first would dominate garbage collection. */
 class RowStream {
   readonly #rows: Operations;
   readonly #inOrder: ReadonlySet<Table>;
@@ -179,7 +177,7 @@ class RowStream {
     return this.#isOver;
   }
 
-  /** Commits the next few megabytes. Rejects with what making the rows has thrown. */
+  /** Commits the next few megabytes. Rejects with any error thrown while producing the rows. */
   async commitSome(commits: Commits): Promise<void> {
     // Its size does not matter, as long as it is not 0.
     await commits.next({ size: 1, inOrder: this.#inOrder, operations: () => this.#operations() });
@@ -196,7 +194,7 @@ class RowStream {
     });
   }
 
-  /** An error ends the batch: the backend is not to blame for it. */
+  /** An error ends the batch and is saved for commitSome, so that it is not mistaken for a backend failure. */
   #next(): boolean {
     try {
       if (this.#rows.next()) return true;

@@ -25,7 +25,7 @@ export interface Meta {
   readonly freelistPage: number;
   /** The first page id that is not in the file. */
   readonly highWater: number;
-  /** A file is opened by the valid meta with the higher one; it lives in page txid % 2. */
+  /** bbolt uses the valid meta page with the higher txid. A meta is stored in page txid % 2. */
   readonly txid: number;
 }
 
@@ -45,7 +45,6 @@ export function writePageHeader(page: Uint8Array, header: PageHeader): void {
   putUint32LE(page, 12, header.overflow);
 }
 
-/** A whole meta page. */
 export function encodeMetaPage(id: number, meta: Meta): Uint8Array {
   const page = new Uint8Array(PAGE_BYTES);
   writePageHeader(page, { id, flags: PAGE_META, count: 0, overflow: 0 });
@@ -64,7 +63,7 @@ export function encodeMetaPage(id: number, meta: Meta): Uint8Array {
   return page;
 }
 
-/** undefined if the page does not hold a whole meta. */
+/** Returns undefined if the page holds no valid meta. */
 export function readMeta(page: Uint8Array): { readonly meta: Meta; readonly pageBytes: number } | undefined {
   const view = new DataView(page.buffer, page.byteOffset + PAGE_HEADER_BYTES, META_CHECKED_BYTES + 8);
   if (view.getUint32(0, true) !== META_MAGIC || view.getUint32(4, true) !== META_VERSION) return undefined;
@@ -75,7 +74,7 @@ export function readMeta(page: Uint8Array): { readonly meta: Meta; readonly page
   return { meta, pageBytes: view.getUint32(8, true) };
 }
 
-/** What a bucket's element holds: where its tree is. */
+/** Encodes the value of a bucket's element, which points to the bucket's root page. */
 export function encodeBucketValue(rootPage: number): Uint8Array {
   const value = new Uint8Array(16);
   new DataView(value.buffer).setBigUint64(0, BigInt(rootPage), true);

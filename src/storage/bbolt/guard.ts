@@ -1,16 +1,17 @@
 /**
- * The file in the place of etcd's database, in a data directory that quorate serves.
+ * The guard file, which replaces etcd's database in a data directory that quorate uses.
  *
- * Our log alone does not hold all keys: what it began from, or has forgotten, is in our database. An etcd that finds the log
- * without a database of its own would serve what is left, and be healthy. This file makes it refuse to start. To etcd it is a
- * database of an unknown version ("version mismatch"), because people delete what is called an invalid one; to people it is text.
+ * The WAL alone does not hold all keys: imported data and the effects of compacted entries are only in the LMDB
+ * database. If etcd found the WAL without a bbolt database, it would serve the remaining keys and report itself
+ * healthy. The guard makes it refuse to start. etcd sees a database of an unknown version ("version mismatch") rather
+ * than an invalid one, which operators tend to delete. An operator who opens the file sees an explanation.
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { utf8Encode } from '../../base/utf8.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import { META_MAGIC, PAGE_BYTES, PAGE_HEADER_BYTES } from './format.ts';
 
-/** As long as the header of a page, whose place it takes: the meta begins behind it. */
+/** Exactly as long as the page header that it replaces. The meta follows it. */
 const BEGINNING = utf8Encode("quorate's data: ");
 const TEXT = `
 This data directory belongs to quorate. This file keeps an etcd from starting on it,
@@ -26,13 +27,13 @@ To go back to etcd: stop quorate, then make a database for etcd and restore it:
 docs/operations.md has the whole procedure, for one member and for a cluster.
 `;
 
-/** Two pages, the least that bbolt looks at. */
+/** The guard has two pages, the minimum that bbolt reads. */
 export function guardBytes(): Uint8Array {
   const bytes = new Uint8Array(2 * PAGE_BYTES);
   bytes.set(BEGINNING);
   const text = utf8Encode(TEXT);
   new DataView(bytes.buffer).setUint32(PAGE_HEADER_BYTES, META_MAGIC, true);
-  // The version, which is a number of four bytes, is read as line ends.
+  // The four bytes of the version field are newlines, so that the file still reads as text.
   bytes.fill(0x0a, PAGE_HEADER_BYTES + 4, PAGE_HEADER_BYTES + 8);
   bytes.set(text, PAGE_HEADER_BYTES + 8);
   return bytes;

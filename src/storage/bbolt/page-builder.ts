@@ -8,33 +8,33 @@ import { ELEMENT_BYTES, PAGE_BRANCH, PAGE_BYTES, PAGE_HEADER_BYTES, PAGE_LEAF, w
 const ELEMENTS_MAX = 0xfffe;
 
 /** For each element: the lengths of its key and value, and a leaf element's flags or a branch element's child page. */
-const FACTS = 3;
+const FIELDS = 3;
 
 export class PageBuilder {
   readonly #flags: number;
   readonly #isLayoutOnly: boolean;
   count = 0;
-  /** Only the first FACTS * count numbers are of this page; the rest is left from earlier ones. */
-  readonly #facts: number[] = [];
+  /** Only the first FIELDS * count numbers belong to this page. The rest are left from earlier pages. */
+  readonly #fields: number[] = [];
   /**
-   * The page is put together here, and it is used again for the next. Keys and values lie end to end from the start, until it is known how much
-   * room the elements take before them.
+   * The page buffer, reused for each page. Keys and values are packed from offset 0, and finish() moves them once the
+   * size of the element headers is known.
    */
   #page = new Uint8Array(PAGE_BYTES);
   #dataBytes = 0;
 
-  /** With `isLayoutOnly` the pages and their first keys have the right lengths, but any bytes. */
+  /** With `isLayoutOnly`, pages and first keys have the correct lengths but arbitrary contents. */
   constructor(kind: PageKind, isLayoutOnly = false) {
     this.#isLayoutOnly = isLayoutOnly;
     this.#flags = kind === 'branch' ? PAGE_BRANCH : PAGE_LEAF;
   }
 
-  /** A copy of it. */
+  /** Returns a copy of the page's first key. */
   firstKey(): Uint8Array {
-    return this.#page.slice(0, this.count === 0 ? 0 : this.#facts[0]);
+    return this.#page.slice(0, this.count === 0 ? 0 : this.#fields[0]);
   }
 
-  /** Whether one more element stays within a page. A page always takes its first two, with overflow pages if need be. */
+  /** Whether one more element fits. A branch always takes two and a leaf one, with overflow pages if necessary. */
   fits(key: Uint8Array, value: Uint8Array): boolean {
     const { count } = this;
     if (count >= ELEMENTS_MAX) return false;
@@ -44,10 +44,10 @@ export class PageBuilder {
 
   add(key: Uint8Array, value: Uint8Array, number: number): void {
     const at = this.#dataBytes;
-    const facts = FACTS * this.count++;
-    this.#facts[facts] = key.length;
-    this.#facts[facts + 1] = value.length;
-    this.#facts[facts + 2] = number;
+    const fields = FIELDS * this.count++;
+    this.#fields[fields] = key.length;
+    this.#fields[fields + 1] = value.length;
+    this.#fields[fields + 2] = number;
     this.#dataBytes += key.length + value.length;
     if (this.#bytes() > this.#page.length) {
       const grown = new Uint8Array(this.#pages() * PAGE_BYTES);
@@ -72,7 +72,7 @@ export class PageBuilder {
     }
     this.count = 0;
     this.#dataBytes = 0;
-    // What one large row took is not kept.
+    // Do not retain a buffer that grew for one large row.
     if (page.length > 16 * PAGE_BYTES) this.#page = new Uint8Array(PAGE_BYTES);
     return page.subarray(0, pages * PAGE_BYTES);
   }
@@ -89,10 +89,10 @@ export class PageBuilder {
   #writeElements(out: Uint8Array): void {
     const end = PAGE_HEADER_BYTES + ELEMENT_BYTES * this.count;
     let data = end;
-    for (let facts = 0, at = PAGE_HEADER_BYTES; at < end; facts += FACTS, at += ELEMENT_BYTES) {
-      const keyBytes = this.#facts[facts] as number;
-      const valueBytes = this.#facts[facts + 1] as number;
-      const number = this.#facts[facts + 2] as number;
+    for (let fields = 0, at = PAGE_HEADER_BYTES; at < end; fields += FIELDS, at += ELEMENT_BYTES) {
+      const keyBytes = this.#fields[fields] as number;
+      const valueBytes = this.#fields[fields + 1] as number;
+      const number = this.#fields[fields + 2] as number;
       if (this.#flags === PAGE_LEAF) {
         putUint32LE(out, at, number);
         putUint32LE(out, at + 4, data - at);

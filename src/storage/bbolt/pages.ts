@@ -1,12 +1,12 @@
 /**
- * The pages of a tree in etcd's database files. What is in them is checked, since they have no checksums, and found by numbers: an object for
- * each row would be most of the work where there are millions.
+ * Reads bbolt's branch and leaf pages. They have no checksums, so their structure is validated. Rows are addressed by
+ * index, because allocating an object for each of millions of rows would dominate the cost.
  */
 import { EMPTY, compareBytes, getUint16LE, getUint32LE, getUint64LE } from '../../base/bytes.ts';
 import { DatabaseError } from './database-error.ts';
 import { ELEMENT_BYTES, PAGE_BRANCH, PAGE_HEADER_BYTES, PAGE_LEAF } from './format.ts';
 
-/** The keys that may be below a page: from one up to another, which is not among them. */
+/** The key range of a subtree: `from` is inclusive and `to` exclusive. */
 export interface KeyBounds {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
@@ -14,7 +14,7 @@ export interface KeyBounds {
 
 export const ALL_KEYS: KeyBounds = { from: EMPTY, to: undefined };
 
-/** Whether a page has pages or rows below it. */
+/** Whether the page is a branch rather than a leaf. Throws DatabaseError if its header is invalid. */
 export function isBranch(page: Uint8Array): boolean {
   if (page.length < PAGE_HEADER_BYTES) throw new DatabaseError(`a page of ${page.length} bytes`);
   const flags = getUint16LE(page, 8);
@@ -28,7 +28,7 @@ export class BranchPage {
   readonly count: number;
   readonly #page: Uint8Array;
   readonly #keys: KeyBounds;
-  /** Where the child before ends. */
+  /** Upper bound of the previous child. */
   #to: Uint8Array | undefined;
 
   constructor(page: Uint8Array, keys: KeyBounds) {
@@ -42,7 +42,7 @@ export class BranchPage {
     return getUint64LE(this.#page, PAGE_HEADER_BYTES + index * ELEMENT_BYTES + 8);
   }
 
-  /** A child has the keys from its own in the branch up to the next one's. To be asked for one child after the other. */
+  /** A child covers the keys from its own up to the next child's. Must be called for each child in order. */
   keysBelow(index: number): KeyBounds {
     const from = this.#to ?? this.#key(index);
     this.#to = index + 1 < this.count ? this.#key(index + 1) : this.#keys.to;
@@ -53,40 +53,39 @@ export class BranchPage {
     const at = PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
     const start = at + getUint32LE(this.#page, at);
     const end = start + getUint32LE(this.#page, at + 4);
-    checkPlace(this.#page, this.count, start, end);
+    checkBounds(this.#page, this.count, start, end);
     const key = this.#page.subarray(start, end);
     checkKey(key, this.#keys);
     return key;
   }
 }
 
-/** One page of rows after the other. */
+/** A leaf page. The object is reused for successive pages. */
 export class LeafPage {
-  /** In which the rows are. */
   page: Uint8Array = EMPTY;
   count = 0;
-  /** Of each row: where its key begins, where its value does, and where that ends. */
-  #places = new Uint32Array(3 * 64);
+  /** Three offsets per row: start of the key, start of the value, end of the value. */
+  #offsets = new Uint32Array(3 * 64);
 
-  /** Throws DatabaseError where the rows are not all whole, in order and within `keys`. */
+  /** Throws DatabaseError unless all rows are within the page, in order, and within `keys`. */
   open(page: Uint8Array, keys: KeyBounds): void {
     this.page = page;
     this.count = getUint16LE(page, 10);
-    if (3 * this.count > this.#places.length) this.#places = new Uint32Array(3 * this.count);
+    if (3 * this.count > this.#offsets.length) this.#offsets = new Uint32Array(3 * this.count);
     for (let row = 0; row < this.count; row++) {
       const at = PAGE_HEADER_BYTES + row * ELEMENT_BYTES;
       const start = at + getUint32LE(page, at + 4);
       const valueStart = start + getUint32LE(page, at + 8);
       const end = valueStart + getUint32LE(page, at + 12);
-      checkPlace(page, this.count, start, end);
+      checkBounds(page, this.count, start, end);
       if (valueStart === start) throw new DatabaseError('a row without a key');
-      this.#places[3 * row] = start;
-      this.#places[3 * row + 1] = valueStart;
-      this.#places[3 * row + 2] = end;
-      if (row > 0 && !this.#isBehindLast(row)) throw new DatabaseError('rows out of order');
+      this.#offsets[3 * row] = start;
+      this.#offsets[3 * row + 1] = valueStart;
+      this.#offsets[3 * row + 2] = end;
+      if (row > 0 && !this.#isAfterPrevious(row)) throw new DatabaseError('rows out of order');
     }
     if (this.count === 0) return;
-    // They are in order, so that the others are in between.
+    // The rows are sorted, so checking the first and the last is enough.
     checkKey(this.key(0), keys);
     if (keys.to !== undefined && this.count > 1) checkKey(this.key(this.count - 1), keys);
   }
@@ -96,15 +95,15 @@ export class LeafPage {
   }
 
   keyStart(row: number): number {
-    return this.#places[3 * row] as number;
+    return this.#offsets[3 * row] as number;
   }
 
   valueStart(row: number): number {
-    return this.#places[3 * row + 1] as number;
+    return this.#offsets[3 * row + 1] as number;
   }
 
   valueEnd(row: number): number {
-    return this.#places[3 * row + 2] as number;
+    return this.#offsets[3 * row + 2] as number;
   }
 
   key(row: number): Uint8Array {
@@ -115,7 +114,7 @@ export class LeafPage {
     return this.page.subarray(this.valueStart(row), this.valueEnd(row));
   }
 
-  #isBehindLast(row: number): boolean {
+  #isAfterPrevious(row: number): boolean {
     const { page } = this;
     let [a, b] = [this.keyStart(row - 1), this.keyStart(row)];
     const [endA, endB] = [this.valueStart(row - 1), this.valueStart(row)];
@@ -127,8 +126,8 @@ export class LeafPage {
   }
 }
 
-/** Keys and values lie behind the elements of a page. */
-function checkPlace(page: Uint8Array, count: number, start: number, end: number): void {
+/** Keys and values must lie between the element headers and the end of the page. */
+function checkBounds(page: Uint8Array, count: number, start: number, end: number): void {
   if (start < PAGE_HEADER_BYTES + count * ELEMENT_BYTES || end > page.length) {
     throw new DatabaseError('a row reaches beyond its page');
   }
@@ -136,5 +135,5 @@ function checkPlace(page: Uint8Array, count: number, start: number, end: number)
 
 function checkKey(key: Uint8Array, { from, to }: KeyBounds): void {
   const isIn = compareBytes(from, key) <= 0 && (to === undefined || compareBytes(key, to) < 0);
-  if (!isIn) throw new DatabaseError('a key that its page should not have');
+  if (!isIn) throw new DatabaseError('a key is outside the range of its page');
 }

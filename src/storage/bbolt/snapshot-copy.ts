@@ -1,4 +1,4 @@
-/** The temporary file of a snapshot. Its state is fixed at once, but it is written only if somebody asks for it. */
+/** The temporary file of a snapshot. The state is pinned immediately, but the file is written only on demand. */
 import { must } from '../../base/assert.ts';
 import type { File, FileSystem } from '../../ports/file-system.ts';
 import type { Job } from '../../ports/job.ts';
@@ -6,7 +6,7 @@ import type { JobRunner } from '../../server/job-runner.ts';
 
 /** Writes a database file; its result is the size. */
 export interface FileJob extends Job<number> {
-  /** It waits for another thread. */
+  /** The job is waiting for another thread. */
   readonly isBlocked?: boolean;
 }
 
@@ -23,13 +23,16 @@ export interface WrittenCopy {
 export class SnapshotCopy {
   readonly #deps: SnapshotCopyDeps;
   readonly #path: string;
-  /** The size of the file; undefined where it was closed before anybody asked for it. */
+  /** Resolves to the file's size, or to undefined if the copy was closed before the file was requested. */
   readonly #ended: Promise<number | undefined>;
   #written: Promise<WrittenCopy> | undefined;
   #file: File | undefined;
   #isClosed = false;
 
-  /** `job` writes to `path`. It waits among the running jobs, so that it lets go of its state when the member stops. */
+  /**
+   * `job` writes to `path`. It is registered with the job runner now, so that it releases its pin when the member
+   * stops.
+   */
   constructor(deps: SnapshotCopyDeps, path: string, job: FileJob) {
     this.#deps = deps;
     this.#path = path;
@@ -50,13 +53,13 @@ export class SnapshotCopy {
     return (this.#written ??= this.#write());
   }
 
-  /** A thread that writes the file cannot be stopped, so it is removed when that is over. May be called again. */
+  /** Removes the file. A thread that is writing it cannot be stopped, so removal waits for it. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     const remove = (): void => {
       this.#file?.close();
-      // Where it fails, the next start removes it.
+      // If the removal fails, the next start removes the file.
       this.#deps.files.removeAsync(this.#path, () => {});
     };
     if (this.#file === undefined) this.#written?.then(remove, remove);

@@ -1,4 +1,4 @@
-/** Writes a pinned state into a new file as a database of etcd's, in slices. */
+/** Writes a pinned state to a new bbolt file in etcd's schema, in slices. */
 import { must } from '../../base/assert.ts';
 import type { Snapshot } from '../../mvcc/snapshot.ts';
 import type { File, FileSystem } from '../../ports/file-system.ts';
@@ -18,10 +18,10 @@ export class SnapshotFileJob implements Job<number> {
   readonly #path: string;
   readonly #snapshot: Snapshot;
   readonly #meta: MetaRows;
-  /** Once it has begun. */
+  /** Set by the first step. */
   #writing: Writing | undefined;
 
-  /** Takes the pin over: close() releases it. What is at `path` makes room. */
+  /** Takes ownership of the pin, which close() releases. An existing file at `path` is replaced. */
   constructor(files: FileSystem, path: string, snapshot: Snapshot, meta: MetaRows) {
     this.#files = files;
     this.#path = path;

@@ -7,7 +7,7 @@ import type { Snapshot } from '../../mvcc/snapshot.ts';
 import type { Job } from '../../ports/job.ts';
 import type { DatabaseWriter } from './database-writer.ts';
 
-/** The buckets of etcd's database in the order of their names, and the tables that hold the same here. */
+/** etcd's buckets in name order, each with the corresponding table. */
 export const BUCKETS: readonly { readonly name: string; readonly table: Table }[] = [
   { name: 'alarm', table: 'alarm' },
   { name: 'auth', table: 'auth' },
@@ -21,13 +21,13 @@ export const BUCKETS: readonly { readonly name: string; readonly table: Table }[
   { name: 'meta', table: 'meta' },
 ];
 
-/** Rows of bucket `meta`, by name; those of the table that are not etcd's are left out. */
+/** Rows of bucket `meta`, by name. Rows of table `meta` that etcd does not know are omitted. */
 export type MetaRows = ReadonlyMap<string, Uint8Array>;
 
-/** The rows of table `meta` that etcd knows and the caller does not give. */
+/** Rows that are copied from table `meta` instead of being supplied by the caller. */
 const META_KEPT = ['finishedCompactRev', 'scheduledCompactRev'];
 
-/** The key of the row that is being copied. Most keys have the length of the one before, whose memory then serves again. */
+/** The key of the row being copied. Its buffer is reused when the next key has the same length, as most do. */
 class KeyCopy implements ValueVisitor {
   bytes: Uint8Array = EMPTY;
 
@@ -39,7 +39,7 @@ class KeyCopy implements ValueVisitor {
   }
 }
 
-/** Takes the value that belongs to the key. */
+/** Adds the visited value to the database, under the copied key. */
 class RowAdder implements ValueVisitor {
   readonly #writer: DatabaseWriter;
   readonly #key: KeyCopy;
@@ -64,7 +64,7 @@ export class SnapshotJob implements Job<number> {
   readonly #row: RowAdder;
   #sizeBytes: number | undefined;
 
-  /** Takes the pin over: close() releases it. */
+  /** Takes ownership of the pin, which close() releases. */
   constructor(snapshot: Snapshot, writer: DatabaseWriter, meta: MetaRows) {
     this.#snapshot = snapshot;
     this.#writer = writer;

@@ -1,6 +1,6 @@
 /**
- * Makes a database of etcd's from its first byte to its last, without a file. The first pages tell where the tree ends, so it goes over
- * the state twice: first it only finds out how many pages the rows take.
+ * Streams a bbolt database from its first byte to its last, without a file. The meta pages come first but record where
+ * the tree ends, so the job makes two passes over the state. The first only computes the page layout.
  */
 import { assert, must } from '../../base/assert.ts';
 import { EMPTY } from '../../base/bytes.ts';
@@ -14,24 +14,27 @@ import { type MetaRows, SnapshotJob } from './snapshot-job.ts';
 export class SnapshotStreamJob implements Job<number> {
   readonly #snapshot: Snapshot;
   readonly #meta: MetaRows;
-  readonly #pieceBytes: number;
-  readonly #portionBytes: number;
+  readonly #segmentBytes: number;
+  readonly #chunkBytes: number;
   readonly #head = new Uint8Array(HEAD_BYTES);
   #pass: SnapshotJob;
-  /** It is known when the first pass is over. */
+  /** Set at the end of the first pass. */
   sizeBytes: number | undefined;
   #complete: Uint8Array[] = [];
-  /** The piece that is being filled ends at #pieceEnd of the database, of which #madeBytes are made. */
-  #piece = EMPTY;
-  #pieceEnd = 0;
+  /** The segment being filled ends at offset #segmentEnd of the database. #madeBytes have been produced so far. */
+  #segment = EMPTY;
+  #segmentEnd = 0;
   #madeBytes = 0;
 
-  /** Takes the pin over: close() releases it. A step ends early when `portionBytes` wait to be taken, since a few rows may be large. */
-  constructor(snapshot: Snapshot, { meta, pieceBytes }: SnapshotOrder, portionBytes: number) {
-    this.#portionBytes = portionBytes;
+  /**
+   * Takes ownership of the pin, which close() releases. Rows may be large, so a step ends early once `chunkBytes` are
+   * waiting for take().
+   */
+  constructor(snapshot: Snapshot, { meta, pieceBytes }: SnapshotOrder, chunkBytes: number) {
+    this.#chunkBytes = chunkBytes;
     this.#snapshot = snapshot;
     this.#meta = meta;
-    this.#pieceBytes = pieceBytes;
+    this.#segmentBytes = pieceBytes;
     const write = (bytes: Uint8Array, position: number): void => {
       if (position < HEAD_BYTES) this.#head.set(bytes, position);
     };
@@ -40,12 +43,12 @@ export class SnapshotStreamJob implements Job<number> {
 
   /** Whether take() should be called before the next step. */
   get hasChunk(): boolean {
-    return this.#complete.length * this.#pieceBytes >= this.#portionBytes;
+    return this.#complete.length * this.#segmentBytes >= this.#chunkBytes;
   }
 
   step(units: number): boolean {
     if (this.sizeBytes === undefined) {
-      if (this.#pass.step(units)) this.#beginPieces();
+      if (this.#pass.step(units)) this.#beginSegments();
       return false;
     }
     for (let left = units; left > 0 && !this.hasChunk; left--) {
@@ -56,7 +59,7 @@ export class SnapshotStreamJob implements Job<number> {
     return false;
   }
 
-  /** The pieces that are complete. Each is the caller's, with its whole buffer. */
+  /** Returns the completed segments. The caller owns each one, including its underlying buffer. */
   take(): Uint8Array[] {
     const complete = this.#complete;
     this.#complete = [];
@@ -71,7 +74,7 @@ export class SnapshotStreamJob implements Job<number> {
     this.#pass.close();
   }
 
-  #beginPieces(): void {
+  #beginSegments(): void {
     this.sizeBytes = this.#pass.result();
     this.#append(this.#head);
     const write = (bytes: Uint8Array, position: number): void => {
@@ -86,16 +89,16 @@ export class SnapshotStreamJob implements Job<number> {
     const sizeBytes = must(this.sizeBytes, 'size of a snapshot');
     assert(this.#madeBytes + bytes.length <= sizeBytes, 'a snapshot is longer than its layout', { sizeBytes });
     for (let from = 0; from < bytes.length;) {
-      if (this.#madeBytes === this.#pieceEnd) {
-        this.#piece = new Uint8Array(Math.min(this.#pieceBytes, sizeBytes - this.#madeBytes));
-        this.#pieceEnd += this.#piece.length;
+      if (this.#madeBytes === this.#segmentEnd) {
+        this.#segment = new Uint8Array(Math.min(this.#segmentBytes, sizeBytes - this.#madeBytes));
+        this.#segmentEnd += this.#segment.length;
       }
-      const room = this.#pieceEnd - this.#madeBytes;
-      const count = Math.min(room, bytes.length - from);
-      this.#piece.set(bytes.subarray(from, from + count), this.#piece.length - room);
+      const free = this.#segmentEnd - this.#madeBytes;
+      const count = Math.min(free, bytes.length - from);
+      this.#segment.set(bytes.subarray(from, from + count), this.#segment.length - free);
       from += count;
       this.#madeBytes += count;
-      if (count === room) this.#complete.push(this.#piece);
+      if (count === free) this.#complete.push(this.#segment);
     }
   }
 }

@@ -1,4 +1,4 @@
-/** A row of bucket `key`: a version, or the end, of a key of the user's. What it says of itself must fit together. */
+/** Decodes and validates the rows of bucket `key`. Each is a version or a tombstone of a user key. */
 import { getUint32BE } from '../../base/bytes.ts';
 import { WireError } from '../../base/wire.ts';
 import type { KeyVersion } from '../../mvcc/key-index.ts';
@@ -12,7 +12,7 @@ const TOMBSTONE = 0x74;
 /** Main revisions are exact numbers below 2^53. */
 const MAIN_HIGH_MAX = 0x1f_ffff;
 
-/** One row after the other. The user's key is in the page, from `keyStart` to `keyEnd`. */
+/** Reused for each row. The user key is in the page, from `keyStart` to `keyEnd`. */
 export class VersionRow extends KeyValueHead implements KeyVersion {
   main = 0;
   sub = 0;
@@ -51,10 +51,11 @@ export class VersionRow extends KeyValueHead implements KeyVersion {
     }
     // A restore that raises the revision marks it with an empty row.
     if (end === start) return isTombstone ? `revision ${main} deletes nothing` : undefined;
-    if (this.keyEnd === this.keyStart) return `revision ${main} is of no key`;
+    if (this.keyEnd === this.keyStart) return `revision ${main} has an empty key`;
     if (isTombstone) return undefined;
     const { createRevision, version, modRevision } = this;
-    if (createRevision < 0 || createRevision > main || version < 0) return `revision ${main} cannot be`;
+    if (createRevision < 0 || createRevision > main || version < 0)
+      return `revision ${main} has an invalid create revision or version`;
     if (modRevision !== main) return `revision ${main} holds what was written at ${modRevision}`;
     return undefined;
   }

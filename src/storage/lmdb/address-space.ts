@@ -1,17 +1,17 @@
-/** How much address space a database file is given. Nothing is allocated by it; a file that grows beyond is mapped anew. */
+/** Chooses the map size of a database file. It only reserves address space; a file that outgrows it is remapped. */
 import { statSync } from 'node:fs';
 
 const GIB = 1024 ** 3;
 /** Far above any sensible quota. */
 const WANTED_GIB = 64;
 const LEAST_GIB = 1;
-/** Two files are open while one takes the place of the other; the rest is for the process itself. */
+/** Two files are mapped while one replaces the other. The remaining half is for the rest of the process. */
 const MAPS = 2.5;
 /** Under a tight limit: the smallest map, and the address space that a map leaves for the process. */
 const TIGHT_BYTES = 64 * 1024 ** 2;
 const VARIABLE = 'QUORATE_MAP_GIB';
 
-/** LMDB's add-on ends the process when it gets less than it asks for, so it is found out before. */
+/** Probes the available address space first, because LMDB's add-on kills the process if the mapping fails. */
 export function mapSizeBytes(env: Readonly<Record<string, string | undefined>> = process.env): number {
   const asked = env[VARIABLE];
   if (asked !== undefined) return askedBytes(asked);
@@ -38,7 +38,7 @@ export function fittingMapBytes(path: string, wantedBytes: number): number {
   return Math.min(bytes, wantedBytes);
 }
 
-/** For emulators, which promise more than they can map. */
+/** The override is for emulators, which grant reservations larger than they can map. */
 function askedBytes(text: string): number {
   const gib = Number(text);
   if (!Number.isInteger(gib) || gib < LEAST_GIB || gib > 1024) {
@@ -47,10 +47,10 @@ function askedBytes(text: string): number {
   return gib * GIB;
 }
 
-/** A buffer that may grow reserves what it may grow to. */
+/** Probes with a resizable ArrayBuffer, which reserves address space for its maximum length. */
 function canReserve(bytes: number): boolean {
   try {
-    // Given back at once, and not when the garbage collector comes to it.
+    // Release the reservation now, without waiting for garbage collection.
     new ArrayBuffer(0, { maxByteLength: bytes }).transferToFixedLength(0);
     return true;
   } catch {

@@ -15,7 +15,7 @@ import { LmdbImage } from './image.ts';
 import { sharePages, type SharedPages } from './shared-pages.ts';
 import { LmdbView } from './view.ts';
 import { WarmUp } from './warm-up.ts';
-import { hearWriteErrors } from './write-errors.ts';
+import { consumeWriteErrors } from './write-errors.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 import { adoptDataFile, cutDataFile, fileBytes, openDataFile, rewriteDataFile } from './data-file.ts';
 import type { DataFileOptions, Rewriting, RewrittenFile } from './data-file.ts';
@@ -37,16 +37,16 @@ export function openLmdbBackend(options: LmdbBackendOptions): LmdbBackend {
   });
 }
 
-/** Of the tables and their rows (docs/formats.md). */
+/** Version of the table and row formats (docs/formats.md). */
 const TABLES_VERSION = 1;
 
-/** One that is written, and one that is made ready meanwhile. */
+/** One commit is written while the next is prepared. */
 const COMMITS_MAX = 2;
 
 type State = 'ready' | 'committing' | 'defragmenting' | 'failed' | 'closed';
 
 export class LmdbBackend implements StoredBackend {
-  /** LMDB writes numbers as the processor has them. */
+  /** Includes the architecture, because LMDB stores numbers in the processor's native format. */
   readonly imageForm = `lmdb${FORMAT_VERSION}-tables${TABLES_VERSION}-${process.arch}`;
   readonly #options: DataFileOptions;
   #environment: Environment;
@@ -55,13 +55,13 @@ export class LmdbBackend implements StoredBackend {
   #committer: Committer;
   #state: State = 'ready';
   #failure: Error | undefined;
-  /** Those under way. */
+  /** Number of commits in flight. */
   #commits = 0;
-  /** The batch that came last was taken, and who committed it was told so. */
+  /** `onTaken` was called for the latest batch, so its caller may submit the next one. */
   #mayFollow = false;
-  /** Those from before a defragmentation hold the former environment. */
+  /** Open views. Those opened before a defragmentation keep the former environment alive. */
   readonly #views = new Set<LmdbView>();
-  /** Replaced by a defragmentation, but with open views; and the file that replaced each. */
+  /** Replaced environments that still have open views, each with the file that replaced it. */
   readonly #formers = new Map<Environment, RewrittenFile>();
   /** Reads the file that the last defragmentation made into memory. */
   #warmUp: WarmUp | undefined;
@@ -79,7 +79,7 @@ export class LmdbBackend implements StoredBackend {
     this.#fileBytes = fileBytes(options.path);
   }
 
-  /** May see the commit in flight already; then all of it. */
+  /** The view may already include the commit in flight, but never only a part of it. */
   view(): BackendView {
     this.#assertUsable();
     const view = new LmdbView(this.#environment, (closed) => this.#viewClosed(closed));
@@ -97,14 +97,14 @@ export class LmdbBackend implements StoredBackend {
     const ended = (error: Error | undefined): void => {
       this.#forgetSizes(error === undefined);
       const failure = error && commitFailure(this.#options.path, error);
-      const goOn = (): void => {
+      const finish = (): void => {
         if (--this.#commits === 0) this.#state = 'ready';
         done(failure);
       };
       if (failure === undefined) {
-        goOn();
+        finish();
       } else if (failure instanceof NoSpaceError) {
-        hearWriteErrors(this.#options.path, () => this.#giveBack(goOn));
+        consumeWriteErrors(this.#options.path, () => this.#reclaimSpace(finish));
       } else {
         this.#state = 'failed';
         this.#failure = failure;
@@ -119,10 +119,11 @@ export class LmdbBackend implements StoredBackend {
   }
 
   /**
-   * A commit that found no room has taken what there was: pages behind the end of the database, which nothing refers to. The log needs
-   * that room, or nobody could delete anything. Only where LMDB still takes an empty transaction it is sure that no such page counts.
+   * Truncates the pages that a failed commit left after the end of the database when it filled the disk. The WAL needs
+   * that space, or clients could not even delete keys. The file is truncated only if LMDB still accepts an empty
+   * transaction, which proves that no commit refers to those pages.
    */
-  #giveBack(done: () => void): void {
+  #reclaimSpace(done: () => void): void {
     if (this.#commits > 1) return done();
     this.#environment.write(new WriteInstructions().finish(), (error) => {
       if (error !== undefined) return done();
@@ -140,7 +141,7 @@ export class LmdbBackend implements StoredBackend {
     this.#rewriting = rewriting;
     rewriteDataFile(this.#environment, this.#options, rewriting, (error, rewritten) => {
       this.#rewriting = undefined;
-      // Otherwise a commit may be under way.
+      // If the rewrite was abandoned, a commit may be in flight and the state must stay as it is.
       if (!rewriting.isGivenUp) this.#state = 'ready';
       if (rewritten !== undefined) this.#replaceEnvironment(rewritten);
       done(error);
@@ -170,10 +171,12 @@ export class LmdbBackend implements StoredBackend {
     return new LmdbImage(this.#options.path, () => this.view());
   }
 
-  /** The newest commit for a thread that reads the file's pages. undefined: not now. */
+  /**
+   * Shares the newest commit with a thread that reads the file's pages. Returns undefined if that is not possible now.
+   */
   sharePages(): SharedPages | undefined {
     this.#assertUsable();
-    // The file may have its name before this backend goes over to it.
+    // The new file may be renamed into place before this backend switches to it.
     if (this.#state === 'defragmenting') return undefined;
     return sharePages(this.#options.path, this.#file, () => this.view());
   }
@@ -223,7 +226,8 @@ export class LmdbBackend implements StoredBackend {
     this.#committer = new Committer(rewritten.environment);
     this.#forgetSizes();
     this.#warmUp?.stop();
-    // What is cached of the former file goes when that is freed; beyond half of what there is, others would have to make room.
+    // The former file's pages leave the page cache when it is freed. Reading more than half of the available memory
+    // would evict other data.
     this.#warmUp = new WarmUp(this.#options.path, process.availableMemory() / 2);
     if (former.activeTxns === 0) rewritten.retire(former);
     else this.#formers.set(former, rewritten);
@@ -245,14 +249,14 @@ export class LmdbBackend implements StoredBackend {
 }
 
 /**
- * What says that a disk has no room. EIO among them: LMDB makes it of a short write, and the system reports so that a volume found
- * no blocks when it was synced. LMDB has undone the commit then. Where it could not, since the pages were written and the one that
- * makes them count was not, it says MDB_PANIC from then on.
+ * Error codes that mean a full disk. They include EIO: LMDB reports a short write as EIO, and so does the kernel when a
+ * volume runs out of blocks during a sync. LMDB has then rolled the commit back. If it could not, because the data
+ * pages were written but the meta page was not, it returns MDB_PANIC from then on.
  */
-const NO_ROOM: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EIO']);
+const NO_SPACE_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EIO']);
 
 function commitFailure(path: string, error: Error): Error {
   const message = `commit to ${path} failed: ${error.message}`;
-  const isNoSpace = 'code' in error && NO_ROOM.has(error.code);
+  const isNoSpace = 'code' in error && NO_SPACE_CODES.has(error.code);
   return isNoSpace ? new NoSpaceError(message, { cause: error }) : new Error(message, { cause: error });
 }

@@ -11,47 +11,51 @@ import { WriteInstructions } from './native/write-instructions.ts';
 const SLICE_ROWS_MAX = 1024;
 const SLICE_BYTES_MAX = 256 * 1024;
 /**
- * A large request takes a hundred turns of the loop, with a slice in each. Where others have work, a slice takes about a third of the time
- * that they took since the last one, though never less than this part of a whole one.
+ * A large request takes about 100 event-loop iterations, with one slice in each. If there is other work, a slice takes
+ * about a third of the time that this work took since the previous slice, but at least this fraction of a full slice.
  */
 const SLICE_SHARE_MIN = 1 / 16;
-/** Less than that, and nobody had work. */
-const IDLE_TURN_MS = 0.02;
-/** Between two slices of a batch that nobody waits for: a hundred thousand rows would take a whole processor for a while. */
+/** A shorter gap between two slices means that there was no other work. */
+const IDLE_ITERATION_MS = 0.02;
+/**
+ * Pause between the slices of a batch that no caller awaits. Without it, 100,000 rows would occupy a core for a while.
+ */
 const REST_MS = 1;
 
-/** How far a batch is made ready. */
+/** Progress of preparing a batch. */
 interface Prepared {
   readonly operations: Operations;
   readonly isAwaited: () => boolean;
-  /** The current operation is still to be made ready. */
-  isAtOne: boolean;
+  /** The current operation has been fetched but not yet prepared. */
+  hasPendingOperation: boolean;
 }
 
-/** Why a slice ended: a long key waits for the batch before, because what that changes decides where the key goes. */
+/**
+ * Why a slice ended. `wait`: a long key must wait for the previous batch, whose changes decide where the key is stored.
+ */
 type SliceEnd = 'over' | 'more' | 'wait';
 
-/** Commits batches to one environment, one at a time; a second one may be made ready while the first is written. */
+/** Commits batches to one environment, one at a time. A second batch may be prepared while the first is written. */
 export class Committer {
   readonly #environment: Environment;
-  /** The instructions of the batch that is being made ready. */
+  /** The instructions of the batch that is being prepared. */
   #instructions = new WriteInstructions();
-  /** The other ones, where two batches were under way. */
+  /** A second instruction buffer, left from a time when two batches were in flight. */
   #spare: WriteInstructions | undefined;
-  /** Only while a batch with long keys is made ready. */
+  /** Set only while a batch with long keys is being prepared. */
   #longKeys: LongKeyWriter | undefined;
-  /** `inOrder` of the batch that is being made ready. */
+  /** `inOrder` of the batch that is being prepared. */
   #inOrder: ReadonlySet<Table> | undefined;
   /** undefined: not looked up yet. */
   #nextNodeId: number | undefined;
   /** No key of table `rev` is higher. undefined: not looked up yet. */
   #lastRevision: Uint8Array | undefined;
   #isWriting = false;
-  /** The batch that is made ready waits for the one that is written. */
+  /** Resumes the batch that is being prepared once the write in flight ends. */
   #whenWritten: (() => void) | undefined;
   /** When the last slice ended. */
   #sliceEndMs = 0;
-  /** The batch before the one that is made ready was not written: neither is this one. */
+  /** The error of the previous batch. If set, the batch that is being prepared must not be written either. */
   #earlierError: Error | undefined;
 
   constructor(environment: Environment) {
@@ -59,8 +63,8 @@ export class Committer {
   }
 
   /**
-   * The batch must not change until `onTaken`, which is when its writing begins; the next one may come from then on. Nothing of it is
-   * visible before all of it is.
+   * Commits the batch atomically. `onTaken` is called when its write begins. Until then the batch must not change, and
+   * the next one must not be submitted.
    */
   commit(batch: Batch, done: (error: Error | undefined) => void, onTaken: () => void): void {
     this.#inOrder = batch.inOrder;
@@ -70,9 +74,9 @@ export class Committer {
       this.#spare = undefined;
     }
     const isAwaited = (): boolean => batch.isAwaited?.() ?? true;
-    this.#prepareSlices({ operations: batch.operations(), isAwaited, isAtOne: false }, (error) => {
+    this.#prepareSlices({ operations: batch.operations(), isAwaited, hasPendingOperation: false }, (error) => {
       this.#endLongKeys();
-      // It would keep what it was cut from.
+      // The key is a view that would keep its entire backing buffer alive.
       if (this.#lastRevision !== undefined) this.#lastRevision = copyBytes(this.#lastRevision);
       if (error !== undefined) done(error);
       else this.#afterWriting(() => this.#write(done, onTaken));
@@ -99,7 +103,7 @@ export class Committer {
       this.#earlierError = error;
       const next = this.#whenWritten;
       this.#whenWritten = undefined;
-      // The disk goes on at once; but an error is told in the order of the batches.
+      // After a success, start the next write first to keep the disk busy. Errors are reported in batch order.
       if (error === undefined) next?.();
       done(error);
       if (error !== undefined) next?.();
@@ -116,17 +120,17 @@ export class Committer {
       queueMicrotask(() => ready(error as Error));
       return;
     }
-    const goOn = (): void => this.#prepareSlices(prepared, ready);
+    const resume = (): void => this.#prepareSlices(prepared, ready);
     if (end === 'over') ready(undefined);
-    else if (end === 'wait') this.#afterWriting(goOn);
-    else if (prepared.isAwaited()) setImmediate(goOn);
-    else setTimeout(goOn, REST_MS);
+    else if (end === 'wait') this.#afterWriting(resume);
+    else if (prepared.isAwaited()) setImmediate(resume);
+    else setTimeout(resume, REST_MS);
   }
 
-  /** Of a whole slice. */
+  /** The size of the next slice, as a fraction of a full one. */
   #sliceShare(): number {
     const othersMs = performance.now() - this.#sliceEndMs;
-    return othersMs < IDLE_TURN_MS ? 1 : Math.min(1, Math.max(SLICE_SHARE_MIN, othersMs));
+    return othersMs < IDLE_ITERATION_MS ? 1 : Math.min(1, Math.max(SLICE_SHARE_MIN, othersMs));
   }
 
   #prepareSlice(prepared: Prepared, share: number): SliceEnd {
@@ -134,10 +138,10 @@ export class Committer {
     const [rowsMax, bytesMax] = [share * SLICE_ROWS_MAX, share * SLICE_BYTES_MAX];
     let bytes = 0;
     for (let rows = 0; rows < rowsMax && bytes < bytesMax; rows++) {
-      if (!prepared.isAtOne && !operations.next()) return 'over';
+      if (!prepared.hasPendingOperation && !operations.next()) return 'over';
       const { table, key, value } = operations;
-      prepared.isAtOne = isLongKey(key) && this.#isWriting;
-      if (prepared.isAtOne) return 'wait';
+      prepared.hasPendingOperation = isLongKey(key) && this.#isWriting;
+      if (prepared.hasPendingOperation) return 'wait';
       this.#prepare(table, key, value);
       bytes += key.length + (value?.length ?? 0);
     }
@@ -159,8 +163,8 @@ export class Committer {
   }
 
   /**
-   * New revisions come behind all others. LMDB has to be told: it would leave half of each page free for what may come in between, and the
-   * file would be half as large again.
+   * Whether the key sorts after all existing revisions, so that it can be appended. Without the append flag LMDB leaves
+   * half of each page free for later inserts, and the file would be 50% larger.
    */
   #isNextRevision(table: Table, key: Uint8Array): boolean {
     if (table !== 'rev') return false;
@@ -186,7 +190,7 @@ export class Committer {
   }
 }
 
-/** Of a table without long keys; empty where it has no rows. */
+/** Returns the last key of a table that has no long keys, or an empty key if the table is empty. */
 function lastKey(environment: Environment, table: Table): Uint8Array {
   const txn = environment.beginTxn();
   const cursors = new RawCursors(environment, txn);

@@ -1,4 +1,4 @@
-/** The Cursor of the Backend port over stored rows, with long keys put together again; see long-keys.ts. */
+/** Implements the Backend port's Cursor over stored rows, reassembling long keys; see long-keys.ts. */
 import { assert } from '../../base/assert.ts';
 import { EMPTY, compareBytes, concatBytes, equalBytes } from '../../base/bytes.ts';
 import type { ValueVisitor, Cursor, Table } from '../../mvcc/backend.ts';
@@ -16,7 +16,7 @@ interface Level {
 export class LmdbCursor implements Cursor {
   readonly #rows: StoredRows;
   readonly #top: StoredCursor;
-  /** All that were ever needed; levels[0] is the table. levels[0 .. #depth] lead to the current row. */
+  /** Levels are kept for reuse. levels[0] is the table, and levels[0 .. #depth] lead to the current row. */
   readonly #levels: Level[];
   #depth = 0;
   #onRow = false;
@@ -67,7 +67,9 @@ export class LmdbCursor implements Cursor {
     return this.#depth === 0 && this.#key === undefined ? this.#top.compareKey(key) : compareBytes(this.key, key);
   }
 
-  /** From a row at the current level, or (`found` false) its end, to the nearest row that is no pointer. */
+  /**
+   * Moves to the nearest row that is not a pointer, from the current row or, if `found` is false, the end of its node.
+   */
   #settle(found: boolean): boolean {
     this.#key = undefined;
     this.#value = undefined;
@@ -116,7 +118,7 @@ export class LmdbCursor implements Cursor {
     return cursor.keyBytes === node.length + CHUNK_BYTES;
   }
 
-  /** Into the node that the current row points to; on none of its rows yet. */
+  /** Enters the node that the current row points to, without positioning on a row. */
   #descend(): void {
     const node = nodeOf(this.#current().cursor.takeValue());
     this.#depth++;

@@ -1,6 +1,6 @@
 /**
- * Opens, creates and rewrites the data file. A file under its final name is always a whole database: a new one is made and
- * synced under a temporary name, then renamed.
+ * Opens, creates and rewrites the data file. A file under the final name is always a complete database: a new one is
+ * written and synced under a temporary name, then renamed.
  */
 import { asError } from '../../base/thrown.ts';
 import {
@@ -56,7 +56,7 @@ export function fileBytes(path: string): number {
   return statSync(path).size;
 }
 
-/** Takes away what the file has behind the pages that its newest commit knows. Where that fails, the next commit writes over it. */
+/** Truncates the file after the last page of its newest commit. If that fails, later commits overwrite the excess. */
 export function cutDataFile(path: string, done: () => void): void {
   const fd = openSync(path, 'r+');
   const { lastPage, pageBytes } = readNewestCommit(fd);
@@ -69,17 +69,17 @@ export function cutDataFile(path: string, done: () => void): void {
   else ftruncate(fd, bytes, close);
 }
 
-/** A copy in the making. */
+/** The state of a rewrite in progress. */
 export interface Rewriting {
-  /** Commits go on in the file, so the copy is out of date: it must not take the file's place. */
+  /** Commits to the original have resumed, so the copy is stale and must not replace it. */
   isGivenUp: boolean;
-  /** It has taken the file's place. */
+  /** The copy has replaced the original. */
   isInstalled: boolean;
 }
 
 /**
- * Makes a copy without free pages and puts it in the place of the file, which stays readable through `environment` until
- * that is given to `retire`.
+ * Replaces the file with a copy that has no free pages. The old file stays readable through `environment` until that is
+ * passed to `retire`.
  */
 export function rewriteDataFile(
   environment: Environment,
@@ -115,14 +115,14 @@ export function rewriteDataFile(
         } catch (error) {
           return fail(error);
         }
-        // From here on the new file counts, even should this sync fail: the next commit would then fail as well.
+        // The new file is in effect even if this sync fails; the next commit would then fail as well.
         syncFile(dirname(path), (error) => done(error, rewritten));
       });
     });
   });
 }
 
-/** Puts the database at `from`, which nobody has open, in the place of the file; otherwise as rewriteDataFile. */
+/** Replaces the file with the database at `from`, which must not be open. Otherwise like rewriteDataFile. */
 export function adoptDataFile(
   from: string,
   options: DataFileOptions,
@@ -145,7 +145,7 @@ export function adoptDataFile(
 
 export interface RewrittenFile {
   readonly environment: Environment;
-  /** Ends the former environment and frees its file; when nobody reads it any more. */
+  /** Closes the former environment and frees its file. It must have no readers left. */
   retire(former: Environment): void;
 }
 
@@ -187,8 +187,8 @@ function freeFile(fd: number, environment: Environment): void {
 }
 
 /**
- * An environment that is open under the temporary name goes on under the final one. Each file has its own lock file: LMDB
- * keeps the number of the newest transaction in it.
+ * Renames the temporary file; an environment that has it open keeps working. The lock file is renamed with it, because
+ * LMDB keeps the ID of the file's newest transaction there.
  */
 function installTemporary(path: string): void {
   const temporary = temporaryPath(path);

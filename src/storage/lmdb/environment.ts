@@ -33,7 +33,7 @@ export interface EnvironmentOptions {
   /** The data file; the lock file is `<path>-lock`. */
   readonly path: string;
   /**
-   * Address space reserved for the file. It grows beyond that by itself, but keeps every smaller mapping until the file
+   * Address space reserved for the file. LMDB grows the map when needed, but keeps every earlier mapping until the file
    * is closed.
    */
   readonly mapSizeBytes: number;
@@ -44,7 +44,7 @@ export interface EnvironmentOptions {
 export class Environment {
   readonly #env: NativeEnv;
   readonly #tables = new Map<StoredTable, NativeDbi>();
-  /** Reset: they see nothing and pin nothing. */
+  /** These transactions are reset, so they pin no pages. */
   readonly #idleTxns: NativeTxn[] = [];
   #activeTxns = 0;
 
@@ -75,7 +75,7 @@ export class Environment {
     return txn;
   }
 
-  /** After all its cursors are closed. */
+  /** The transaction's cursors must be closed first. */
   endTxn(txn: NativeTxn): void {
     this.#activeTxns--;
     if (this.#idleTxns.length < IDLE_TXNS_MAX) {
@@ -86,7 +86,7 @@ export class Environment {
     }
   }
 
-  /** `instructions`: what WriteInstructions.finish returned. One at a time. */
+  /** `instructions` is the result of WriteInstructions.finish. Only one write may be in flight. */
   write(instructions: number, done: (error: Error | undefined) => void): void {
     this.#env.startWriting(instructions, (status) => done(status === 0 ? undefined : nativeError(status)));
   }
@@ -109,7 +109,7 @@ export class Environment {
 
   /** The size of all pages that the newest commit can reach. Finding it takes about 30 µs. */
   bytesInUse(): number {
-    // Statistics read through the transaction created last, which must be no pooled one.
+    // The add-on reads statistics through the most recently created transaction, which must not be a pooled one.
     const txn = new native.Txn(this.#env, TXN_READ_ONLY);
     try {
       const root = this.#env.stat();
@@ -122,9 +122,10 @@ export class Environment {
   }
 
   /**
-   * Makes the table of free pages non-empty, once, in a file that is new or newly copied. When it is empty and a commit
-   * frees some hundred pages, LMDB as the package has it reads from an empty page and crashes. Once it has a row it always
-   * will, since each commit adds one that only a later commit may take away.
+   * Makes the free-page table non-empty. Called once for a new or newly copied file.
+   *
+   * If the table is empty and a commit frees a few hundred pages, the package's LMDB reads an empty page and crashes. A
+   * non-empty table stays so, because each commit adds a row that only a later commit can remove.
    */
   primeFreePages(): void {
     let table: NativeDbi | undefined;

@@ -1,6 +1,6 @@
 /**
- * Checks a data file before LMDB maps it. LMDB itself only looks at the first page; reading a page that is missing at the
- * end of the file would end the process by a signal.
+ * Checks a data file before LMDB maps it. LMDB checks only the first page, and reading a page beyond the end of a
+ * truncated file would kill the process with a signal.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { must } from '../../base/assert.ts';
@@ -51,12 +51,12 @@ function newestOf(first: Buffer, second: Buffer): Buffer {
   return first.readBigUInt64LE(TXN_AT) > second.readBigUInt64LE(TXN_AT) ? first : second;
 }
 
-/** How long the file is by the newest commit, with free pages. */
+/** The file's length according to the newest commit, including free pages. */
 function bytesOf(first: Buffer, second: Buffer): number {
   return (Number(newestOf(first, second).readBigUInt64LE(LAST_PAGE_AT)) + 1) * first.readUInt32LE(PAGE_SIZE_AT);
 }
 
-/** The pages at the beginning of a healthy file, which tell where all others are; and how long the file is by them. */
+/** Returns the meta pages of a healthy file, and its length according to them. */
 export function readHead(fd: number): { readonly head: Uint8Array; readonly sizeBytes: number } {
   const pageBytes = must(readMeta(fd, 0), 'first meta page').readUInt32LE(PAGE_SIZE_AT);
   const head = Buffer.alloc(META_PAGES * pageBytes);
@@ -64,16 +64,16 @@ export function readHead(fd: number): { readonly head: Uint8Array; readonly size
   return { head, sizeBytes: bytesOf(head, head.subarray(pageBytes)) };
 }
 
-/** A commit, and where its tree is that names all others. */
+/** A commit and the root of its main tree, which lists the tables. */
 export interface StoredCommit {
   readonly txn: number;
   readonly mainRoot: number;
   readonly pageBytes: number;
-  /** Free ones among them may be missing at the end of the file. */
+  /** The last page in use or free. Free pages may be missing at the end of the file. */
   readonly lastPage: number;
 }
 
-/** The newest one in a healthy file. */
+/** Reads the newest commit of a healthy file. */
 export function readNewestCommit(fd: number): StoredCommit {
   const first = must(readMeta(fd, 0), 'first meta page');
   const pageBytes = first.readUInt32LE(PAGE_SIZE_AT);
@@ -87,7 +87,7 @@ export function readNewestCommit(fd: number): StoredCommit {
   };
 }
 
-/** Of the newest commit: pages were added to it in a file that nobody has open. */
+/** Updates the newest commit's last page in place, after pages were appended. LMDB must not have the file open. */
 export function writeLastPage(fd: number, { txn, pageBytes }: StoredCommit, lastPage: number): void {
   const bytes = new Uint8Array(8);
   putUint64LE(bytes, 0, lastPage);

@@ -8,10 +8,10 @@ export class LmdbImage implements BackendImage {
   readonly view: BackendView;
   readonly sizeBytes: number;
   readonly #fd: number;
-  /** These pages do change: every commit writes one of them. */
+  /** A copy of the meta pages, which do change: every commit overwrites one of them. */
   readonly #head: Uint8Array;
 
-  /** `openView`: of the newest commit in the file at `path`. None is under way. */
+  /** `openView` opens a view of the newest commit in the file at `path`. No commit may be in flight. */
   constructor(path: string, openView: () => BackendView) {
     this.#fd = openSync(path, 'r');
     try {

@@ -1,10 +1,14 @@
 /**
- * Keys longer than LMDB allows, in key order: a trie of chunks.
+ * Stores keys that are longer than LMDB allows, in key order, as a trie of chunks.
  *
- * A key shorter than CHUNK_BYTES is a row of its table. Of a longer one, the first CHUNK_BYTES are a row whose value points
- * to a node, and the rest is a key of that node, by the same rule; the rest may be empty. The rows of all nodes are in one
- * stored table, each behind the id of its node. So a row of exactly CHUNK_BYTES (after the id) is always a pointer, any
- * other never; a pointer sorts where all keys below it do; and a node always has rows: the last one takes the pointer away.
+ * A key shorter than CHUNK_BYTES is a plain row of its table. For any other key, the first CHUNK_BYTES form a row whose
+ * value points to a node. The rest of the key, which may be empty, is stored in that node by the same rule. The rows of
+ * all nodes share one stored table, prefixed with their node's ID.
+ *
+ * Invariants:
+ * - A row is a pointer if and only if its key, without the ID, has exactly CHUNK_BYTES.
+ * - A pointer sorts where all keys below it do.
+ * - A node is never empty: deleting its last row also deletes the pointer.
  */
 import { assert, must } from '../../base/assert.ts';
 import { concatBytes, getUint64BE, putUint64BE, toBinaryString } from '../../base/bytes.ts';
@@ -139,7 +143,7 @@ export class LongKeyWriter {
     return { id: getUint64BE(pointer, 0), table, pointerKey, rows: getUint64BE(pointer, 8) };
   }
 
-  /** Without rows: the caller adds one. */
+  /** The new node is empty; the caller must add a row. */
   #createNode(table: StoredTable, pointerKey: Uint8Array, parent: Node | undefined): Node {
     if (parent !== undefined) this.#addRow(parent);
     return { id: this.#nextNodeId++, table, pointerKey, rows: 0 };

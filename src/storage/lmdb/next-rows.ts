@@ -1,6 +1,6 @@
 /**
- * Reads rows of table `rev` that follow each other. Objects that were written one after the other are mostly read so, and the next row is
- * found in a fraction of the time that a search takes.
+ * A fast path for consecutive rows of table `rev`. Objects are usually read in the order in which they were written,
+ * and advancing a cursor is much faster than a search.
  */
 import { getUint32BE } from '../../base/bytes.ts';
 import { REVISION_BYTES } from '../../mvcc/revision.ts';
@@ -9,7 +9,7 @@ import type { RawCursor, RawCursors } from './native/raw-cursor.ts';
 export class NextRows {
   readonly #cursors: RawCursors;
   #cursor: RawCursor | undefined;
-  /** Asked for last. */
+  /** The key requested last. */
   #last: Uint8Array | undefined;
   /** The cursor is on the row of #last. */
   #isOnLast = false;
@@ -18,7 +18,7 @@ export class NextRows {
     this.#cursors = cursors;
   }
 
-  /** The cursor on the row of `key`, where that may follow the one that was asked for last; undefined: it is to be searched for. */
+  /** Returns the cursor on the row of `key` if that follows the previous key. On undefined, the caller must search. */
   find(key: Uint8Array): RawCursor | undefined {
     const last = this.#last;
     this.#last = key;
@@ -33,7 +33,7 @@ export class NextRows {
   }
 }
 
-/** Whether `key` may be the row behind `last`: of the same revision or of the next one. Where it is not, nothing is lost but time. */
+/** Whether `key` may directly follow `last`, in the same revision or the next. A wrong guess only costs time. */
 function follows(last: Uint8Array, key: Uint8Array): boolean {
   if (last.length !== REVISION_BYTES || key.length !== REVISION_BYTES) return false;
   const step = getUint32BE(key, 4) - getUint32BE(last, 4);

@@ -25,7 +25,7 @@ export interface PageAudit {
   readonly free: number;
   /** Neither used nor free: lost until the file is rewritten. */
   readonly leaked: number;
-  /** What is wrong, in words; a page used twice, or used and free, sooner or later loses data. */
+  /** Descriptions of the faults found. A page that is used twice, or both used and free, eventually loses data. */
   readonly faults: readonly string[];
 }
 
@@ -108,7 +108,10 @@ class Audit {
     }
   }
 
-  /** A list: its length, then pages; a negative entry says how many pages follow from the next entry on. 0: nothing. */
+  /**
+   * Marks the pages of a free list: a length, then page numbers. An entry -n means a run of n pages that starts at the
+   * next entry. Entries of 0 are skipped.
+   */
   #markFree(list: Buffer): void {
     const entries = Number(list.readBigInt64LE(0));
     for (let i = 1; i <= entries; i++) {
@@ -123,7 +126,7 @@ class Audit {
     }
   }
 
-  /** False if the page cannot be entered: it does not exist, or was entered before. */
+  /** Returns false if the page does not exist or was already marked. */
   #mark(page: number, state: number, tree: string): boolean {
     const before = this.#state[page];
     if (before === undefined) this.#faults.push(`page ${page} of ${tree} is beyond the end`);

@@ -14,9 +14,9 @@ export const PAGE_BRANCH = 0x01;
 export const PAGE_LEAF = 0x02;
 export const PAGE_OVERFLOW = 0x04;
 export const NODE_BIG_DATA = 0x01;
-/** In the place of a value that has pages of its own: the first one, the transaction, how many they are. */
+/** Size of the reference that replaces a value stored in overflow pages: first page, transaction, page count. */
 export const LARGE_VALUE_BYTES = 24;
-/** Where a page says of what kind it is, where the places of its nodes end, and where the nodes begin. */
+/** Header offsets of the page's flags, of the end of its node offsets, and of the start of its nodes. */
 export const FLAGS_AT = 18;
 export const LOWER_AT = 20;
 export const UPPER_AT = 22;
@@ -28,7 +28,7 @@ export const DB_OVERFLOW_PAGES = 24;
 export const DB_ROWS = 32;
 export const DB_ROOT = 40;
 
-/** Returns how many of the first `length` bytes of `into` there were. */
+/** Reads up to `length` bytes and returns the count, which is smaller only at the end of the file. */
 export function readFully(fd: number, into: Uint8Array, position: number, length = into.length): number {
   let at = 0;
   while (at < length) {
@@ -46,7 +46,7 @@ export function writeFully(fd: number, bytes: Uint8Array, position: number): voi
 
 export interface PageHeader {
   readonly page: number;
-  /** The transaction that it is of. */
+  /** The transaction that wrote the page. */
   readonly txn: number;
   readonly flags: number;
 }

@@ -3,23 +3,23 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import type { BackendView } from '../../mvcc/backend.ts';
 import { readNewestCommit, type StoredCommit } from './file-header.ts';
 
-/** A commit, and the open file in which it is. Can be sent to a thread. */
+/** A commit and the descriptor of its file. It can be sent to another thread. */
 export interface StoredPages extends StoredCommit {
   readonly fd: number;
-  /** Tells the files of one backend apart: each counts its commits by itself. */
+  /** Distinguishes the successive files of one backend, because each has its own transaction IDs. */
   readonly file: number;
 }
 
 export interface SharedPages {
   readonly pages: StoredPages;
-  /** When nobody reads them any more. */
+  /** Must be called once no thread reads the pages any more. */
   readonly close: () => void;
 }
 
-/** Where a page says which transaction wrote it. */
+/** Header offset of the ID of the transaction that wrote the page. */
 const PAGE_TXN_AT = 8;
 
-/** `openView`: of the newest commit in the file at `path`; another one may be under way. */
+/** `openView` opens a view of the newest commit in the file at `path`. Another commit may be in flight. */
 export function sharePages(path: string, file: number, openView: () => BackendView): SharedPages | undefined {
   const fd = openSync(path, 'r');
   let view: BackendView | undefined;
@@ -28,10 +28,11 @@ export function sharePages(path: string, file: number, openView: () => BackendVi
     closeSync(fd);
   };
   try {
-    // A commit that ends in between may be the newest then: all pages that it can reach are kept for the view, too.
+    // A commit may finish between these two calls. That is safe: the older view also protects the pages of later
+    // commits.
     view = openView();
     const commit = readNewestCommit(fd);
-    if (isWhole(fd, commit)) return { pages: { fd, file, ...commit }, close };
+    if (isConsistent(fd, commit)) return { pages: { fd, file, ...commit }, close };
   } catch (error) {
     close();
     throw error;
@@ -40,8 +41,11 @@ export function sharePages(path: string, file: number, openView: () => BackendVi
   return undefined;
 }
 
-/** Every commit writes the root that names all tables. If that is of another one, the meta page was read while it was written. */
-function isWhole(fd: number, { txn, mainRoot, pageBytes }: StoredCommit): boolean {
+/**
+ * Detects a torn read of the meta page. Every commit rewrites the main root, so that page must carry the same
+ * transaction ID.
+ */
+function isConsistent(fd: number, { txn, mainRoot, pageBytes }: StoredCommit): boolean {
   const header = Buffer.alloc(PAGE_TXN_AT + 8);
   readSync(fd, header, 0, header.length, mainRoot * pageBytes);
   return Number(header.readBigUInt64LE(0)) === mainRoot && Number(header.readBigUInt64LE(PAGE_TXN_AT)) === txn;

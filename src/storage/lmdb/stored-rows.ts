@@ -1,8 +1,8 @@
-/** What the rows of a data file are read through: LMDB itself, or the pages of its file. Keys are no longer than LMDB allows. */
+/** Access to the rows of a data file, through either LMDB or our own page reader. Keys are within LMDB's length limit. */
 import type { ValueVisitor } from '../../mvcc/backend.ts';
 import type { StoredTable } from './environment.ts';
 
-/** Moves over the rows of one stored table. Not used once what it came from is closed. */
+/** A cursor over one stored table. It must not be used after its view is closed. */
 export interface StoredCursor {
   /** Length of the current row's key; 0: on no row. */
   readonly keyBytes: number;
@@ -23,7 +23,7 @@ export interface StoredCursor {
 
 export interface StoredRows {
   create(table: StoredTable): StoredCursor;
-  /** For one seek and what is taken at once: the same cursor is given to the next caller. */
+  /** Returns a shared cursor, for one seek and an immediate read. The next caller gets the same cursor. */
   scratch(table: StoredTable): StoredCursor;
   get(table: StoredTable, key: Uint8Array): Uint8Array | undefined;
 }

@@ -10,14 +10,15 @@ import {
   PAGE_LEAF,
 } from './page-format.ts';
 
-/** The nodes of a page that begins at `start` of `bytes`. */
+/** Number of nodes in the page that begins at offset `start` of `bytes`. */
 export function nodeCount(bytes: Uint8Array, start: number): number {
   return getUint16LE(bytes, start + LOWER_AT) >> 1;
 }
 
 export function isBranchPage(bytes: Uint8Array, start: number): boolean {
   const flags = getUint16LE(bytes, start + FLAGS_AT);
-  if ((flags & (PAGE_BRANCH | PAGE_LEAF)) === 0) throw new Error(`page ${getUint64LE(bytes, start)} is of no tree`);
+  if ((flags & (PAGE_BRANCH | PAGE_LEAF)) === 0)
+    throw new Error(`page ${getUint64LE(bytes, start)} is neither a branch nor a leaf`);
   return (flags & PAGE_BRANCH) !== 0;
 }
 
@@ -43,7 +44,7 @@ export function valueLength(bytes: Uint8Array, node: number): number {
   return getUint32LE(bytes, node);
 }
 
-/** Whether the value has pages of its own: then valuePage tells where, and it begins at VALUE_START there. */
+/** Whether the value is in overflow pages. If so, it begins at LARGE_VALUE_START in page valuePage(). */
 export function isLargeValue(bytes: Uint8Array, node: number): boolean {
   return (getUint16LE(bytes, node + 4) & NODE_BIG_DATA) !== 0;
 }
@@ -59,7 +60,7 @@ export function compareNode(bytes: Uint8Array, node: number, key: Uint8Array): n
   return compareBytesAt(bytes, keyStart(node), keyLength(bytes, node), key);
 }
 
-/** The name of a table in the key of its record: a zero follows. */
+/** Decodes a table's name from the key of its record, which is NUL-terminated. */
 export function tableNameIn(key: Uint8Array): string {
   return Buffer.from(key.subarray(0, -1)).toString();
 }

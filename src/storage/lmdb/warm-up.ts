@@ -1,18 +1,18 @@
 /**
- * Reads a new data file into the kernel's cache, off this thread. LMDB copies a database past that cache (O_DIRECT), and
- * reads it through a mapping: each page that is not cached would then hold the event loop for a read of the disk.
+ * Reads a new data file into the page cache, off this thread. LMDB writes its copies with O_DIRECT and reads through a
+ * mapping, so each uncached page would block the event loop for a disk read.
  */
 import { close, fstat, open, read } from 'node:fs';
 
 const READ_BYTES = 256 * 1024;
-/** Between two reads in the background, so that others get at the disk, and at memory that the kernel has to find. */
+/** Pause between background reads, so that they do not monopolize the disk or the kernel's memory reclaim. */
 const PAUSE_MS = 1;
-/** At the front of the file: which page is the root. */
+/** The start of the file holds the meta pages, which locate the root. */
 const HEADER_BYTES = 64 * 1024;
-/** At the end, where a copy has its root. */
+/** The end of a copy holds its root. */
 const END_BYTES = 1024 * 1024;
 
-/** Before a copy is opened: what opening it reads. An error is none to the caller, for whom nothing is lost but time. */
+/** Preloads the pages that opening a copy reads. Errors are ignored, because they only cost time. */
 export function warmUpEnds(path: string, done: (bytes: number) => void): void {
   openFile(path, (fd, size) => {
     if (fd === undefined) return done(0);
@@ -25,7 +25,7 @@ export function warmUpEnds(path: string, done: (bytes: number) => void): void {
   });
 }
 
-/** In the background: the whole file, or the last `bytesMax` of it. */
+/** Preloads the file, or its last `bytesMax`, in the background. */
 export class WarmUp {
   readonly #run = { isStopped: false, pauseMs: PAUSE_MS };
 
@@ -38,7 +38,7 @@ export class WarmUp {
     });
   }
 
-  /** The file is not used any more. */
+  /** Called when the file is no longer in use. */
   stop(): void {
     this.#run.isStopped = true;
   }

@@ -1,23 +1,23 @@
 /**
- * Linux tells that a file could not be written once to each descriptor. LMDB has two for its data file: after a commit that failed
- * at the sync of its pages, the next one would hear of the same error again when it writes its meta page, and then LMDB gives up
- * for good. So each descriptor is asked once.
+ * Linux reports a write error once per file descriptor, and LMDB has two for its data file. After a commit fails to
+ * sync its pages, the next commit would get the same error on the other descriptor when it writes its meta page. LMDB
+ * would then fail permanently. Syncing each descriptor once consumes the error.
  */
 import { fdatasync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
 
 const DESCRIPTORS = '/proc/self/fd';
 
-/** Calls `done` when every descriptor that this process has of the file was told. */
-export function hearWriteErrors(path: string, done: () => void): void {
+/** Syncs each of this process's descriptors of the file, ignoring errors, and then calls `done`. */
+export function consumeWriteErrors(path: string, done: () => void): void {
   let left = 1;
-  const heard = (): void => {
+  const synced = (): void => {
     if (--left === 0) done();
   };
   for (const descriptor of descriptorsOf(path)) {
     left++;
-    fdatasync(descriptor, heard);
+    fdatasync(descriptor, synced);
   }
-  heard();
+  synced();
 }
 
 function descriptorsOf(path: string): number[] {
@@ -27,7 +27,7 @@ function descriptorsOf(path: string): number[] {
       .filter((name) => targetOf(name) === file)
       .map(Number);
   } catch {
-    return []; // A system without them.
+    return []; // This system has no /proc.
   }
 }
 
@@ -35,6 +35,6 @@ function targetOf(descriptor: string): string | undefined {
   try {
     return readlinkSync(`${DESCRIPTORS}/${descriptor}`);
   } catch {
-    return undefined; // The one that the list was read through.
+    return undefined; // The descriptor that listed the directory is closed by now.
   }
 }

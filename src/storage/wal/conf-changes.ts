@@ -1,4 +1,4 @@
-/** The conf changes in a log, without keeping the rest of it in memory. */
+/** Reads the conf changes of a log without keeping the other entries in memory. */
 import { EntryType, decodeEntry, type Entry } from '../../gen/raftpb.ts';
 import type { Work } from '../../ports/job.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
@@ -7,7 +7,7 @@ import { RecordType } from './format.ts';
 import { listSegments, segmentOf, STEP_BYTES } from './recovery.ts';
 import { SegmentReader } from './segment-reader.ts';
 
-/** Those with an index above `after` up to `through`, which must be committed; the log must be one that readWal accepts. */
+/** Returns the conf changes in (`after`, `through`]. `through` must be committed, and readWal must accept the log. */
 export function* readConfChanges(fs: FileSystem, dir: string, after: number, through: number): Work<Entry[]> {
   const segments = listSegments(fs, dir);
   const first = segmentOf(segments, after + 1);

@@ -6,31 +6,31 @@ import { RecordType } from './format.ts';
 import { listSegments, segmentOf } from './recovery.ts';
 import { SegmentReader, type ReadResult } from './segment-reader.ts';
 
-/** How much of a file one call goes through at most: some milliseconds. */
+/** The most that one call reads from a file. It takes a few milliseconds. */
 const BYTES_PER_CALL = 4 * 1024 * 1024;
 
 /**
- * Reads committed entries from the files of a log that is open and being written to. An entry in a file may have been
- * replaced by a later one with the same index, further on; it is certain once a record after it says that it is committed,
- * or when there is nothing after it.
+ * Reads committed entries from the files of a log that is being written. A later record may replace an entry with the
+ * same index. An entry is therefore final only once a later hard state commits it, or once the rest of the log has been
+ * read.
  */
 export class EntryCursor implements EntryReader {
   readonly #fs: FileSystem;
   readonly #dir: string;
-  /** The number of the file that is read. */
+  /** Sequence number of the file being read. */
   #seq: number;
-  /** Up to where that is read, and the chain of checksums there. */
+  /** The read position in that file, and the CRC chain there. */
   #offset = 0;
   #crc: number | undefined;
-  /** The last entry that was given out. */
+  /** Index of the last entry returned. */
   #index: number;
   #commit = 0;
-  /** The entries after #index that were read and not given out. */
+  /** The entries after #index that were read but not yet returned. */
   #read: Entry[] = [];
   /** The size of their data. */
   #bytes = 0;
 
-  /** Throws WalError where the entry after `index` is in no file any more. */
+  /** Throws WalError if the file with the entry after `index` has been deleted. */
   constructor(fs: FileSystem, dir: string, index: number) {
     this.#fs = fs;
     this.#dir = dir;
@@ -42,7 +42,7 @@ export class EntryCursor implements EntryReader {
   }
 
   next(through: number, bytesMax: number): Entry[] {
-    const isAtEnd = this.#readOn(bytesMax);
+    const isAtEnd = this.#readMore(bytesMax);
     const certain = isAtEnd ? through : Math.min(through, this.#commit);
     let bytes = 0;
     let count = 0;
@@ -60,13 +60,13 @@ export class EntryCursor implements EntryReader {
     return entries;
   }
 
-  /** True when everything that was written is read. */
-  #readOn(bytesMax: number): boolean {
+  /** Returns true once the end of the log is reached. */
+  #readMore(bytesMax: number): boolean {
     const segments = listSegments(this.#fs, this.#dir);
     const at = segments.findIndex(({ seq }) => seq === this.#seq);
     const segment = segments[at];
     if (segment === undefined) throw new WalError(`a file that was being read is gone from ${this.#dir}`);
-    // Known before it is read: a file that has a successor is complete.
+    // Decided before reading: only a file that already has a successor is known to be complete.
     const isLast = at === segments.length - 1;
     const path = `${this.#dir}/${segment.name}`;
     const file = this.#fs.open(path, 'read');
@@ -74,7 +74,7 @@ export class EntryCursor implements EntryReader {
       const reader = new SegmentReader(file, path, isLast, this.#crc, this.#offset);
       const end = this.#offset + BYTES_PER_CALL;
       let read: ReadResult = 'record';
-      while (reader.end < end && !this.#holds(bytesMax)) {
+      while (reader.end < end && !this.#hasCommitted(bytesMax)) {
         read = nextOf(reader, isLast);
         if (read !== 'record') break;
         this.#take(reader);
@@ -91,8 +91,8 @@ export class EntryCursor implements EntryReader {
     return false;
   }
 
-  /** Whether there is as much that can be given out for certain. */
-  #holds(bytes: number): boolean {
+  /** Whether at least `bytes` of entries are buffered and all of them are known to be committed. */
+  #hasCommitted(bytes: number): boolean {
     return this.#bytes >= bytes && (this.#read.at(-1)?.index ?? 0) <= this.#commit;
   }
 
@@ -110,7 +110,7 @@ export class EntryCursor implements EntryReader {
   }
 }
 
-/** What is being written at this moment may look like anything. */
+/** A record that is being written may appear corrupt, so corruption in the last file counts as its end. */
 function nextOf(reader: SegmentReader, isLast: boolean): ReadResult {
   try {
     return reader.next();

@@ -3,7 +3,7 @@ export class WalError extends Error {
   override readonly name: string = 'WalError';
 }
 
-/** A file holds what no crash can have left there. Nothing is repaired: a human has to decide. */
+/** A file has damage that no crash can explain. Nothing is repaired automatically: the operator must decide. */
 export class WalCorruptError extends WalError {
   override readonly name = 'WalCorruptError';
   readonly path: string;
@@ -16,7 +16,7 @@ export class WalCorruptError extends WalError {
   }
 }
 
-/** A write or a sync failed: what is on disk is unknown, so the log takes nothing more until it is opened again. */
+/** A write or sync failed. The state on disk is unknown, so the log rejects all writes until it is reopened. */
 export class WalFailedError extends WalError {
   override readonly name = 'WalFailedError';
 }

@@ -11,14 +11,14 @@ export const RecordType = {
   snapshot: 5,
 } as const;
 
-/** A file that has reached this length is followed by a new one; the length files are preallocated to. */
+/** Files are preallocated to this length. Once a file reaches it, the WAL starts a new one. */
 export const SEGMENT_BYTES = 64_000_000;
 
 /** Before each record: u64 little endian, low 56 bits the record's size, top byte 0 or 0x80 | padding. */
 export const FRAME_HEADER_BYTES = 8;
 /** Records are padded with zeros to this, so no header crosses a sector. */
 export const FRAME_ALIGN_BYTES = 8;
-/** What a disk writes wholly or not at all: a torn write leaves whole sectors of zeros. */
+/** The unit that a disk writes atomically. A torn write leaves entire sectors of zeros. */
 export const SECTOR_BYTES = 512;
 
 export const SEGMENT_SUFFIX = '.wal';
@@ -35,7 +35,7 @@ export function segmentName(seq: number, index: number): SegmentName {
   return { seq, index, name: `${hex16(seq)}-${hex16(index)}${SEGMENT_SUFFIX}` };
 }
 
-/** undefined for a name that is not of a WAL file. */
+/** Returns undefined if `name` is not the name of a WAL file. */
 export function parseSegmentName(name: string): SegmentName | undefined {
   const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/.exec(name);
   if (match === null) return undefined;

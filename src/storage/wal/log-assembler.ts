@@ -5,38 +5,41 @@ import { BOOTSTRAP_TERM } from '../../server/raft/bootstrap.ts';
 /** Where the kept entries begin. */
 export interface LogStart {
   readonly index: number;
-  /** Undefined when no record read so far tells it. */
+  /** Undefined if no record read so far contains it. */
   readonly term: number | undefined;
   /** The log begins with a restored snapshot, whose data did not come out of the entries before it. */
   readonly isRestored?: boolean;
 }
 
-/** How much is kept of the entries that nobody needs for certain. */
+/** Bounds the memory for entries that the caller may not need. */
 export interface KeptWindow {
-  /** Entries up to this index may go, the oldest first. It is committed. Without: those that the log itself says are committed. */
+  /** Entries up to this committed index may be dropped, oldest first. Default: the commit index in the log. */
   readonly through?: number | undefined;
   /** The limit for the data of all entries that are kept. */
   readonly bytesMax: number;
 }
 
 /**
- * Puts the log together from its records, in the order in which they were written:
- * - an entry replaces the one with the same index and everything after it;
- * - a snapshot mark counts once the commit index has reached it (before that, the member may have crashed between writing
- *   the mark and taking over the snapshot);
- * - a mark that is not on the path of the log (a snapshot sent by the leader) replaces the log;
- * - so does the mark of a restored snapshot: it stands behind the entries that found the cluster, none of which has its data.
+ * Rebuilds the log from its records, in the order in which they were written:
+ * - An entry replaces the entry with the same index and all later ones.
+ * - A snapshot mark takes effect once the commit index reaches it. Until then, the member may have crashed between
+ *   writing the mark and installing the snapshot.
+ * - A mark that matches no entry of the log (a snapshot sent by the leader) replaces the log.
+ * - So does the mark of a restored snapshot. It follows the bootstrap entries, which do not contain its data.
  *
- * Keeps only entries after the start, which is either given or moves up with each mark that counts.
+ * Only entries after the start are kept. The start is either given or advances with each mark that takes effect.
  */
 export class LogAssembler {
   readonly marks: SnapshotMark[] = [];
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   entries: Entry[] = [];
 
-  /** Whether the start moves up with each mark that counts. */
+  /** Whether the start advances with each mark that takes effect. */
   readonly #startMoves: boolean;
-  /** The start is only where the first file happens to begin, until a mark counts: entries may still replace older ones. */
+  /**
+   * Until a mark takes effect, the start is merely where the first file begins. Later records may still replace entries
+   * before it.
+   */
   #startProvisional: boolean;
   #start: LogStart;
   /** Index of the log's last entry, kept or not, or of the snapshot that replaced it. */
@@ -44,12 +47,12 @@ export class LogAssembler {
   /** Marks that the commit index has not reached, in the order in which they were read. */
   #pending: SnapshotMark[] = [];
   readonly #window: KeptWindow | undefined;
-  /** The size of the entries' data, about. */
+  /** Approximate size of the entries' data. */
   #bytes = 0;
 
   /**
-   * `from`: the given start; undefined: the newest mark that counts. `firstIndex`: from the name of the first file that is
-   * read; the log before it went up to the index before, and is not read.
+   * `from` is the start; if undefined, the newest effective mark is. `firstIndex` comes from the name of the first file
+   * that is read. The earlier files end at `firstIndex - 1` and are not read.
    */
   constructor(from: number | undefined, firstIndex: number, window?: KeptWindow) {
     this.#window = window;
@@ -64,7 +67,7 @@ export class LogAssembler {
     return this.#start;
   }
 
-  /** Whether the start is one that a restart can begin from: given, or a mark. */
+  /** Whether a restart can begin at the start, that is, whether it was given or is a mark. */
   get hasStart(): boolean {
     return !this.#startProvisional;
   }
@@ -124,8 +127,8 @@ export class LogAssembler {
   }
 
   /**
-   * Moves the log's end to the entry. A record's type is not covered by its checksum: what one that was changed would make
-   * of a hard state or of a mark is told by numbers that no entry has.
+   * Moves the log's end to the entry. The checksum does not cover a record's type, so a damaged hard state or mark can
+   * be decoded as an entry. Its impossible field values reveal that.
    */
   #follow({ type, term, index }: Entry): string | undefined {
     if (index === 0 || type > EntryType.EntryConfChangeV2 || !Number.isSafeInteger(term)) {
@@ -149,7 +152,10 @@ export class LogAssembler {
     else if (this.#startMoves) this.#dropThrough(mark);
   }
 
-  /** What lies before the start is not kept, and taken to be right: it was committed. */
+  /**
+   * Whether the mark matches the log. Entries before the start are not kept; they are committed, so they are assumed to
+   * match.
+   */
   #isOnPath(mark: SnapshotMark): boolean {
     if (mark.index > this.#last) return false;
     const term = this.#termAt(mark.index);
@@ -157,8 +163,8 @@ export class LogAssembler {
   }
 
   /**
-   * Whoever restores a snapshot writes the founding entries, a vote in their term, and the mark. Nobody ever votes in that
-   * term where a cluster is founded in the usual way: its first election is for the next one.
+   * A restore writes the bootstrap entries, a vote in their term, and the mark. The vote identifies a restore: after a
+   * normal bootstrap no member votes in that term, because the first election is for the next one.
    */
   #isRestored({ index }: SnapshotMark): boolean {
     const { term, vote, commit } = this.hardState;
@@ -199,7 +205,7 @@ export class LogAssembler {
     this.#start = { index: last.index, term: last.term };
   }
 
-  /** Lets go of the first `count` entries. */
+  /** Drops the first `count` entries. */
   #keepFrom(count: number): void {
     if (count === 0) return;
     for (const { data } of this.entries.splice(0, count)) this.#bytes -= data.length;

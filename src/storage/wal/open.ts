@@ -49,10 +49,9 @@ export function createWal(options: WalOptions, metadata: MetadataInit): Wal {
 }
 
 /**
- * Opens the log in `dir` to append to it, and returns what it holds after index `from` (undefined: after the newest mark), or
- * what `window` leaves of that.
- * A torn write at the end is cut off. When this returns, everything it returned survives a crash. `check` sees what was read
- * before anything is changed, and may throw.
+ * Opens the log in `dir` for appending, and truncates a torn write at its end. Returns the entries after index `from`
+ * (if undefined, after the newest mark), limited by `window`. Everything that is returned is durable. `check` sees the
+ * contents before any file is changed, and may throw.
  */
 export function openWal(
   options: WalOptions,
@@ -70,7 +69,7 @@ export function openWal(
   }
   removeTemporary(options);
   const file = openLast(options, contents);
-  // A process that died may have left a rename that only the kernel knows of.
+  // A crashed process may have left a rename that is not yet durable.
   fs.syncDir(dir);
   const end = { ...contents, markIndex: contents.marks.at(-1)?.index };
   return { wal: new Wal(options, end, file), log: contents };
@@ -82,11 +81,11 @@ function openLast(options: WalOptions, contents: WalContents): SegmentFile {
   const last = contents.segments.at(-1) as SegmentName;
   const file = fs.open(`${dir}/${last.name}`, 'write');
   try {
-    // Behind the last record there may be parts of later ones that were never acknowledged. New records must not end up
-    // in front of them.
+    // Fragments of unacknowledged records may follow the last valid record. They must be erased, or they could later be
+    // read as a continuation of new records.
     file.truncate(contents.endOffset);
     if (contents.endOffset < segmentBytes) file.truncate(segmentBytes);
-    // Also for what was read: a process that died may have left it with the kernel only.
+    // This also makes the recovered records durable: a crashed process may have left them only in the page cache.
     file.sync();
   } catch (error) {
     file.close();

@@ -22,14 +22,14 @@ const TAG_ENTRY_INDEX = 0x18;
 const TAG_ENTRY_DATA = 0x22;
 
 /**
- * Lays records one after the other into a buffer that is then written with one call. An entry takes a single pass: frame,
- * record and entry are written in place, then the checksum over them.
+ * Encodes consecutive records into a buffer that is then written with one call. An entry takes a single pass: the
+ * frame, record and entry are encoded in place, and the checksum is filled in afterwards.
  */
 export class RecordEncoder {
   /** Checksum over the data of every record so far, in this and all earlier files. */
   #crc: number;
   #buf: Uint8Array = new Uint8Array(INITIAL_BYTES);
-  /** Of the same memory as #buf. */
+  /** A view of #buf. */
   #view: DataView = viewOf(this.#buf);
   #length = 0;
   /** A buffer whose bytes are on disk, for the next take(). */
@@ -103,13 +103,13 @@ export class RecordEncoder {
   }
 
   recycle(bytes: Uint8Array): void {
-    const whole = new Uint8Array(bytes.buffer);
-    if (whole.length <= RETAINED_BYTES_MAX) this.#spare = whole;
+    const buffer = new Uint8Array(bytes.buffer);
+    if (buffer.length <= RETAINED_BYTES_MAX) this.#spare = buffer;
   }
 
   /**
-   * Writes the record's fields up to its data, with room for the longest checksum, which is only known later; returns
-   * where the data goes.
+   * Writes the record's fields up to its data, and returns the offset for the data. The checksum is not known yet, so
+   * space for the longest one is reserved.
    */
   #openRecord(type: number, dataBytes: number): number {
     const buf = this.#buf;
@@ -129,7 +129,7 @@ export class RecordEncoder {
     this.#crc = crc;
     const crcStart = start + FRAME_HEADER_BYTES + 3;
     const crcEnd = putVarint(buf, crcStart, crc);
-    // One checksum in sixteen is shorter than the room kept for it.
+    // One checksum in 16 is shorter than the space reserved for it.
     const surplus = crcStart + CRC_VARINT_BYTES_MAX - crcEnd;
     if (surplus !== 0) buf.copyWithin(crcEnd, crcEnd + surplus, dataEnd);
     const end = dataEnd - surplus;

@@ -12,15 +12,15 @@ import { RecordType, parseSegmentName, type SegmentName } from './format.ts';
 import { LogAssembler, type KeptWindow } from './log-assembler.ts';
 import { SegmentReader } from './segment-reader.ts';
 
-/** A step takes some tens of milliseconds, where the disk does not take longer. */
+/** Bytes read per step. A step takes some tens of milliseconds unless the disk is slow. */
 export const STEP_BYTES = 4 * 1024 * 1024;
 
-/** What a WAL directory holds, and what a writer needs to go on. */
+/** The contents of a WAL directory, and the state that a writer needs in order to append. */
 export interface WalContents extends RecoveredLog {
   /** The metadata record's data, which every file repeats. */
   readonly metadataBytes: Uint8Array;
   readonly segments: readonly SegmentName[];
-  /** Length of the last file's whole records; whatever follows is zeros or a torn write. */
+  /** End of the last file's complete records. Only zeros or a torn write follow. */
   readonly endOffset: number;
   readonly torn: boolean;
   /** The chain of checksums at endOffset. */
@@ -49,16 +49,17 @@ export function listSegments(fs: FileSystem, dir: string): SegmentName[] {
 }
 
 /**
- * Reads the log. `from`: only entries after this index, from the file that holds it on; undefined: everything is read, and
- * the entries start after the newest mark that counts. `window`: what of them is kept at most. Changes nothing on disk.
+ * Reads the log without changing anything on disk. With `from`, reading starts at the file that holds this index, and
+ * only later entries are returned. Without it, all files are read, and the entries start after the newest effective
+ * mark. `window` limits the entries that are kept.
  *
- * Memory: the entries that are returned, and a window of the file; with `from` undefined, the entries between two marks.
+ * Memory holds the returned entries and a window of the file; without `from`, also the entries between two marks.
  */
 export function readWal(fs: FileSystem, dir: string, from: number | undefined, window?: KeptWindow): WalContents {
   return runToEnd(readWalInSteps(fs, dir, from, window));
 }
 
-/** The same in steps of STEP_BYTES: reading hundreds of megabytes takes seconds. */
+/** readWal in steps of STEP_BYTES, because reading hundreds of megabytes takes seconds. */
 export function* readWalInSteps(
   fs: FileSystem,
   dir: string,

@@ -12,11 +12,11 @@ const WRITE_CHUNK_BYTES = 4 << 20;
 const ZEROS = new Uint8Array(ZERO_STEP_BYTES);
 
 /**
- * One WAL file that is written to. Writes follow one another without a gap, one at a time.
+ * A WAL file that is open for appending. Writes are contiguous, and only one is in flight at a time.
  *
- * The file has its full length from the start, but blocks only where something was written. A sync that has to allocate
- * blocks waits for the file system's journal as well, so zeros are written ahead in the background: then the sync writes
- * data and nothing else. A write never runs beside a fill that touches the same bytes.
+ * The file is sparse and has its full length from the start. A sync that must allocate blocks also waits for the file
+ * system's journal. To avoid that, the file is filled with zeros ahead of the log's end in the background, so that a
+ * sync writes only data. A write never runs concurrently with a fill of the same bytes.
  */
 export class SegmentFile {
   readonly #file: File;
@@ -25,13 +25,13 @@ export class SegmentFile {
   readonly #progress: WriteProgress | undefined;
   /** Where the next write goes; everything before it is on disk. */
   #offset: number;
-  /** Up to here blocks are allocated; may be behind #offset. */
+  /** Blocks are allocated up to this offset, which may be less than #offset. */
   #zeroedTo: number;
   /** Where the fill under way begins. */
   #fillFrom: number | undefined;
   #fillFailed = false;
   #fillError: Error | undefined;
-  /** What waits for the fill under way. */
+  /** The write or close that waits for the fill in flight. */
   #afterFill: (() => void) | undefined;
   #writing = false;
 
@@ -111,7 +111,7 @@ export class SegmentFile {
     this.#zeroedTo = to;
     if (error !== undefined) {
       this.#fillFailed = true;
-      // A full disk is no reason to stop while there is room in what was filled before; any other error may mean that
+      // A full disk is not fatal while the part that is already filled has space left. Any other error may mean that
       // the kernel dropped data of this file.
       if (!isNoSpace(error)) this.#fillError = error;
     }

@@ -12,8 +12,9 @@ interface Prepared {
 type SegmentMade = (error: Error | undefined, file?: SegmentFile) => void;
 
 /**
- * Makes the WAL's files, off the main thread. A file gets its name only when its first records are on disk, so a file with a WAL
- * name is never without its head. The next one can be prepared under a temporary name while the current one still fills up.
+ * Creates WAL files off the main thread. A file gets its final name only after its first records are on disk, so every
+ * file with a WAL name has a header. The next file can be prepared under a temporary name while the current one is
+ * still in use.
  */
 export class SegmentMaker {
   readonly #options: WalOptions;
@@ -43,7 +44,7 @@ export class SegmentMaker {
     else this.#create(segment.seq, (error) => (error === undefined ? again() : done(error)));
   }
 
-  /** Removes what was prepared for nothing. */
+  /** Removes the prepared file, if there is an unused one. */
   close(done: () => void): void {
     if (this.#isCreating) {
       this.#afterCreate = () => this.close(done);

@@ -10,15 +10,18 @@ import { FRAME_HEADER_BYTES, RecordType, SECTOR_BYTES, paddingOf } from './forma
 const WINDOW_BYTES = 1 << 20;
 
 /**
- * record: one was read. end: nothing but zeros, or nothing at all, follows the last record. torn: a record follows that a
- * crash cut short (only said of a log's last file).
+ * - `record`: a record was read.
+ * - `end`: only zeros, or nothing, follow the last record.
+ * - `torn`: a crash cut the next record short. Reported only for the log's last file.
  */
 export type ReadResult = 'record' | 'end' | 'torn';
 
 /**
- * Reads the records of one WAL file in order, through a window of the file. Checks the chain of checksums, and tells a write
- * that a crash tore from corruption the way etcd does: only in the last file, and only when the record passes the end of
- * the file or when one of the sectors it covers is all zeros. Anything else throws WalCorruptError.
+ * Reads the records of one WAL file in order, through a sliding window, and verifies the CRC chain.
+ *
+ * Torn writes are distinguished from corruption as in etcd. A bad record is torn only if it is in the last file, and
+ * either extends past the end of the file or covers a sector that is all zeros. Any other bad record throws
+ * WalCorruptError.
  */
 export class SegmentReader {
   /** The record read last. `data` is a view of the window: see retain(). */
@@ -28,7 +31,7 @@ export class SegmentReader {
   offset = 0;
   /** Where the record read last ends: the file is good up to here. */
   end = 0;
-  /** The chain of checksums after the record read last; undefined until the first file read has told where it begins. */
+  /** The CRC chain after the last record read. Undefined until the first file's crc record has been read. */
   crc: number | undefined;
 
   readonly #file: File;
@@ -82,7 +85,7 @@ export class SegmentReader {
     return 'record';
   }
 
-  /** The views handed out from the window stay valid after the next call of next(): the window is not used again. */
+  /** Keeps the views of the current window valid after the next call of next(), by not reusing the window's memory. */
   retain(): void {
     this.#retained = true;
   }
@@ -97,7 +100,7 @@ export class SegmentReader {
     throw this.corrupt(problem);
   }
 
-  /** Takes the record apart and checks it; returns what is wrong with it, if anything. */
+  /** Decodes and verifies the record. Returns what is wrong with it, if anything. */
   #decode(body: number, size: number): string | undefined {
     let recordCrc: number;
     try {
@@ -123,7 +126,7 @@ export class SegmentReader {
     return `crc ${recorded.toString(16)} recorded, ${computed.toString(16)} computed`;
   }
 
-  /** Sets type and data; returns the record's checksum. Fields come as etcd writes them, or in any order. */
+  /** Sets `type` and `data`, and returns the record's checksum. Accepts any field order; etcd's order has a fast path. */
   #decodeFields(start: number, end: number): number {
     const buf = this.#window;
     if (end - start >= 4 && buf[start] === 0x08 && (buf[start + 1] as number) < 0x80 && buf[start + 2] === 0x10) {
@@ -165,7 +168,7 @@ export class SegmentReader {
     return 0;
   }
 
-  /** Whether one of the sectors that the record covers holds only zeros of it: it never reached the disk. */
+  /** Whether the record's part of some sector is all zeros, which means that the sector never reached the disk. */
   #hasZeroSector(body: number, bytes: number): boolean {
     const fileStart = this.offset + FRAME_HEADER_BYTES;
     for (let at = 0; at < bytes;) {

@@ -8,33 +8,39 @@ import type { WriteProgress } from '../../server/disk/write-progress.ts';
 export interface WalOptions {
   readonly fs: FileSystem;
   readonly dir: string;
-  /** Called with whose log it is before anything of it is made or changed. What it throws leaves the log as it was. */
+  /**
+   * Called with the log's member and cluster IDs before any file is created or changed. If it throws, the log is
+   * untouched.
+   */
   readonly beforeChange?: ((owner: MetadataInit) => void) | undefined;
   /** Holds the lock on this log's newest file. */
   readonly lock?: LogLock | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics?: WalMetrics;
-  /** Files to keep although nothing needs them any more; 0: never delete any (etcd's --max-wals). */
+  /** Number of files to keep even if they are no longer needed; 0 keeps all (etcd's --max-wals). */
   readonly filesMax?: number;
-  /** Length from which a file is followed by a new one. */
+  /** File length at which the WAL starts a new file. */
   readonly segmentBytes?: number;
-  /** Runs what was given once the caller's own work is done: how appends made together form one group. */
+  /** Runs `run` after the caller's current work, so that appends made together share one group commit. */
   readonly schedule?: (run: () => void) => void;
   /** Where the log reports its writes, for the stall detector. */
   readonly progress?: WriteProgress | undefined;
   /**
-   * The disk is full: called at each attempt to write what then waits until there is room. Without, a full disk is an error
-   * as any other.
+   * Called each time a write fails because the disk is full. The WAL retries the write until there is space. Without
+   * this callback, a full disk fails the log like any other error.
    */
   readonly onDiskFull?: (() => void) | undefined;
   /** Whether zeros are written ahead of the log's end. */
   readonly fillAhead?: boolean;
 }
 
-/** Whoever has the newest file of the log locked, and has to move on with it. */
+/** Holds the lock on the log's newest file, and moves it when the WAL starts a new file. */
 export interface LogLock {
-  /** Called with the next file before it gets its name, so that no moment is without a lock. A file that was prepared before is given up. */
+  /**
+   * Locks the next file before it gets its final name, so that the newest file is never unlocked. Releases any file
+   * that was prepared before.
+   */
   prepare(path: string): void;
   /** The file that was prepared last is the newest now. */
   advance(): void;
@@ -43,7 +49,7 @@ export interface LogLock {
 export interface WalMetrics {
   /** Seconds from the start of a group's write until it is on disk. */
   readonly fsyncSeconds: Histogram;
-  /** The same: the write and the sync are one call. */
+  /** Equal to fsyncSeconds, because one call both writes and syncs. */
   readonly writeSeconds: Histogram;
   readonly writtenBytes: Counter;
 }

@@ -14,13 +14,13 @@ import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
 /** etcd warns of a sync that takes this long. */
 const SLOW_SYNC_WARN_MS = 1000;
 
-/** Between two attempts to write to a full disk. */
-const ROOM_LOOK_MS = 500;
+/** Delay between attempts to write to a full disk. */
+const DISK_FULL_RETRY_MS = 500;
 
-/** No more files than this are kept for members that are taking a snapshot and will need what follows it: 2 GiB. */
+/** The most files (2 GiB) kept for members that are receiving a snapshot and will need the entries after it. */
 export const HELD_FILES_MAX = 32;
 
-/** Where a log ends: what a writer needs to go on. */
+/** The state at the end of a log, which a writer needs in order to append. */
 export interface WalEnd {
   readonly metadataBytes: Uint8Array;
   readonly hardState: HardState;
@@ -38,16 +38,18 @@ interface Part {
   readonly bytes: Uint8Array;
 }
 
-/** What is written with one sync (or one for each file that it touches) and reported together. */
+/** One group commit. It takes one sync per file that it touches, and its callbacks are called together. */
 interface Group {
   readonly parts: readonly Part[];
   readonly dones: readonly LogDone[];
 }
 
 /**
- * The durable log in etcd's WAL format. Records are encoded as they are appended, while the group before is being synced;
- * when that ends, all of them go out with one write. There is one group under way at a time, and no limit on its size: who
- * appends bounds what waits (Raft by its limit on uncommitted entries and on messages under way).
+ * The durable log, in etcd's WAL format, with group commit.
+ *
+ * Records are encoded as they are appended, while the previous group is being synced. When that sync ends, they are all
+ * written with one call. Only one group is in flight at a time. Its size has no limit here: the caller provides
+ * backpressure (Raft limits uncommitted entries and in-flight messages).
  */
 export class Wal implements DurableLog {
   readonly #options: WalOptions;
@@ -60,26 +62,26 @@ export class Wal implements DurableLog {
   readonly #segments: SegmentName[];
   #file: SegmentFile;
 
-  /** The state given last, and whether it has yet to be encoded. */
+  /** The latest hard state, and whether it still has to be encoded. */
   #hardState: HardState;
-  #stateWaits = false;
-  /** The state encoded last, and what else the encoder has come to: all of it may still wait to be written. */
+  #isStatePending = false;
+  /** The hard state, entry index and file number that were encoded last. They may not be on disk yet. */
   #encodedState: HardState;
   #lastIndex: number;
   #lastSeq: number;
-  /** Length of the file that is being encoded for. */
+  /** Length of the newest file, including records that are encoded but not yet written. */
   #position: number;
 
-  /** Parts that the encoder is through with; what it holds itself comes after them. */
+  /** Completed parts of the next group. The bytes still in the encoder follow them. */
   #parts: Part[] = [];
   #encoderBegins: SegmentName | undefined;
   #dones: LogDone[] = [];
 
   /** The index of the newest mark that is on disk. */
   #markIndex: number | undefined;
-  /** Everything after it is kept, in so many files: see hold(). */
+  /** Entries after this index are kept, in at most HELD_FILES_MAX files: see hold(). */
   #heldIndex = Infinity;
-  /** A file is being removed. Whoever opens the log next must not find it half gone, so closing waits for that. */
+  /** A file is being removed. close() waits for that, so that the removal cannot race with the next open. */
   #isReleasing = false;
   /** Sequence number of the file that was prepared last, or that could not be. */
   #preparedSeq = 0;
@@ -114,7 +116,7 @@ export class Wal implements DurableLog {
     if (hardState !== undefined) {
       this.#checkState(hardState);
       this.#hardState = { ...hardState };
-      this.#stateWaits = true;
+      this.#isStatePending = true;
     }
     if (entries.length > 0 || mode === 'sync') this.#encode(entries);
     this.#dones.push(done);
@@ -123,7 +125,7 @@ export class Wal implements DurableLog {
 
   markSnapshot(mark: SnapshotMarkInit, done: LogDone): void {
     if (!this.#accepts()) return this.#refuse(done);
-    // The state goes first: a mark counts once the commit index has reached it.
+    // The hard state goes first, because a mark takes effect once the commit index has reached it.
     this.#encode(NO_ENTRIES);
     this.#record(RecordType.snapshot, encodeSnapshot(mark));
     if (mark.index > this.#hardState.commit) this.#commitMark(mark);
@@ -143,7 +145,7 @@ export class Wal implements DurableLog {
     if (Math.min(unneeded, held, this.#segments.length - filesMax) > 0) this.#removeOldest(index);
   }
 
-  /** And then the next one, if that is still unneeded: a crash in between must not leave a gap. */
+  /** Removes the oldest file, then the next if it is still unneeded. In this order a crash cannot leave a gap. */
   #removeOldest(releasedIndex: number): void {
     const { fs, dir, logger } = this.#options;
     const path = `${dir}/${(this.#segments[0] as SegmentName).name}`;
@@ -175,7 +177,7 @@ export class Wal implements DurableLog {
 
   close(done: LogDone): void {
     if (this.#closing !== undefined || this.#closed) return this.#refuse(done);
-    if (this.#stateWaits && this.#failure === undefined) this.#encode(NO_ENTRIES);
+    if (this.#isStatePending && this.#failure === undefined) this.#encode(NO_ENTRIES);
     this.#closing = done;
     this.#scheduleFlush();
   }
@@ -188,7 +190,7 @@ export class Wal implements DurableLog {
     this.#schedule(() => done(this.#failure ?? new WalError('the log is closed')));
   }
 
-  /** What a reader would refuse must not get into a file. */
+  /** Entries that recovery would reject must never reach a file. */
   #checkEntries(entries: readonly EntryInit[]): void {
     let last = this.#lastIndex;
     for (const { index = 0 } of entries) {
@@ -220,7 +222,7 @@ export class Wal implements DurableLog {
     this.#position += encoder.length - before;
     const last = entries.at(-1);
     if (last?.index !== undefined) this.#lastIndex = last.index;
-    if (this.#stateWaits) this.#encodeState();
+    if (this.#isStatePending) this.#encodeState();
   }
 
   #record(type: number, data: Uint8Array): void {
@@ -230,8 +232,8 @@ export class Wal implements DurableLog {
   }
 
   /**
-   * A snapshot from the leader, ahead of the log. It has to count before the entries that follow it are written: otherwise a
-   * crash in between would leave them behind entries that the snapshot replaced.
+   * Commits the mark of a leader's snapshot that is ahead of the log. The mark must take effect before later entries
+   * are written. Otherwise a crash in between would leave those entries after ones that the snapshot replaced.
    */
   #commitMark(mark: SnapshotMarkInit): void {
     const { term, vote } = this.#hardState;
@@ -241,7 +243,7 @@ export class Wal implements DurableLog {
   }
 
   #encodeState(): void {
-    this.#stateWaits = false;
+    this.#isStatePending = false;
     this.#encodedState = this.#hardState;
     this.#record(RecordType.state, encodeHardState(this.#hardState));
   }
@@ -253,7 +255,7 @@ export class Wal implements DurableLog {
     this.#encoderBegins = segmentName(this.#lastSeq, this.#lastIndex + 1);
     this.#encoder.crcRecord();
     this.#encoder.record(RecordType.metadata, this.#metadataBytes);
-    // Not one that waits: it may count entries as committed that are about to follow.
+    // Do not use a pending hard state: its commit index may cover entries that are not encoded yet.
     if (!isEmptyState(this.#encodedState)) this.#encoder.record(RecordType.state, encodeHardState(this.#encodedState));
     this.#position = this.#encoder.length;
   }
@@ -295,10 +297,10 @@ export class Wal implements DurableLog {
     let starting = true;
     let next = 0;
     const step = (error: Error | undefined): void => {
-      if (error !== undefined && this.#mayWaitForRoom(error)) {
+      if (error !== undefined && this.#mayWaitForSpace(error)) {
         next--;
         progress?.end();
-        this.#waitForRoom(() => step(undefined));
+        this.#waitForSpace(() => step(undefined));
         return;
       }
       const part = group.parts[next++];
@@ -310,16 +312,16 @@ export class Wal implements DurableLog {
     starting = false;
   }
 
-  /** What did not fit is written again, over whatever came of the first attempt: nothing of it counts yet. */
-  #mayWaitForRoom(error: Error): boolean {
+  /** Retrying is safe: the part is written again over the failed attempt, none of which has been acknowledged. */
+  #mayWaitForSpace(error: Error): boolean {
     return this.#options.onDiskFull !== undefined && this.#closing === undefined && isNoSpace(error);
   }
 
-  #waitForRoom(again: () => void): void {
+  #waitForSpace(again: () => void): void {
     const { clock, dir, logger, onDiskFull } = this.#options;
     logger.warn('no space left for the WAL; waiting for it', { dir });
     onDiskFull?.();
-    clock.after(ROOM_LOOK_MS, again);
+    clock.after(DISK_FULL_RETRY_MS, again);
   }
 
   #writePart(part: Part, done: (error: Error | undefined) => void): void {
@@ -357,7 +359,7 @@ export class Wal implements DurableLog {
   #ended(group: Group, error: Error | undefined): void {
     this.#busy = false;
     this.#options.progress?.end();
-    // The disk works on the next group while the reports of this one are handled.
+    // Start the next group first, so that the disk is busy while this group's callbacks run.
     if (error === undefined && this.#hasPendingBytes()) this.#write(this.#takeGroup());
     this.#report(group, error);
     this.#closeIfIdle();
@@ -388,7 +390,7 @@ export class Wal implements DurableLog {
     this.#preparedSeq = next;
     const { dir, logger } = this.#options;
     this.#maker.prepare(next, (error) => {
-      // Not lost yet: it is tried again when the file is needed.
+      // Not fatal: creation is retried when the file is needed.
       if (error !== undefined) logger.warn('failed to prepare a WAL file', { dir, error: String(error) });
     });
   }

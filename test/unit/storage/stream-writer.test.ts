@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { StreamWriter } from '../../../src/storage/stream-writer.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
 
-test('what comes in pieces of any size is in the file, whole and in order', async () => {
+test('what comes in chunks of any size is in the file, complete and in order', async () => {
   const files = new MemoryFileSystem();
   const file = files.open('/file', 'create');
   const writer = new StreamWriter(file);

@@ -1,6 +1,7 @@
 /**
- * A data file that is made and filled. As long as rows come in the order of their tables they are laid out in pages (table-loader.ts); from the
- * first one on that has to find its place, LMDB does the rest. Nothing is synced: the file is, as a whole, before it counts.
+ * Creates and fills a data file. While rows arrive in key order, they are bulk-loaded (table-loader.ts). From the first
+ * operation that cannot be appended, LMDB does the rest. Nothing is synced here: the caller must sync the file before
+ * it is put to use.
  */
 import { steppedBy, type Batch, type Operations, type Table } from '../../../mvcc/backend.ts';
 import { openLmdbBackend, type LmdbBackend } from '../backend.ts';
@@ -9,18 +10,18 @@ import { TableLoader } from './table-loader.ts';
 
 export class NewDataFile {
   readonly #path: string;
-  /** Until LMDB does the rest. */
+  /** Undefined once bulk loading has ended. */
   #loader: TableLoader | undefined;
   #backend: LmdbBackend | undefined;
 
-  /** There is nothing at `path` yet. */
+  /** `path` must not exist. */
   constructor(path: string) {
     this.#path = path;
     openLmdbBackend({ path, noSync: true }).close();
     this.#loader = new TableLoader(path);
   }
 
-  /** As a backend's. */
+  /** Same contract as Backend.commit. */
   commit(batch: Batch, done: (error: Error | undefined) => void, onTaken: () => void): void {
     if (this.#loader === undefined) return this.backend().commit(batch, done, onTaken);
     const operations = batch.operations();
@@ -40,7 +41,7 @@ export class NewDataFile {
     });
   }
 
-  /** All that was committed. It is closed with this file. */
+  /** Ends bulk loading and returns a backend with all committed rows. close() closes it. */
   backend(): LmdbBackend {
     this.#endLoading();
     return (this.#backend ??= openLmdbBackend({ path: this.#path, noSync: true }));
@@ -51,7 +52,7 @@ export class NewDataFile {
     this.#backend?.close();
   }
 
-  /** False at the first operation that is LMDB's. */
+  /** Returns false at the first operation that cannot be bulk-loaded. */
   #load({ inOrder }: Batch, operations: Operations): boolean {
     const loader = this.#loader as TableLoader;
     let last: Table | undefined;
@@ -72,7 +73,7 @@ export class NewDataFile {
   }
 }
 
-/** A batch from the operation on that was reached. */
+/** The rest of a batch, starting with the current operation. */
 function restOf({ size, inOrder }: Batch, operations: Operations): Batch {
   let isAtFirst = true;
   const next = (): boolean => {

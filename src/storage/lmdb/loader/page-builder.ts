@@ -1,4 +1,4 @@
-/** Fills one branch or leaf page of an LMDB data file after the other. For the layout see page-format.ts. */
+/** Builds successive branch or leaf pages of an LMDB data file. For the layout see page-format.ts. */
 import { assert } from '../../../base/assert.ts';
 import { EMPTY, putUint16LE, putUint32LE, putUint64LE } from '../../../base/bytes.ts';
 import type { PageKind, PageSink } from '../../tree-writer.ts';
@@ -15,13 +15,13 @@ import {
   writePageHeader,
 } from '../page-format.ts';
 
-/** The place of a node in its page, at the front. */
-const PLACE_BYTES = 2;
+/** Size of a node's entry in the offset array at the front of the page. */
+const NODE_OFFSET_BYTES = 2;
 
-/** What goes for all pages of a file that is written. */
+/** Settings shared by all pages of a file. */
 export interface PageOptions {
   readonly pageBytes: number;
-  /** The transaction that the pages are of. */
+  /** The transaction ID written into each page. */
   readonly txn: number;
 }
 
@@ -41,13 +41,13 @@ export class PageBuilder {
   #rows = 0;
   #largeValuePages = 0;
 
-  /** `sink`: for values that get pages of their own. */
+  /** `sink` receives the overflow pages of large values. */
   constructor(kind: PageKind, sink: PageSink, options: PageOptions) {
     this.#sink = sink;
     this.#options = options;
     this.#flags = kind === 'branch' ? PAGE_BRANCH : PAGE_LEAF;
     this.#page = new Uint8Array(options.pageBytes);
-    this.#nodeBytesMax = (((options.pageBytes - HEADER_BYTES) >> 1) & ~1) - PLACE_BYTES;
+    this.#nodeBytesMax = (((options.pageBytes - HEADER_BYTES) >> 1) & ~1) - NODE_OFFSET_BYTES;
     this.#end = options.pageBytes;
   }
 
@@ -73,8 +73,8 @@ export class PageBuilder {
   }
 
   fits(key: Uint8Array, value: Uint8Array, next: Uint8Array): boolean {
-    const last = this.#flags === PAGE_BRANCH ? nodeBytes(next.length) + PLACE_BYTES : 0;
-    const front = HEADER_BYTES + PLACE_BYTES * (this.#count + 1);
+    const last = this.#flags === PAGE_BRANCH ? nodeBytes(next.length) + NODE_OFFSET_BYTES : 0;
+    const front = HEADER_BYTES + NODE_OFFSET_BYTES * (this.#count + 1);
     return front + this.#nodeBytesOf(key, value) + last <= this.#end;
   }
 
@@ -84,8 +84,11 @@ export class PageBuilder {
     // The first child of a branch is for all keys below those of the second.
     const ownKey = isLeaf || this.#count > 0 ? key : EMPTY;
     const at = this.#end - this.#nodeBytesOf(ownKey, value);
-    const front = HEADER_BYTES + PLACE_BYTES * this.#count;
-    assert(at >= front + PLACE_BYTES, 'a node does not fit into its page', { key: key.length, value: value.length });
+    const front = HEADER_BYTES + NODE_OFFSET_BYTES * this.#count;
+    assert(at >= front + NODE_OFFSET_BYTES, 'a node does not fit into its page', {
+      key: key.length,
+      value: value.length,
+    });
     const page = this.#page;
     putUint16LE(page, front, at - HEADER_BYTES);
     putUint16LE(page, at + 6, ownKey.length);
@@ -100,7 +103,7 @@ export class PageBuilder {
   }
 
   finish(id: number): Uint8Array {
-    const [page, lower, upper] = [this.#page, PLACE_BYTES * this.#count, this.#end - HEADER_BYTES];
+    const [page, lower, upper] = [this.#page, NODE_OFFSET_BYTES * this.#count, this.#end - HEADER_BYTES];
     page.fill(0, HEADER_BYTES + lower, this.#end);
     writePageHeader(page, { page: id, txn: this.#options.txn, flags: this.#flags });
     putUint16LE(page, LOWER_AT, lower);

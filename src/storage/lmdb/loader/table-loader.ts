@@ -1,8 +1,10 @@
 /**
- * Fills the empty tables of a data file without LMDB. The rows of each table come in order, so that its pages are written full and one behind
- * the other. That takes a third of LMDB's time: it copies every row twice, and looks at every page again before it writes it.
+ * Bulk-loads the empty tables of a data file without LMDB. Each table's rows arrive in order, so its pages are written
+ * full and sequentially. This takes a third of the time that LMDB needs, which copies every row twice and revisits
+ * every page before writing it.
  *
- * Nobody has the file open, and it counts for nothing before it is synced as a whole: the newest commit is changed in its place.
+ * The newest commit is modified in place. That is safe because LMDB does not have the file open, and the file is not
+ * used until all of it is synced.
  */
 import { closeSync, openSync } from 'node:fs';
 import { assert, must } from '../../../base/assert.ts';
@@ -31,7 +33,7 @@ export class TableLoader {
   readonly #pages: PageAppender;
   readonly #tables = new Map<Table, LoadedTable>();
 
-  /** A data file that has all tables, each empty. */
+  /** The file at `path` must contain all tables, each empty. */
   constructor(path: string) {
     const fd = openSync(path, 'r+');
     this.#fd = fd;
@@ -41,7 +43,7 @@ export class TableLoader {
     this.#pages = new PageAppender(this.#gathered, pageBytes, lastPage + 1);
   }
 
-  /** Behind all rows that its table has. The key is no longer than LMDB allows. */
+  /** Appends a row. The key must sort after all others in its table and be within LMDB's length limit. */
   put(table: Table, key: Uint8Array, value: Uint8Array): void {
     let loaded = this.#tables.get(table);
     if (loaded === undefined) {
@@ -51,7 +53,7 @@ export class TableLoader {
     loaded.add(key, value);
   }
 
-  /** From here on the file is LMDB's again. */
+  /** Completes the file, after which LMDB may open it. */
   close(): void {
     try {
       const { mainRoot, pageBytes } = this.#commit;
@@ -66,7 +68,7 @@ export class TableLoader {
     }
   }
 
-  /** The file is not worth anything then. */
+  /** Closes the file without completing it. The file is unusable afterwards. */
   giveUp(): void {
     closeSync(this.#fd);
   }
@@ -91,7 +93,7 @@ class LoadedTable {
     this.#tree.add(key, value, 0);
   }
 
-  /** Writes where the tree is into the table's record. */
+  /** Finishes the tree and writes its root and statistics into the table's record. */
   finish(record: Uint8Array): void {
     const root = must(this.#tree.finish(), 'root of a table with rows');
     const [leaves, ...branches] = this.#builders as [PageBuilder, ...PageBuilder[]];
@@ -106,7 +108,7 @@ class LoadedTable {
   }
 }
 
-/** Where the record of a table begins in the page that has those of all. */
+/** Returns the offset of a table's record in the main tree's only page. */
 function recordOf(main: Uint8Array, table: Table): number {
   assert(!isBranchPage(main, 0), 'tables on several pages');
   for (let index = 0; index < nodeCount(main, 0); index++) {

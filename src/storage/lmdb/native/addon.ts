@@ -4,7 +4,7 @@
  */
 import { createRequire } from 'node:module';
 
-/** What has to be called once, or the process ends with a segmentation fault. */
+/** These functions must be called once, or the process crashes with a segmentation fault. */
 interface Prepared {
   getEnvsPointer(): number;
   enableThreadSafeCalls(): void;

@@ -1,6 +1,6 @@
 /**
  * The native layer of the lmdb package, typed: what its own JavaScript layer is built on. That layer cannot make one
- * transaction of what is prepared over several turns of the event loop, and costs two to four times as much per seek and
+ * transaction of what is prepared over several event-loop iterations, and costs two to four times as much per seek and
  * row (docs/adr/0002-lmdb-native-layer.md). This is the only file that knows the calling convention:
  *
  * - A key is passed, and comes back, in one buffer shared by all calls of a thread; a value comes back in another. Both
@@ -74,7 +74,7 @@ export interface NativeTxn {
 
 export interface NativeCursor {
   readonly address: number;
-  /** Before its transaction ends. */
+  /** Must be called before the cursor's transaction ends. */
   close(): void;
 }
 
@@ -108,7 +108,7 @@ export const KEY_TYPE_BINARY = 3;
 export const TXN_READ_ONLY = 0x20000;
 /** For Env.beginTxn. */
 export const TXN_SYNCHRONOUS_COMMIT = 2;
-/** For position: iterate then goes the same way. */
+/** Flags for position(). iterate() continues in the same direction. */
 const WITH_VALUES = 0x100;
 export const FORWARD = WITH_VALUES;
 /** From the last row with key < the given one, down. */
@@ -125,14 +125,14 @@ export const keyBuffer = new Uint8Array(new ArrayBuffer(KEY_BUFFER_BYTES));
 const keyWords = new Uint32Array(keyBuffer.buffer);
 let valueBuffer = plainView(native.globalBuffer);
 
-/** Counts the reads: a reader whose number is not the newest has lost what it left in the shared buffers. */
+/** Counts reads. A cursor whose last read is not the newest has lost its row in the shared buffers. */
 let readSerial = 0;
 
 export function currentRead(): number {
   return readSerial;
 }
 
-/** The value's length, or undefined when there is no such row. Then takeValue. */
+/** Returns the value's length, or undefined if there is no such row. takeValue then returns the value. */
 export function nativeGet(dbi: number, txn: number, key: Uint8Array): number | undefined {
   readSerial++;
   keyBuffer.set(key);
@@ -146,7 +146,7 @@ export function nativeGet(dbi: number, txn: number, key: Uint8Array): number | u
   return size;
 }
 
-/** The key's length, or 0 when there is no row there. Then takeKey, valueBytes, takeValue. */
+/** Returns the key's length, or 0 if there is no row. takeKey, valueBytes and takeValue then read the row. */
 export function nativePosition(cursor: number, direction: number, key: Uint8Array): number {
   readSerial++;
   keyBuffer.set(key);
@@ -189,12 +189,12 @@ export function takeValue(length: number): Uint8Array {
   return takeBytes(valueBuffer, 0, length);
 }
 
-/** Lends the value that was just read, in place of takeValue. */
+/** Visits the value that was just read: the zero-copy alternative to takeValue. */
 export function visitValue(length: number, visitor: ValueVisitor): void {
   visitor.take(valueBuffer, 0, length);
 }
 
-/** Lends the key that a cursor was just moved to. */
+/** Visits the key that a cursor was just moved to, without copying it. */
 export function visitKey(length: number, visitor: ValueVisitor): void {
   visitor.take(keyBuffer, KEY_AT, KEY_AT + length);
 }
@@ -210,15 +210,16 @@ export function keyByte(at: number): number {
 }
 
 /**
- * V8 keeps arrays up to HEAP_BYTES_MAX in its own heap, which is fast; a larger one has an allocation of its own, which is
- * slow. So those in between are cut from slabs. A piece keeps its whole slab alive: who keeps one for long copies it.
+ * V8 allocates arrays up to HEAP_BYTES_MAX in its own heap, which is fast. Larger ones need a separate allocation,
+ * which is slow, so medium-sized arrays are cut from slabs. Each keeps its entire slab alive: a caller that retains one
+ * for long must copy it.
  */
 const HEAP_BYTES_MAX = 64;
-const PIECES = new Slab(64 * 1024, 16 * 1024);
+const SLAB = new Slab(64 * 1024, 16 * 1024);
 
 function takeBytes(from: Uint8Array, at: number, length: number): Uint8Array {
   if (length <= HEAP_BYTES_MAX) return from.slice(at, at + length);
-  return PIECES.copyOf(from.subarray(at, at + length));
+  return SLAB.copyOf(from.subarray(at, at + length));
 }
 
 function growValueBuffer(bytes: number): void {

@@ -33,7 +33,7 @@ export function getRow(
   return size === undefined ? undefined : takeValue(size);
 }
 
-/** The cursors of one read transaction; they end before it does. */
+/** The cursors of one read transaction. They must be closed before it ends. */
 export class RawCursors implements StoredRows {
   readonly environment: Environment;
   readonly txn: NativeTxn;
@@ -53,7 +53,7 @@ export class RawCursors implements StoredRows {
     return new RawCursor(this, cursor.address);
   }
 
-  /** For one seek and what is taken at once: the same cursor is given to the next caller. */
+  /** Returns a shared cursor, for one seek and an immediate read. The next caller gets the same cursor. */
   scratch(table: StoredTable): RawCursor {
     const cursor = this.#scratch.get(table) ?? this.create(table);
     this.#scratch.set(table, cursor);
@@ -97,7 +97,7 @@ export class RawCursor implements StoredCursor {
     return this.#arrive(nativePosition(this.#address, BACKWARD, key));
   }
 
-  /** On, in the direction of the last seek. */
+  /** Advances in the direction of the last seek. */
   next(): boolean {
     assert(this.#owner.open && this.keyBytes > 0, 'cursor is on no row');
     return this.#arrive(nativeIterate(this.#address));

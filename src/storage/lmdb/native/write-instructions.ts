@@ -1,6 +1,6 @@
 /**
  * A transaction's changes in the form that the lmdb package's writer thread executes: a list of instructions in memory,
- * made here at leisure, then run in one go. Layout, in words of 4 bytes; an instruction starts at a multiple of 8 bytes:
+ * built here incrementally, then run at once. Layout, in words of 4 bytes; an instruction starts at a multiple of 8 bytes:
  *
  *   put     15, table, key length, key, padding, value length, value address (a double)
  *   delete  13, table, key length, key, padding
@@ -14,7 +14,7 @@ import { copyBytes } from '../../../base/bytes.ts';
 import { native } from './native.ts';
 
 const PUT = 15;
-/** Goes behind all that the table holds, without a look at the rest of it. Where that is not its place, nothing is put. */
+/** Appends after the table's last row, without a search. If the key does not sort last, nothing is stored. */
 const APPEND = PUT | 0x2_0000;
 const DELETE = 13;
 const JUMP = 3;
@@ -23,11 +23,11 @@ const END = 0;
 const HEADER_BYTES = 12;
 const CHUNK_BYTES = 256 * 1024;
 const CHUNK_START = 8;
-/** Room always left for a jump or an end. */
+/** Space reserved in every chunk for a jump or an end. */
 const CHUNK_RESERVE_BYTES = 24;
 /** A larger value gets memory of its own. */
 const INLINE_VALUE_BYTES_MAX = 16 * 1024;
-/** More than that is given back after a large transaction. */
+/** Chunks beyond this number are freed after a large transaction. */
 const IDLE_CHUNKS_MAX = 16;
 
 /** Instructions grow from the front, the values they point to from the back. */
@@ -45,13 +45,13 @@ class Chunk {
     this.address = native.getAddress(buffer);
   }
 
-  /** Gives the memory back at once: a garbage collection may be long in coming. Nothing may point to it any more. */
+  /** Frees the memory now, without waiting for garbage collection. No instruction may still point to it. */
   free(): void {
     (this.bytes.buffer as ArrayBuffer).transfer(0);
   }
 }
 
-/** Filled by put and delete, closed by finish, and used again after reset. Nothing moves in between. */
+/** Filled by put and delete, closed by finish, and reusable after reset. All addresses are stable until then. */
 export class WriteInstructions {
   /** chunks[0 .. #used] hold this transaction. */
   readonly #chunks: Chunk[] = [new Chunk()];
@@ -61,7 +61,7 @@ export class WriteInstructions {
   #front = CHUNK_START;
   /** Offset of the last value. */
   #back = CHUNK_BYTES;
-  /** Large values: only the writer's addresses point to them. */
+  /** Keeps large values alive: the instructions refer to them only by raw address. */
   #pinned: Uint8Array[] = [];
 
   put(dbi: number, key: Uint8Array, value: Uint8Array, isAppended = false): void {
@@ -86,7 +86,7 @@ export class WriteInstructions {
     return (this.#chunks[0] as Chunk).address + CHUNK_START;
   }
 
-  /** Once the writer is done with them. */
+  /** Must not be called until the writer thread has finished with the instructions. */
   reset(): void {
     for (const chunk of this.#chunks.splice(IDLE_CHUNKS_MAX)) chunk.free();
     this.#pinned = [];

@@ -1,16 +1,16 @@
-/** A branch page that is kept to be searched again and again. */
+/** A cached branch page, optimized for repeated searches. */
 import { childPage, compareNode, keyLength, keyStart, nodeAt, nodeCount } from '../tree-pages.ts';
 
 const WORD_BYTES = 4;
-/** A branch gets its words when it is searched so often. Making them takes as long as many searches without. */
+/** #words is built after this many searches, because building it costs as much as many plain searches. */
 const SEARCHES_WITHOUT_WORDS = 4;
 
 export class Branch {
   readonly #bytes: Uint8Array;
   readonly count: number;
-  /** All keys begin alike for so many bytes. The first node has none: it stands for all that are lower. */
+  /** Length of the prefix that all keys share. The first node has no key: it covers all lower keys. */
   readonly #common: number;
-  /** Of each key, what follows the common part: the keys themselves are mostly not looked at. */
+  /** The four bytes of each key that follow the shared prefix. Most comparisons need only these. */
   #words: Uint32Array | undefined;
   #searches = 0;
 
@@ -25,7 +25,7 @@ export class Branch {
     return childPage(this.#bytes, nodeAt(this.#bytes, 0, index));
   }
 
-  /** The node below which `key` would be. */
+  /** Returns the index of the child whose subtree would contain `key`. */
   find(key: Uint8Array): number {
     if (this.count < 2) return 0;
     const order = this.#compareCommon(key);
@@ -58,7 +58,7 @@ export class Branch {
     return words;
   }
 
-  /** Whether `key` sorts before all keys, among them or behind them, as far as their common part tells. */
+  /** Compares `key` with the shared prefix: negative if it sorts before all keys, positive if after, otherwise 0. */
   #compareCommon(key: Uint8Array): number {
     const at = keyStart(nodeAt(this.#bytes, 0, 1));
     for (let i = 0; i < this.#common; i++) {

@@ -1,10 +1,10 @@
-/** Reads values that have pages of their own. They all go into one buffer, because new memory for each costs more than reading it. */
+/** Reads values stored in overflow pages. One buffer is reused, because allocation costs more than the read. */
 import { EMPTY } from '../../../base/bytes.ts';
 import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import type { PageFile } from './page-file.ts';
 import { LARGE_VALUE_START } from '../tree-pages.ts';
 
-/** Where values lie one behind the other in the file, each read is twice as long as the one before, up to this. */
+/** While values are consecutive in the file, the read-ahead doubles with each read, up to this size. */
 const AHEAD_BYTES_MAX = 120 * 1024;
 
 export class LargeValues {
@@ -18,14 +18,14 @@ export class LargeValues {
     this.#file = file;
   }
 
-  lend(page: number, valueBytes: number, visitor: ValueVisitor): void {
+  visit(page: number, valueBytes: number, visitor: ValueVisitor): void {
     const { pageBytes } = this.#file;
     const needed = LARGE_VALUE_START + valueBytes;
     let at = (page - this.#page) * pageBytes;
     if (at < 0 || at + needed > this.#length) {
       // The rest of the last value's page, and a leaf, may lie in between.
-      const goesOn = at > 0 && at < this.#length + 2 * pageBytes;
-      this.#read(page, Math.max(needed, goesOn ? Math.min(2 * at, AHEAD_BYTES_MAX) : 0));
+      const isSequential = at > 0 && at < this.#length + 2 * pageBytes;
+      this.#read(page, Math.max(needed, isSequential ? Math.min(2 * at, AHEAD_BYTES_MAX) : 0));
       if (this.#length < needed) throw new Error(`page ${page} is cut short`);
       at = 0;
     }

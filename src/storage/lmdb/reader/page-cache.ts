@@ -1,24 +1,26 @@
 /**
- * What a thread keeps of the pages that it has read. Kubernetes' objects are written in no order, so that a range asks for pages all over the
- * file, and a stream does so anew for each of its chunks.
+ * A thread's cache of pages. Kubernetes writes its objects in random order, so a range reads pages from all over the
+ * file, and a streamed range does so again for each chunk.
  */
 import type { Branch } from './branch.ts';
 
-/** These are all branches above a gigabyte of rows, and take 10 MB. */
+/** Enough for all branch pages above 1 GB of rows. They take 10 MB. */
 const BRANCHES_MAX = 2048;
-/** After so many misses the blocks are of other ranges than are read now, and the next view begins anew. */
+/**
+ * After this many misses the cached blocks no longer match the workload, and the next view starts with an empty cache.
+ */
 const MISSES_MAX = 65_536;
 
-/** The pages of one commit. They are good for every view of it, whenever that is opened. */
+/** The cached pages of one commit. They are valid for every view of that commit, whenever it is opened. */
 export class KnownPages {
   readonly commit: string;
-  /** Runs of pages by their number: see PageFile. undefined: a page of it was read once, alone. */
+  /** Blocks by number: see PageFile. An undefined value means that one page of the block has been read on its own. */
   readonly blocks = new Map<number, Uint8Array | undefined>();
-  /** How many blocks were read whole. */
+  /** Number of blocks read in full. */
   blocksRead = 0;
-  /** How often a page was in none of them, when there was no room for more. */
+  /** Number of misses since the block cache became full. */
   misses = 0;
-  /** How many views use them, and the cache counts as one while they are its newest. */
+  /** Reference count: one per view, plus one while this is the cache's newest commit. */
   users = 0;
   readonly #branches = new Map<number, Branch>();
 
@@ -31,18 +33,18 @@ export class KnownPages {
   }
 
   addBranch(page: number, branch: Branch): void {
-    // Those that matter most, near the roots, are back after one search.
+    // The most useful branches, near the roots, are cached again after one search.
     if (this.#branches.size === BRANCHES_MAX) this.#branches.clear();
     this.#branches.set(page, branch);
   }
 }
 
 export class PageCache {
-  /** The memory of blocks that nobody needs any more. New memory costs more than reading into it. */
+  /** Buffers of evicted blocks, kept because allocation costs more than a read. */
   readonly spareBlocks: Uint8Array[] = [];
   #newest: KnownPages | undefined;
 
-  /** `commit` names it among all commits of all files that this cache is used for. */
+  /** `commit` must be unique across all files that use this cache. */
   open(commit: string): KnownPages {
     if (this.#newest?.commit !== commit || this.#newest.misses > MISSES_MAX) {
       if (this.#newest !== undefined) this.close(this.#newest);

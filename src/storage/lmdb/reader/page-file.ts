@@ -1,26 +1,26 @@
 /**
- * Reads pages of an LMDB data file without LMDB, as one commit left them: who reads
- * has a view of it open, and LMDB never changes a page that an open view can reach. For the layout see page-format.ts.
+ * Reads the pages of one commit of an LMDB data file without LMDB. This is safe because a view of that commit is held
+ * open, and LMDB never changes a page that an open view can reach. For the layout see page-format.ts.
  *
- * LMDB maps the file; where that was cut short meanwhile, a look at the map would end the process, while a read fails.
+ * The file is read, not mapped. If it has been truncated, a read fails, whereas access to a map would kill the process.
  */
 import type { KnownPages, PageCache } from './page-cache.ts';
 import { readFully } from '../page-format.ts';
 
-/** Of the pages that follow one that was asked for, so many are read with it where reading goes on from the last. */
+/** Pages read at once (read-ahead) when access is sequential. */
 const AHEAD_PAGES = 14;
-/** Pages that are kept together, where they are asked for in no order. */
+/** Pages per cached block, for random access. */
 const BLOCK_PAGES = 16;
 const BLOCKS_MAX = 256;
 
-/** Where a cursor finds its page. */
+/** A cursor's read buffer. */
 export class PageWindow {
   readonly #file: PageFile;
-  /** What was read last by this window, from page #first on. */
+  /** The pages that this window read last, starting at page #first. */
   readonly #own: Uint8Array;
   #first = 0;
   #count = 0;
-  /** Holds the page that was opened last; until the next one is. */
+  /** Holds the page that was opened last. Valid until the next open(). */
   bytes: Uint8Array;
 
   constructor(file: PageFile) {
@@ -37,14 +37,14 @@ export class PageWindow {
       this.bytes = this.#own;
       return at * pageBytes;
     }
-    const goesOn = this.#count > 0 && (at === this.#count || at === this.#count + 1);
-    const block = goesOn ? undefined : this.#file.block(page);
+    const isSequential = this.#count > 0 && (at === this.#count || at === this.#count + 1);
+    const block = isSequential ? undefined : this.#file.block(page);
     if (block !== undefined) {
       this.bytes = block;
       return (page % BLOCK_PAGES) * pageBytes;
     }
     this.#count = 0;
-    this.#count = this.#file.read(this.#own, page, goesOn ? AHEAD_PAGES : 1);
+    this.#count = this.#file.read(this.#own, page, isSequential ? AHEAD_PAGES : 1);
     if (this.#count === 0) throw new Error(`page ${page} is not in the file`);
     this.#first = page;
     this.bytes = this.#own;
@@ -68,13 +68,13 @@ export class PageFile {
     this.known = cache.open(commit);
   }
 
-  /** Before the pages may be written over. */
+  /** Must be called before the pages may be overwritten. */
   close(): void {
     this.isOpen = false;
     this.#cache.close(this.known);
   }
 
-  /** Returns how many whole pages there were. */
+  /** Returns the number of complete pages read. */
   read(into: Uint8Array, page: number, pages: number): number {
     const length = pages * this.pageBytes;
     return Math.floor(this.readBytes(into, length, page) / this.pageBytes);
@@ -85,8 +85,8 @@ export class PageFile {
   }
 
   /**
-   * The page with its neighbours. undefined where nobody has asked for one of them before: where rows are few and far between, most of a block
-   * would be read for nothing.
+   * Returns the cached block that contains the page. Returns undefined if the cache is full, and on the first access to
+   * a block: if the requested rows are sparse, most of the block would be read in vain.
    */
   block(page: number): Uint8Array | undefined {
     const number = Math.floor(page / BLOCK_PAGES);

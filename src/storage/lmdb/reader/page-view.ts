@@ -1,6 +1,6 @@
 /**
- * One commit of a data file, read from its pages: by threads that have no LMDB of their own. The thread that has keeps a view of the same
- * commit open meanwhile.
+ * A view of one commit that reads the data file's pages directly, for threads that do not load LMDB. The thread that
+ * owns LMDB keeps a view of the same commit open meanwhile.
  */
 import { assert } from '../../../base/assert.ts';
 import { getUint64LE } from '../../../base/bytes.ts';
@@ -61,7 +61,7 @@ class TreeRows implements StoredRows {
   }
 }
 
-/** A zero follows it. */
+/** Returns undefined for an empty table, which has no root page. */
 function rootOf(page: number): number | undefined {
   return page >= NO_PAGE_MIN ? undefined : page;
 }

@@ -30,7 +30,7 @@ const KEYS = new Slab(16_384, 1024);
 /** A branch on the way to the current row. */
 interface Step {
   readonly branch: Branch;
-  /** Its node that was followed. */
+  /** Index of the child that was followed. */
   index: number;
 }
 
@@ -47,9 +47,9 @@ export class TreeCursor implements StoredCursor {
   /** The current row's node in the window. */
   #node = 0;
   keyBytes = 0;
-  /** In a row from the root, since a key was found near the last one. */
+  /** Consecutive searches from the root since a key was last found near the previous one. */
   #descents = 0;
-  /** Whether find() came to its last row from the one before it, as far as it can tell. */
+  /** Whether the last find() appeared to move to the very next row. */
   #isInOrder = false;
   readonly #largeValues: LargeValues;
 
@@ -63,7 +63,7 @@ export class TreeCursor implements StoredCursor {
   seek(key: Uint8Array): boolean {
     assert(this.#file.isOpen, 'view used after close');
     if (this.#root === undefined) return this.#leave();
-    // Rows that are read in another order than they were written are hardly ever near the last one: then it is looked for now and then only.
+    // Under random access a row is rarely near the previous one, so the nearby leaves are checked only occasionally.
     if (this.#descents < DESCENTS_MAX || this.#descents % DESCENTS_MAX === 0) {
       if (this.#isWithinLeaf(key) || this.#isInNextLeaf(key)) this.#descents = 0;
       else this.#descend(this.#root, key);
@@ -110,10 +110,10 @@ export class TreeCursor implements StoredCursor {
     visitor.take(this.#window.bytes, at, at + this.keyBytes);
   }
 
-  /** Goes to the row with this very key, and returns whether there is one. If not, it may be on any row or on none. */
+  /** Moves to the row with exactly this key and returns whether it exists. If not, the position is unspecified. */
   find(key: Uint8Array): boolean {
     assert(this.#file.isOpen, 'view used after close');
-    // What was written one after the other is mostly read so.
+    // Rows are usually read in the order in which they were written.
     if (this.#isInOrder && this.keyBytes > 0 && this.next() && this.isOn(key)) return true;
     const indexBefore = this.#index;
     const isFound = this.seek(key) && this.isOn(key);
@@ -144,7 +144,7 @@ export class TreeCursor implements StoredCursor {
     const { bytes } = this.#window;
     const length = valueLength(bytes, this.#node);
     if (isLargeValue(bytes, this.#node)) {
-      this.#largeValues.lend(valuePage(bytes, this.#node), length, visitor);
+      this.#largeValues.visit(valuePage(bytes, this.#node), length, visitor);
     } else {
       const at = keyStart(this.#node) + this.keyBytes;
       visitor.take(bytes, at, at + length);
@@ -161,7 +161,7 @@ export class TreeCursor implements StoredCursor {
     );
   }
 
-  /** Goes there, if the branch above tells so. */
+  /** Moves to the next leaf if the parent branch shows that `key` belongs there. */
   #isInNextLeaf(key: Uint8Array): boolean {
     const step = this.#path.at(-1);
     if (this.#count === 0 || step === undefined) return false;
@@ -192,12 +192,12 @@ export class TreeCursor implements StoredCursor {
   }
 
   #follow(branch: Branch, index: number): number {
-    if (this.#path.length === DEPTH_MAX) throw new Error('the tree has no end');
+    if (this.#path.length === DEPTH_MAX) throw new Error('the B+tree has a cycle or is too deep');
     this.#path.push({ branch, index });
     return branch.child(index);
   }
 
-  /** The page, if it is a branch; otherwise it is the current leaf from now on. */
+  /** Returns the page if it is a branch. Otherwise makes it the current leaf. */
   #branch(page: number): Branch | undefined {
     const known = this.#file.known.branch(page);
     if (known !== undefined) return known;
@@ -213,7 +213,7 @@ export class TreeCursor implements StoredCursor {
     return undefined;
   }
 
-  /** A page that is known to be one. */
+  /** `page` must be a leaf. */
   #openLeaf(page: number): void {
     this.#leaf = this.#window.open(page);
     this.#count = nodeCount(this.#window.bytes, this.#leaf);

@@ -47,7 +47,7 @@ test('a commit is reported only after its pages and then its meta page are synce
   }
 });
 
-test('a disk that is full does not take the commit, which can be tried again and takes no room; nothing before it is lost', () => {
+test('a disk that is full does not take the commit, which can be tried again and takes no space; nothing before it is lost', () => {
   // The shell's limit on the size of a file, in blocks of 512 or 1024 bytes, stands in for the disk.
   const run = spawnSync(
     'sh',

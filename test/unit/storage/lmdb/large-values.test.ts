@@ -22,7 +22,7 @@ function setUp() {
   const values = new LargeValues(file);
   const isRight = (page: number, length: number): boolean => {
     let lent = Buffer.alloc(0);
-    values.lend(page, length, { take: (bytes, start, end) => void (lent = Buffer.from(bytes.subarray(start, end))) });
+    values.visit(page, length, { take: (bytes, start, end) => void (lent = Buffer.from(bytes.subarray(start, end))) });
     return lent.equals(content.subarray(page * PAGE_BYTES + LARGE_VALUE_START).subarray(0, length));
   };
   return { random, reads, isRight };

@@ -80,7 +80,7 @@ test('each is found, whatever was read before it', async () => {
   rmSync(dir, { recursive: true });
 });
 
-test('new revisions leave no room between them', async () => {
+test('new revisions leave no free space between them', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
   const backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
   const [rows, valueBytes] = [20_000, 300];

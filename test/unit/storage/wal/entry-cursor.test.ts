@@ -80,7 +80,7 @@ describe('the entries that are read back', () => {
     }
   });
 
-  test('come in pieces, and not beyond what is asked for', async () => {
+  test('come in batches, and not beyond what is asked for', async () => {
     const log = new Log();
     await log.append(1, 100, 100, 100);
     const reader = log.wal.read(10);

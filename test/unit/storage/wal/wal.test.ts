@@ -408,7 +408,7 @@ describe('a disk that fails', () => {
     expect(openWal(options(), 0).log.entries.length).toBe(1);
   });
 
-  test('a full disk is waited for: written in order once there is room', () => {
+  test('a full disk is waited for: written in order once there is space', () => {
     let times = 0;
     const wal = createWal(options({ clock, onDiskFull: () => times++ }), IDS);
     append(wal, 1);
@@ -433,7 +433,7 @@ describe('a disk that fails', () => {
     expect(openWal(options(), 0).log.entries.map(({ index }) => index)).toEqual([1, 2, 3]);
   });
 
-  test('a next file for which there is no room is waited for', () => {
+  test('a next file for which there is no space is waited for', () => {
     const wal = createWal(options({ segmentBytes: 500, clock, onDiskFull: () => {} }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 600);
@@ -449,7 +449,7 @@ describe('a disk that fails', () => {
     expect(calls).toEqual(['entry 1', 'entry 2']);
   });
 
-  test('closing does not wait for room', () => {
+  test('closing does not wait for space', () => {
     const wal = createWal(options({ clock, onDiskFull: () => {} }), IDS);
     fs.faults.write = { code: 'ENOSPC', afterBytes: 0 };
     append(wal, 1);
@@ -477,7 +477,7 @@ describe('a disk that fails', () => {
     expect(fs.syncs).toBe(syncs);
   });
 
-  test('no room for the next file fails the group that needs it, after those that did not', () => {
+  test('no space for the next file fails the group that needs it, after those that did not', () => {
     const wal = createWal(options({ segmentBytes: 500 }), IDS);
     fs.faults.create = 'ENOSPC';
     append(wal, 1, 600);
