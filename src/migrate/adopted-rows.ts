@@ -1,4 +1,4 @@
-/** What an etcd's database says of its cluster, made to agree with its log. */
+/** Reconciles the membership in an imported etcd database with the WAL. */
 import { APPLIED } from '../mvcc/meta.ts';
 import { messageOf } from '../base/thrown.ts';
 import { utf8Encode } from '../base/utf8.ts';
@@ -19,15 +19,18 @@ import { readStateMachines } from '../server/state/state-machines.ts';
 export interface AdoptDeps {
   readonly config: ServerConfig;
   readonly logger: Logger;
-  /** The log's newest up to where the database ends; undefined where the log begins with the cluster. */
+  /**
+   * The newest mark at or before the database's applied index. Undefined if the log starts at the cluster's bootstrap.
+   */
   readonly mark: SnapshotMark | undefined;
-  /** The conf changes in the log from there up to where the database ends. */
+  /** The conf changes after `mark`, up to the database's applied index. */
   readonly changes: readonly Entry[];
 }
 
 /**
- * Throws DatabaseError where a row of the database cannot be. The members come from the log: what is restored of a snapshot still
- * has the voters of the cluster it was taken from, and etcd 3.5 may keep learners that were promoted, and members that are gone.
+ * Throws DatabaseError if a row of the database is invalid. The WAL is authoritative for the membership: a restored
+ * database still has the voters of its original cluster, and etcd 3.5 may keep removed members, or list promoted
+ * members as learners.
  */
 export async function adoptRows(backend: Backend, deps: AdoptDeps): Promise<void> {
   const buffer = new WriteBuffer(backend);
@@ -52,10 +55,10 @@ function machinesOf(buffer: WriteBuffer, config: ServerConfig): { cluster: Clust
 }
 
 function confStateOf(cluster: Cluster, { mark, changes }: AdoptDeps): ConfState {
-  const known = mark === undefined || mark.index === 0 ? NOBODY : mark.confState;
-  // Up to 3.4 a mark says nothing of the members.
+  const known = mark === undefined || mark.index === 0 ? NO_MEMBERS : mark.confState;
+  // Up to etcd 3.4, a mark has no conf state.
   const base = known ?? {
-    ...NOBODY,
+    ...NO_MEMBERS,
     voters: cluster.voters().map(({ id }) => id),
     learners: cluster.members().flatMap(({ id, isLearner }) => (isLearner ? [id] : [])),
   };
@@ -82,7 +85,7 @@ function correctMembers(cluster: Cluster, { voters, learners }: ConfState, batch
   }
 }
 
-const NOBODY: ConfState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+const NO_MEMBERS: ConfState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 
 function ascending(a: bigint, b: bigint): number {
   return a < b ? -1 : a > b ? 1 : 0;

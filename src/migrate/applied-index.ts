@@ -1,9 +1,9 @@
-/** How far the log is applied in a database of etcd's format. */
+/** Reads the applied index of a bbolt database. */
 import { getUint64BE } from '../base/bytes.ts';
 import { APPLIED } from '../mvcc/meta.ts';
 import { DatabaseError, type DatabaseReader } from '../storage/bbolt/database-reader.ts';
 
-/** 0 if nothing is. Throws DatabaseError. */
+/** Returns 0 if no entry has been applied. Throws DatabaseError. */
 export function appliedIndexOf(reader: DatabaseReader): number {
   const meta = reader.buckets().get('meta');
   if (meta === undefined) throw new DatabaseError('not a database of etcd');

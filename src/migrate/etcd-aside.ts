@@ -1,9 +1,9 @@
 /**
- * What an etcd left in a data directory that quorate goes on with. It is kept in a directory of its own, on which an etcd can
- * start, and the guard takes the place of its database: at no moment is there neither.
+ * Preserves etcd's original files when quorate migrates a data directory. They are kept in a subdirectory on which etcd
+ * can start, and the guard replaces etcd's database. The replacement is atomic, so one of the two always exists.
  *
- * The marker holds the name of that directory. It is there from before the first copy until all is done, so that an interruption
- * is followed by another attempt.
+ * The marker file contains the name of the subdirectory. It exists from before the first copy until everything is done,
+ * so that the next start resumes an interrupted attempt.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ import { copySparseInSteps, linkOrCopy, readFileBytes, writeFileAtomic } from '.
 
 const ASIDE = 'etcd-original';
 const DIR_MODE = 0o700;
-/** What etcd keeps beside its database, for marks in the log. */
+/** The snapshot files that etcd keeps next to its database for the marks in the WAL. */
 const SNAP_FILE = /\.snap(\.db|\.broken)?$/;
 
 export interface AsideDeps {
@@ -31,7 +31,7 @@ export interface AsideDeps {
   readonly logger: Logger;
 }
 
-/** Puts the guard into a directory that is quorate's, before anything is written into its log. */
+/** Installs the guard in a quorate data directory. Must be called before anything is written to the WAL. */
 export function keepEtcdOut(deps: AsideDeps): void {
   const { files, dir, logger } = deps;
   const path = join(dir, ETCDS);
@@ -47,14 +47,14 @@ export function keepEtcdOut(deps: AsideDeps): void {
   finishAside(deps);
 }
 
-/** Copies the log and links the rest. Throws what the file system throws, and leaves nothing then. */
+/** Copies the WAL and hard-links the other files. On a file system error, removes the partial copy and rethrows. */
 export function* copyAside(deps: AsideDeps): Work<void> {
   const { config, files, dir } = deps;
   try {
     if (!files.exists(join(dir, MARKER))) writeFileAtomic(files, join(dir, MARKER), utf8Encode(freeName(deps)));
     const { aside, member, wal, snap } = asideDirs(deps);
     for (const made of [wal, snap]) files.makeDir(made, DIR_MODE);
-    // A copy, because quorate goes on in the original. Not of the files of zeros that are prepared for later.
+    // The WAL is copied, not linked, because quorate appends to the original. Preallocated temporary files are skipped.
     for (const { name } of listSegments(files, config.walDir)) {
       yield* copySparseInSteps(files, join(config.walDir, name), join(wal, name));
     }
@@ -68,7 +68,7 @@ export function* copyAside(deps: AsideDeps): Work<void> {
   }
 }
 
-/** quorate's database is there, and the copy too: the guard replaces etcd's database. */
+/** Replaces etcd's database with the guard. The LMDB database and the copy must both be complete. */
 export function finishAside(deps: AsideDeps): void {
   const { files, dir, logger } = deps;
   const { aside, snap } = asideDirs(deps);
@@ -87,19 +87,25 @@ export function finishAside(deps: AsideDeps): void {
   });
 }
 
-/** For data that were made for this member alone, where nobody has to go back to: they take as much room as its database. */
+/**
+ * Deletes the preserved files where no rollback is needed, because the bbolt database was created only for this member.
+ * They take as much space as the LMDB database.
+ */
 export async function removeOriginal(dataDir: string, name: string = ASIDE): Promise<void> {
   await rm(join(dataDir, name), { recursive: true, force: true });
 }
 
-/** After an interruption between the two: etcd's database is still in its place, and the log as it was. */
+/**
+ * Resumes a migration that was interrupted after the LMDB database got its name. Unless the guard is installed, the
+ * copy is repeated: etcd's database and the WAL are still unchanged.
+ */
 export function resumeAside(deps: AsideDeps): void {
   const path = join(deps.dir, ETCDS);
   if (deps.files.exists(path) && !isGuard(deps.files, path)) runToEnd(copyAside(deps));
   finishAside(deps);
 }
 
-/** Nothing is taken over after all. The marker goes last: it tells where the rest is. */
+/** Undoes copyAside. The marker is removed last, because it names the directory with the other files. */
 function removeAside(deps: AsideDeps): void {
   const { files, dir } = deps;
   if (!files.exists(join(dir, MARKER))) return;
@@ -120,7 +126,7 @@ function asideDirs({ config, files, dir }: AsideDeps): { aside: string; member: 
   return { aside, member, wal: join(member, 'wal'), snap: join(member, 'snap') };
 }
 
-/** For a new directory in the data directory. */
+/** Returns an unused name for the subdirectory. */
 export function freeName({ config, files }: Pick<AsideDeps, 'config' | 'files'>): string {
   for (let number = 1; ; number++) {
     const name = number === 1 ? ASIDE : `${ASIDE}-${number}`;
@@ -128,7 +134,7 @@ export function freeName({ config, files }: Pick<AsideDeps, 'config' | 'files'>)
   }
 }
 
-/** An etcd makes its database before it finds out that it cannot have the log. */
+/** Whether the database is empty. etcd creates an empty one before it discovers that it cannot lock the WAL. */
 function isLeftEmpty(files: FileSystem, path: string): boolean {
   const file = files.open(path, 'read');
   try {

@@ -1,9 +1,10 @@
 /**
- * A data directory that an etcd, or `snapshot restore`, has made: taken over at the first start, once. The database is made anew
- * beside etcd's; the log goes on where it is, after it was copied aside together with what else etcd needs (etcd-aside.ts).
+ * Migrates a data directory created by etcd or by `snapshot restore`, once, at the first start. The bbolt database is
+ * converted to a new LMDB file next to it. The WAL stays in use, after it has been copied aside with the other files
+ * that etcd needs (etcd-aside.ts).
  *
- * An interruption leaves etcd's directory as it was, until our database gets its name; from then on the next start finishes what
- * is left to do.
+ * Renaming the LMDB file is the commit point. An interruption before it leaves etcd's data unchanged. After it, the
+ * next start completes the migration.
  */
 import { join } from 'node:path';
 import type { Work } from '../ports/job.ts';
@@ -32,7 +33,7 @@ import { removeIfThere } from '../storage/atomic-files.ts';
 const OWN = 'quorate.mdb';
 const IMPORT = 'import.mdb';
 const PROGRESS_MS = 2000;
-/** No more of the log's entries than this is kept in memory while the log is only looked at. */
+/** Memory limit for entries while the WAL is only being scanned. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 
 export interface EtcdDataDeps {
@@ -44,11 +45,11 @@ export interface EtcdDataDeps {
   readonly importDatabase: ImportDatabase;
   readonly logger: Logger;
   readonly monotonicMs: () => number;
-  /** Lets others go: probes that are answered, a signal that ends the process. */
+  /** Yields to the event loop, so that probes and signals are handled. */
   readonly pause: () => Promise<void>;
 }
 
-/** Rejects with an Error of one clear line, and leaves the directory as it was, where the data cannot be taken over. */
+/** If the data cannot be migrated, rejects with a one-line Error and leaves the directory unchanged. */
 export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
   const { files, dir } = deps;
   if (files.exists(join(dir, OWN))) return resumeAside(deps);
@@ -59,8 +60,8 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
   }
   try {
     await importDatabase(deps);
-    // From here on only a full disk is in the way.
-    await inTurns(deps, copyAside(deps));
+    // From here on, only a full disk can make the migration fail.
+    await runWithPauses(deps, copyAside(deps));
   } catch (error) {
     removeImport(deps);
     throw error;
@@ -72,7 +73,7 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
   finishAside(deps);
 }
 
-/** Makes our database under a temporary name. */
+/** Creates the LMDB database under a temporary name. */
 async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   const { config, files, dir, openBackend, logger, monotonicMs } = deps;
   const { walDir, dataDir } = config;
@@ -80,7 +81,7 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   if (!walExists({ fs: files, dir: walDir })) {
     throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
   }
-  const marks = await inTurns(deps, readMarks(files, walDir));
+  const marks = await runWithPauses(deps, readMarks(files, walDir));
   const path = databasePath(deps, marks.at(-1)?.index ?? 0);
   const startMs = monotonicMs();
   logger.info('converting bbolt database to LMDB', { path, sizeBytes: files.sizeOf(path) });
@@ -88,13 +89,13 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   try {
     const reader = new DatabaseReader(file);
     const index = appliedIndexOf(reader);
-    checkVersions(reader, await inTurns(deps, readTail(files, walDir, index)));
+    checkVersions(reader, await runWithPauses(deps, readTail(files, walDir, index)));
     const target = join(dir, IMPORT);
     await deps.importDatabase({ source: path, target, onProgress: progressLog(deps, startMs) });
     const backend = openBackend(target);
     try {
       const mark = marks.filter((candidate) => candidate.index <= index).at(-1);
-      const changes = await inTurns(deps, readConfChanges(files, walDir, mark?.index ?? 0, index));
+      const changes = await runWithPauses(deps, readConfChanges(files, walDir, mark?.index ?? 0, index));
       await adoptRows(backend, { config, logger, mark, changes });
     } finally {
       backend.close();
@@ -109,7 +110,7 @@ async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   }
 }
 
-async function inTurns<T>({ pause }: EtcdDataDeps, steps: Work<T>): Promise<T> {
+async function runWithPauses<T>({ pause }: EtcdDataDeps, steps: Work<T>): Promise<T> {
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;
@@ -117,7 +118,7 @@ async function inTurns<T>({ pause }: EtcdDataDeps, steps: Work<T>): Promise<T> {
   }
 }
 
-/** All that count, the newest last. Checks every record of the log on the way. */
+/** Returns the effective marks, oldest first. Also verifies every record of the WAL. */
 function* readMarks(files: FileSystem, walDir: string): Work<readonly SnapshotMark[]> {
   const oldest = listSegments(files, walDir)[0]?.index ?? 0;
   const window = { through: Infinity, bytesMax: KEPT_BYTES_MAX };
@@ -125,8 +126,8 @@ function* readMarks(files: FileSystem, walDir: string): Work<readonly SnapshotMa
 }
 
 /**
- * An etcd that died while it took over a snapshot from its leader has the snapshot's database beside its own, which is older
- * than the newest mark.
+ * Returns the database to import. If etcd crashed while installing a snapshot from its leader, its own database is
+ * older than the newest mark, and the snapshot's database is next to it.
  */
 function databasePath({ files, dir }: EtcdDataDeps, markIndex: number): string {
   const path = join(dir, ETCDS);
@@ -147,7 +148,7 @@ function databasePath({ files, dir }: EtcdDataDeps, markIndex: number): string {
   }
 }
 
-/** The entries that etcd has not applied yet. Throws where the log does not go on from the database. */
+/** Returns the entries that etcd has not applied yet. Throws if the WAL does not continue from the applied index. */
 function* readTail(files: FileSystem, walDir: string, index: number): Work<readonly Entry[]> {
   const window = { through: index, bytesMax: KEPT_BYTES_MAX };
   const { start, lastIndex, entries } = yield* readWalInSteps(files, walDir, index, window);
@@ -158,7 +159,9 @@ function* readTail(files: FileSystem, walDir: string, index: number): Work<reado
   );
 }
 
-/** Throws where the cluster is of a later version than this server, also if it becomes so by what is not applied yet. */
+/**
+ * Throws if the cluster version is newer than this server supports, or will be once the remaining entries are applied.
+ */
 function checkVersions(reader: DatabaseReader, tail: readonly Entry[]): void {
   const cluster = reader.buckets().get('cluster');
   const stored = cluster === undefined ? [] : [...reader.rows(cluster)];
@@ -176,7 +179,7 @@ function versionSetBy({ type, data }: Entry): string | undefined {
   try {
     return decodeInternalRaftRequest(data).clusterVersionSet?.ver;
   } catch (error) {
-    // A request of etcd's first API, which releases later than this one do not put into the log.
+    // A v2 API request. Newer etcd releases do not write those, so it cannot set a version that is too new.
     if (error instanceof WireError) return undefined;
     throw error;
   }

@@ -1,4 +1,4 @@
-/** Data directories that are not this member's: etcd's is taken over, another member's refused with one clear line. */
+/** Detects data that is not this member's own: etcd's is migrated, and another member's is rejected. */
 import { join } from 'node:path';
 import { equalBytes } from '../base/bytes.ts';
 import { uint64Bytes } from '../membership/ids.ts';
@@ -7,9 +7,12 @@ import type { WriteBuffer } from '../mvcc/write-buffer.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { isGuard } from '../storage/bbolt/guard.ts';
 
-/** The name of etcd's database, and of the guard in its place. */
+/** File name of etcd's database, and of the guard that replaces it. */
 export const ETCDS = 'db';
-/** Holds the name of the directory that the original goes to. There from before the log is copied until all is set aside. */
+/**
+ * Marks a migration in progress, and contains the name of the directory that receives the original data. It exists from
+ * before the WAL is copied until everything has been set aside.
+ */
 export const MARKER = 'import.aside';
 
 export interface MemberIds {
@@ -17,14 +20,20 @@ export interface MemberIds {
   readonly clusterId: bigint;
 }
 
-/** Whether there is something of etcd's to take over in member/snap. A database beside `own` is not: the log has more. */
+/**
+ * Whether member/snap has etcd data to migrate. A bbolt database next to the LMDB file `own` is not migrated, because
+ * the WAL holds its writes.
+ */
 export function hasEtcdData(files: FileSystem, dir: string, own: string): boolean {
   if (files.exists(join(dir, MARKER))) return true;
   const path = join(dir, ETCDS);
   return !files.exists(own) && files.exists(path) && !isGuard(files, path);
 }
 
-/** The database says since its first start whose it is; a log of another member (--wal-dir) would not fit it. */
+/**
+ * Records the member and cluster IDs in the database at its first start. Later it throws if the WAL has other IDs, as
+ * with a wrong --wal-dir.
+ */
 export function checkIdentity(buffer: WriteBuffer, own: MemberIds, dataDir: string, walDir: string): void {
   const stored = buffer.get('meta', MEMBER_IDENTITY);
   const bytes = new Uint8Array([...uint64Bytes(own.memberId), ...uint64Bytes(own.clusterId)]);

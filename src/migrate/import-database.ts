@@ -1,4 +1,4 @@
-/** Makes a database file of ours from one of etcd's: on a thread of its own, so that the process goes on serving meanwhile. */
+/** Converts a bbolt database to LMDB on a worker thread, so that the process keeps serving meanwhile. */
 import { asError } from '../base/thrown.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import { startWorker } from '../platform/start-worker.ts';
@@ -8,19 +8,19 @@ import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.
 import { fillDatabase, type EmptyStore, type FillProgress } from '../storage/bbolt/fill-database.ts';
 
 export interface ImportTask {
-  /** etcd's database; nobody writes to it. */
+  /** The bbolt database. It must not change during the import. */
   readonly source: string;
-  /** Where ours is made; there is nothing there yet. */
+  /** Path of the new LMDB file. It must not exist. */
   readonly target: string;
 }
 
 export interface ImportOptions extends ImportTask {
   readonly onProgress?: FillProgress | undefined;
-  /** The import ends soon after it is aborted, and rejects; what it has made by then is the caller's to remove. */
+  /** The import rejects soon after an abort. The caller must remove the partial file. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What the thread tells. */
+/** Messages from the worker thread. */
 export type ImportMessage =
   | { readonly doneShare: number }
   | { readonly isDone: boolean }
@@ -32,7 +32,7 @@ export type ImportMessage =
  */
 export type ImportDatabase = (options: ImportOptions) => Promise<void>;
 
-/** The thread's young generation may be larger than the server's: nobody waits for its garbage collections. */
+/** The thread's young generation can be larger than the server's, because its garbage collections delay no request. */
 const YOUNG_MEGABYTES = 32;
 
 export function importInThread({ source, target, onProgress, signal }: ImportOptions): Promise<void> {
@@ -54,7 +54,7 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
     worker.on('error', (error) => {
       outcome ??= asError(error);
     });
-    // Not before: until then it may have the file open.
+    // Settle only on exit: until then the thread may have the file open.
     worker.on('exit', () => {
       signal?.removeEventListener('abort', cancel);
       if (outcome === 'done') resolve();
@@ -63,13 +63,13 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
   });
 }
 
-/** A copy of an error of the thread: only what is named here comes over from there. */
+/** Reconstructs an error of the thread from the fields of its message. */
 function errorFrom({ error, isDamage, isDiskFull }: Extract<ImportMessage, { readonly error: string }>): Error {
   if (isDamage) return new DatabaseError(error);
   return isDiskFull ? Object.assign(new Error(error), { code: 'ENOSPC' }) : new Error(error);
 }
 
-/** The same on this thread, for machines that are simulated. */
+/** Imports on the calling thread, for the simulator. */
 export function importHere(files: FileSystem, openBackend: (path: string) => Backend): ImportDatabase {
   return async ({ source, target, onProgress, signal }) => {
     const file = files.open(source, 'read');

@@ -1,4 +1,4 @@
-/** A thread that makes one database of ours from one of etcd's, and ends. Its own file, because threads begin with one. */
+/** Entry point of the worker thread that converts one bbolt database to LMDB and then exits. */
 import { messageOf } from '../base/thrown.ts';
 import { parentPort, workerData } from 'node:worker_threads';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
@@ -18,7 +18,7 @@ parentPort?.once('message', () => {
   isCancelled = true;
 });
 
-function tell(message: ImportMessage): void {
+function post(message: ImportMessage): void {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin
   parentPort?.postMessage(message);
 }
@@ -35,7 +35,7 @@ async function importFile(): Promise<void> {
         await fillDatabase(new DatabaseReader(file), filled, (doneShare) => {
           if (isCancelled) throw new Cancelled();
           sync.begin();
-          tell({ doneShare });
+          post({ doneShare });
         });
       } finally {
         filled.close();
@@ -51,13 +51,13 @@ async function importFile(): Promise<void> {
 
 try {
   await importFile();
-  tell({ isDone: true });
+  post({ isDone: true });
 } catch (error) {
-  if (error instanceof Cancelled) tell({ isDone: false });
+  if (error instanceof Cancelled) post({ isDone: false });
   else {
     const text = messageOf(error);
-    tell({ error: text, isDamage: error instanceof DatabaseError, isDiskFull: isDiskFull(error) });
+    post({ error: text, isDamage: error instanceof DatabaseError, isDiskFull: isDiskFull(error) });
   }
 }
-// It would wait for a message that no longer matters.
+// Otherwise the listener for a cancellation would keep the thread alive.
 parentPort?.close();

@@ -154,7 +154,7 @@ function logOf({ files }: DataDirectory): string {
 }
 
 describe('a data directory of etcd', () => {
-  test('is taken over once, with the log behind the database, and set aside', async () => {
+  test('is migrated once, with the log behind the database, and set aside', async () => {
     const directory = await prepared();
     const log = logOf(directory);
     for (let start = 0; start < 3; start++) {
@@ -240,7 +240,7 @@ describe('a data directory of etcd', () => {
   });
 });
 
-describe('a data directory that cannot be taken over stays as it is, and the error is one line', () => {
+describe('a data directory that cannot be migrated stays as it is, and the error is one line', () => {
   async function refusal(directory: DataDirectory): Promise<string> {
     const before = contentsOf(directory);
     const text = await directory.open().then(

@@ -97,7 +97,7 @@ test('a database that an etcd has filled beside our own is kept, and ours goes o
   }
 });
 
-test('the guard alone is nothing to take over: the member goes on from its log', async () => {
+test('the guard alone is nothing to migrate: the member goes on from its log', async () => {
   const directory = new DataDirectory();
   const first = await directory.open();
   await closeState(first);
