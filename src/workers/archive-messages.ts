@@ -1,11 +1,11 @@
-/** What the main thread and that of the archive tell each other. */
+/** The messages between the main thread and the archive thread. */
 import type { ReadableStream } from 'node:stream/web';
 import type { Generation } from '../backup/catalog.ts';
 import type { MergePeriods, MergeResult, Remains, RemovalRules } from '../backup/housekeeping.ts';
 import type { BackupKey } from '../backup/key.ts';
 import type { GenerationName } from '../backup/names.ts';
 
-/** What the thread begins with. It answers call 0 when it can open stores of this URL. */
+/** The thread's workerData. The thread responds to call 0 once it can open stores for this URL. */
 export interface ArchiveTask {
   readonly url: string;
   readonly key: BackupKey | undefined;
@@ -25,7 +25,7 @@ export type ArchiveCall =
 
 export type ToArchive =
   | { readonly id: number; readonly call: ArchiveCall }
-  /** Nobody waits for the answer any more. */
+  /** Aborts the call; `abort` is the reason. */
   | { readonly id: number; readonly abort: string };
 
 export type ArchiveResult = number | Generation[] | Remains | MergeResult | undefined;

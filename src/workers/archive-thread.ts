@@ -1,6 +1,6 @@
 /**
- * An archive whose work is done on a thread of its own: compressing, checksums, and a dozen calls of the file system or requests for each
- * object. On the main thread, they would hold up the calls that are made meanwhile, each second.
+ * An Archive that works on its own thread. Each object needs compression, checksums, and a dozen file system calls or
+ * requests. On the main thread, that work would delay client requests every second.
  */
 import { ReadableStream } from 'node:stream/web';
 import type { Transferable, Worker } from 'node:worker_threads';
@@ -20,15 +20,15 @@ interface Waiting {
 
 export class ArchiveThread implements Archive {
   readonly #task: ArchiveTask;
-  /** undefined: it has ended, and the next call starts another. */
+  /** Undefined after the thread has exited. The next call starts a new one. */
   #worker: Worker | undefined;
   readonly #waiting = new Map<number, Waiting>();
   #nextId = 0;
 
-  /** Rejects for a URL that no store can have. */
+  /** Rejects if the URL is not valid for any store. */
   static async open(task: ArchiveTask): Promise<ArchiveThread> {
     const thread = new ArchiveThread(task);
-    await thread.#answerOf(thread.#start());
+    await thread.#nextResult(thread.#start());
     return thread;
   }
 
@@ -64,26 +64,28 @@ export class ArchiveThread implements Archive {
     if (worker === undefined) return;
     await this.#call({ kind: 'close' }, []);
     this.#rejectAll(new Error('the backup is closed'));
-    // Where a call of the file system hangs, the thread stays until that returns.
+    // Not awaited: if a file system call hangs, the thread cannot exit until it returns.
     void worker.terminate();
   }
 
-  /** `moved`: what is in the call and is not copied; this thread has it no more. */
+  /**
+   * `moved` lists the objects in the call that are transferred rather than copied. This thread can no longer use them.
+   */
   async #call(call: ArchiveCall, moved: Transferable[], signal?: AbortSignal): Promise<ArchiveResult> {
     signal?.throwIfAborted();
     const worker = this.#worker ?? this.#start();
-    const tell = (message: ToArchive, sent: Transferable[] = []): void => worker.postMessage(message, sent);
+    const post = (message: ToArchive, sent: Transferable[] = []): void => worker.postMessage(message, sent);
     const id = this.#nextId;
-    const answer = this.#answerOf(worker);
+    const result = this.#nextResult(worker);
     const abort = (): void => {
       const reason = asError(signal?.reason);
       this.#take(id)?.reject(reason);
-      tell({ id, abort: reason.message });
+      post({ id, abort: reason.message });
     };
     signal?.addEventListener('abort', abort, { once: true });
     try {
-      tell({ id, call }, moved);
-      return await answer;
+      post({ id, call }, moved);
+      return await result;
     } finally {
       signal?.removeEventListener('abort', abort);
     }
@@ -107,8 +109,8 @@ export class ArchiveThread implements Archive {
     return worker;
   }
 
-  /** Of the next call. */
-  #answerOf(worker: Worker): Promise<ArchiveResult> {
+  /** Allocates the next call ID and returns a promise of that call's result. */
+  #nextResult(worker: Worker): Promise<ArchiveResult> {
     const id = this.#nextId++;
     worker.ref();
     return new Promise((resolve, reject) => void this.#waiting.set(id, { resolve, reject }));
@@ -118,11 +120,11 @@ export class ArchiveThread implements Archive {
     for (const id of this.#waiting.keys()) this.#take(id)?.reject(why);
   }
 
-  /** undefined: its caller has given up. */
+  /** Removes a pending call. Returns undefined if it was aborted. */
   #take(id: number): Waiting | undefined {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
-    // A thread that waits for work is no reason for the process to stay; an answer that somebody waits for is.
+    // The thread keeps the process alive only while a call is pending.
     if (this.#waiting.size === 0) this.#worker?.unref();
     return waiting;
   }

@@ -1,4 +1,4 @@
-/** The thread that src/workers/archive-thread.ts starts. Its own file, because threads begin with one. */
+/** Entry point of the worker thread that archive-thread.ts starts. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../base/thrown.ts';
 import { NodeClock } from '../platform/node-clock.ts';
@@ -26,7 +26,7 @@ function run(archive: Archive, call: ArchiveCall, signal: AbortSignal): Promise<
   }
 }
 
-async function answer(id: number, result: Promise<ArchiveResult>): Promise<void> {
+async function respond(id: number, result: Promise<ArchiveResult>): Promise<void> {
   const message = await result.then(
     (value): FromArchive => ({ id, result: value }),
     (error: unknown): FromArchive => ({ id, error: messageOf(error) }),
@@ -45,8 +45,8 @@ async function begin(): Promise<undefined> {
     }
     const abort = new AbortController();
     running.set(id, abort);
-    void answer(id, run(archive, message.call, abort.signal)).finally(() => running.delete(id));
+    void respond(id, run(archive, message.call, abort.signal)).finally(() => running.delete(id));
   });
 }
 
-await answer(0, begin());
+await respond(0, begin());

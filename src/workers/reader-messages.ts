@@ -1,4 +1,4 @@
-/** What reader-threads.ts and reader-worker.ts tell each other. */
+/** The messages between reader-threads.ts and reader-worker.ts. */
 import type { RangeTask } from '../mvcc/range-task.ts';
 import type { PackedLayer } from '../mvcc/packed-layer.ts';
 import type { ChunkCut } from '../mvcc/range-chunk.ts';
@@ -6,11 +6,11 @@ import type { WorkerTask, SnapshotOrder } from '../server/state/readers.ts';
 import type { StoredPages } from '../storage/lmdb/shared-pages.ts';
 import type { HistoryQuery } from '../watch/encoded-history.ts';
 
-/** So much of a range's answer or of a snapshot comes at once. */
+/** A range response or a snapshot is sent in chunks of about this size. */
 export const CHUNK_BYTES = 1024 ** 2;
-/** So many portions may be on their way or wait to be looked at: the next one is made meanwhile. */
-export const PORTIONS_AHEAD = 2;
-/** A thread keeps the memory for so many blocks of frames: enough for the portions that it may be ahead, and the one that it begins. */
+/** Backpressure: a thread may send this many chunks that the main thread has not yet consumed. */
+export const CHUNKS_AHEAD = 2;
+/** Spare blocks that a thread keeps: enough for the chunks that it may send ahead, plus the one that it is starting. */
 export const SPARE_BLOCKS_MAX = 6;
 
 export type ReadOrder =
@@ -31,37 +31,40 @@ export type ReadOrder =
 
 export type ToReader = (
   | ReadOrder
-  /** Whether one more portion of a range or a snapshot may come, or nothing of it is wanted any more. */
+  /** True grants credit for one more chunk of a range or snapshot. False cancels the read. */
   | { readonly id: number; readonly isWanted: boolean }
 ) & {
-  /** The memory of blocks that have been sent, for the next ones. */
+  /** Buffers of blocks that have been sent, for reuse. */
   readonly spare?: readonly ArrayBuffer[];
 };
 
-/** What a thread says first: it has read its code. */
+/** A thread's first message, sent once its code has loaded. */
 export const READY = 'ready';
 
-export interface FromReader extends Heard {
+export interface FromReader extends ReadOutput {
   readonly id: number;
 }
 
-export interface Heard {
-  /** Of a range's answer the blocks (base/framed-block.ts), in the order in which they come; of history the fields, then the facts; of a snapshot its next bytes. */
+export interface ReadOutput {
+  /**
+   * For a range, the next blocks of the response (base/framed-block.ts). For history, the `fields` and then the `facts`
+   * of an EncodedHistory. For a snapshot, its next bytes.
+   */
   readonly pieces: readonly Uint8Array[];
-  /** What the thread holds in order to sort this range. */
+  /** Memory that the thread uses to sort this range. */
   readonly sortBytes?: number;
   /** The size of the whole snapshot. */
   readonly snapshotBytes?: number | undefined;
-  /** Nothing follows, and the pages are not read any more. */
+  /** Set in the last message. The thread no longer reads the pages. */
   readonly end?: ReadEnd | undefined;
 }
 
 export type ReadEnd =
   | { readonly count: number; readonly more: boolean; readonly cut: ChunkCut | undefined }
-  /** Of history. */
+  /** Ends a history read. */
   | { readonly nextRev: number }
-  /** Of a task or a snapshot. */
+  /** Ends a task or a snapshot. */
   | { readonly answer: unknown }
-  /** It was not wanted any more. */
+  /** The read was cancelled. */
   | { readonly isGivenUp: true }
   | { readonly error: string };

@@ -1,4 +1,4 @@
-/** What threads do with all of a database (server/state/readers.ts). */
+/** The tasks that scan the entire database on a reader thread (server/state/readers.ts). */
 import { unreachable } from '../base/assert.ts';
 import { FoldedCrc32c } from '../base/folded-crc32c.ts';
 import type { Reader } from '../mvcc/backend.ts';
@@ -9,7 +9,7 @@ import type { Job } from '../ports/job.ts';
 import type { WorkerTask } from '../server/state/readers.ts';
 import { SnapshotFileJob } from '../storage/bbolt/snapshot-file-job.ts';
 
-/** `base` is the backend, `layers` what it lacks. */
+/** `base` reads the backend, and `layers` holds the writes that are not yet committed to it. */
 export function taskJob(
   task: WorkerTask,
   base: Reader,
@@ -23,6 +23,6 @@ export function taskJob(
     case 'snapshot':
       return new SnapshotFileJob(files, task.path, state, task.meta);
     default:
-      return unreachable('a task of no kind');
+      return unreachable('unknown kind of reader task');
   }
 }

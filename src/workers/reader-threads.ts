@@ -1,6 +1,7 @@
 /**
- * Threads that read the database: they take a commit's pages from the file, and what that lacks comes with what they are asked for. This
- * thread keeps the pages from being written over, and passes on what comes back.
+ * A pool of threads that read the database. A thread reads a commit's pages directly from the file; newer writes are
+ * sent along with the request. The main thread keeps a view open so that the pages are not overwritten, and forwards
+ * the results.
  */
 import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
@@ -31,7 +32,7 @@ import {
   READY,
   SPARE_BLOCKS_MAX,
   type FromReader,
-  type Heard,
+  type ReadOutput,
   type ReadEnd,
   type ReadOrder,
   type ToReader,
@@ -39,17 +40,17 @@ import {
 import { SnapshotReading } from './snapshot-reading.ts';
 import { tidyTimer } from './tidy-timer.ts';
 
-/** More are of no use: the main thread sends what they read. */
+/** More threads do not help, because the main thread has to send everything that they read. */
 const THREADS_MAX = 8;
-/** A busy one takes about 40 MB. In little memory there are fewer of them, or none. */
+/** A busy thread uses about 40 MB. With little memory there are fewer threads, or none. */
 const MEMORY_PER_THREAD = 256 * 1024 ** 2;
 /** Readers are optional. Under an address-space limit they leave room for the threads that logins and backups need. */
 const HEADROOM_BYTES = 256 * 1024 ** 2;
-/** The blocks of answers that were sent are kept for the next ones, up to this size and this share of the memory. */
+/** The blocks of sent responses are pooled for reuse, up to this size and this share of the memory limit. */
 const POOL_BYTES_MAX = 64 * 1024 ** 2;
 const POOL_SHARE_MAX = 1 / 32;
 
-/** undefined: none are wanted, or the machine is too small for them. */
+/** Returns undefined if reader threads are disabled or the machine is too small for them. */
 export function openReaderThreads(
   backend: StoredBackend,
   threads: number | undefined,
@@ -65,17 +66,17 @@ export interface PagesSource {
   sharePages(): SharedPages | undefined;
 }
 
-/** Hears what a thread makes of something that it was given. */
+/** Receives a thread's output for one request. */
 interface Listener {
-  come(heard: Heard): void;
+  onOutput(output: ReadOutput): void;
 }
 
 interface Thread {
   readonly worker: Worker;
-  /** It has read its code. */
+  /** The thread has loaded its code. */
   isReady: boolean;
-  readonly given: Map<number, Listener>;
-  /** How many blocks have come from it that it was not given new memory for. */
+  readonly listeners: Map<number, Listener>;
+  /** Number of blocks received from the thread for which it has not yet been sent a spare buffer. */
   owed: number;
 }
 
@@ -86,8 +87,9 @@ export class ReaderThreads implements Readers {
   readonly #logger: LimitedLogger;
   readonly #threads = new Set<Thread>();
   /**
-   * The memory waits here and not in the threads. V8 collects this thread's whole heap whenever its array buffers have grown by some 16 MB
-   * from their lowest level, which would be for nearly every long answer.
+   * Spare buffers are pooled here, not in the workers. V8 runs a full collection of this thread's heap whenever its
+   * array buffers grow by about 16 MB from their lowest level, which would otherwise happen for nearly every large
+   * response.
    */
   readonly #pool = new BlockPool(
     Math.floor(Math.min(POOL_BYTES_MAX, memoryLimitBytes() * POOL_SHARE_MAX) / BLOCK_BYTES),
@@ -99,7 +101,7 @@ export class ReaderThreads implements Readers {
   #nextId = 1;
   #isStopped = false;
 
-  /** A thread starts when there is something for it that no other is free for. */
+  /** Threads start on demand, when all existing ones are busy. */
   constructor(source: PagesSource, threadsMax: number, logger: Logger) {
     this.#source = source;
     this.#threadsMax = threadsMax;
@@ -110,14 +112,14 @@ export class ReaderThreads implements Readers {
     if (this.#threads.size === 0 && !this.#isStopped) this.#start();
   }
 
-  /** Not while the first thread starts: that takes longer than most ranges. */
+  /** Returns undefined while the first thread is starting, because that takes longer than most ranges. */
   begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined {
     const ready = this.#ready();
     if (ready === undefined) return undefined;
     const { thread, shared } = ready;
     const id = this.#nextId++;
-    const reading = new Reading(shared, (isWanted) => this.#tell(thread, { id, isWanted }), this.#reuse);
-    this.#give(thread, { id, range, pages: shared.pages }, reading);
+    const reading = new Reading(shared, (isWanted) => this.#post(thread, { id, isWanted }), this.#reuse);
+    this.#dispatch(thread, { id, range, pages: shared.pages }, reading);
     return reading;
   }
 
@@ -126,13 +128,14 @@ export class ReaderThreads implements Readers {
     if (ready === undefined) return undefined;
     const { thread, shared } = ready;
     return new Promise((resolve, reject) => {
-      const come = ({ pieces: [fields, facts], end }: Heard): void => {
+      const onOutput = ({ pieces: [fields, facts], end }: ReadOutput): void => {
         shared.close();
         if (fields !== undefined && facts !== undefined && end !== undefined && 'nextRev' in end) {
           resolve({ fields, facts: new Float64Array(facts.buffer), nextRev: end.nextRev });
-        } else reject(new Error(end !== undefined && 'error' in end ? end.error : 'history without an answer'));
+        } else
+          reject(new Error(end !== undefined && 'error' in end ? end.error : 'the reader thread returned no history'));
       };
-      this.#give(thread, { id: this.#nextId++, history, pages: shared.pages }, { come });
+      this.#dispatch(thread, { id: this.#nextId++, history, pages: shared.pages }, { onOutput });
     });
   }
 
@@ -141,25 +144,27 @@ export class ReaderThreads implements Readers {
     this.#tidyLater();
   };
 
-  #give(thread: Thread, order: ReadOrder, listener: Listener): void {
-    thread.given.set(order.id, listener);
+  #dispatch(thread: Thread, order: ReadOrder, listener: Listener): void {
+    thread.listeners.set(order.id, listener);
     thread.worker.ref();
-    this.#tell(thread, order);
+    this.#post(thread, order);
   }
 
-  #tell(thread: Thread, message: ToReader): void {
+  #post(thread: Thread, message: ToReader): void {
     const spare = this.#pool.takeSpare(thread.owed);
     thread.owed -= spare.length;
     thread.worker.postMessage({ ...message, spare } satisfies ToReader, spare);
   }
 
   #ready(): { readonly thread: Thread; readonly shared: SharedPages } | undefined {
-    const thread = this.#isStopped ? undefined : this.#freest();
+    const thread = this.#isStopped ? undefined : this.#leastBusy();
     const shared = thread?.isReady === true ? this.#share() : undefined;
     return thread && shared && { thread, shared };
   }
 
-  /** undefined where the system does not give what it takes: no more files or threads, for example. The main thread reads without. */
+  /**
+   * Returns undefined if `get` fails, for example for lack of file descriptors or threads. The main thread then reads.
+   */
   #orNone<T>(get: () => T): T | undefined {
     try {
       return get();
@@ -185,21 +190,22 @@ export class ReaderThreads implements Readers {
     };
     const run = (layers: readonly PackedLayer[], task: WorkerTask): Promise<unknown> =>
       new Promise((resolve, reject) => {
-        const thread = this.#isStopped ? undefined : this.#freest();
-        if (thread === undefined) return reject(new Error('there is no thread'));
-        const come = ({ end }: Heard): void => {
+        const thread = this.#isStopped ? undefined : this.#leastBusy();
+        if (thread === undefined) return reject(new Error('no reader thread is available'));
+        const onOutput = ({ end }: ReadOutput): void => {
           release();
           if (end !== undefined && 'answer' in end) resolve(end.answer);
-          else reject(new Error(end !== undefined && 'error' in end ? end.error : 'a task without an answer'));
+          else
+            reject(new Error(end !== undefined && 'error' in end ? end.error : 'the reader thread returned no result'));
         };
-        this.#give(thread, { id: this.#nextId++, task, layers, pages: shared.pages }, { come });
+        this.#dispatch(thread, { id: this.#nextId++, task, layers, pages: shared.pages }, { onOutput });
       });
     const snapshot: PinnedBackend['snapshot'] = (layers, order) => {
-      const thread = this.#isStopped ? undefined : this.#freest();
+      const thread = this.#isStopped ? undefined : this.#leastBusy();
       if (thread === undefined) return undefined;
       const id = this.#nextId++;
-      const reading = new SnapshotReading(release, (isWanted) => this.#tell(thread, { id, isWanted }));
-      this.#give(thread, { id, snapshot: order, layers, pages: shared.pages }, reading);
+      const reading = new SnapshotReading(release, (isWanted) => this.#post(thread, { id, isWanted }));
+      this.#dispatch(thread, { id, snapshot: order, layers, pages: shared.pages }, reading);
       return reading;
     };
     return { run: run as PinnedBackend['run'], snapshot, release };
@@ -210,24 +216,27 @@ export class ReaderThreads implements Readers {
     await Promise.all([...this.#threads].map(async ({ worker }) => worker.terminate()));
   }
 
-  /** One that is ready, if any is. undefined: none can be started. */
-  #freest(): Thread | undefined {
+  /** Returns the least busy thread, preferring those that are ready. Returns undefined if none can be started. */
+  #leastBusy(): Thread | undefined {
     const threads = [...this.#threads];
     const ready = threads.filter(({ isReady }) => isReady);
     const [first, ...others] = ready.length > 0 ? ready : threads;
     if (first === undefined) return this.#start();
-    const freest = others.reduce((best, thread) => (thread.given.size < best.given.size ? thread : best), first);
-    // One more starts for those that come next.
+    const leastBusy = others.reduce(
+      (best, thread) => (thread.listeners.size < best.listeners.size ? thread : best),
+      first,
+    );
+    // Start another thread for later requests.
     const isStarting = ready.length < threads.length;
-    if (freest.given.size > 0 && !isStarting && threads.length < this.#threadsMax) this.#start();
-    return freest;
+    if (leastBusy.listeners.size > 0 && !isStarting && threads.length < this.#threadsMax) this.#start();
+    return leastBusy;
   }
 
   #start(): Thread | undefined {
     const url = workerUrl(import.meta.url, './reader-worker.ts');
     const worker = this.#orNone(() => startWorker(url, { headroomBytes: HEADROOM_BYTES }));
     if (worker === undefined) return undefined;
-    const thread: Thread = { worker, isReady: false, given: new Map(), owed: 0 };
+    const thread: Thread = { worker, isReady: false, listeners: new Map(), owed: 0 };
     this.#threads.add(thread);
     let error = new Error('the thread that reads the database has ended');
     worker.unref();
@@ -238,18 +247,19 @@ export class ReaderThreads implements Readers {
       }
       const blocks = message.pieces.filter(({ buffer }) => buffer.byteLength === BLOCK_BYTES);
       thread.owed = Math.min(thread.owed + blocks.length, SPARE_BLOCKS_MAX);
-      const listener = thread.given.get(message.id);
-      if (message.end !== undefined) thread.given.delete(message.id);
-      // A thread that waits for work is no reason for the process to stay.
-      if (thread.given.size === 0) worker.unref();
-      listener?.come(message);
+      const listener = thread.listeners.get(message.id);
+      if (message.end !== undefined) thread.listeners.delete(message.id);
+      // An idle thread must not keep the process alive.
+      if (thread.listeners.size === 0) worker.unref();
+      listener?.onOutput(message);
     });
     worker.on('error', (reason) => {
       error = asError(reason);
     });
     worker.on('exit', () => {
       this.#threads.delete(thread);
-      for (const listener of thread.given.values()) listener.come({ pieces: [], end: { error: error.message } });
+      for (const listener of thread.listeners.values())
+        listener.onOutput({ pieces: [], end: { error: error.message } });
     });
     return thread;
   }
@@ -262,13 +272,16 @@ class Reading implements WorkerRead<WorkerResponse>, Listener {
   readonly #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
   #sortBytes = 0;
-  /** Portions that have come and that next() has not told of. */
-  #untold = 0;
+  /** Chunks that have arrived and that next() has not yet reported. */
+  #pendingChunks = 0;
   #end: ReadEnd | undefined;
   #wake: (() => void) | undefined;
   #isClosed = false;
 
-  /** `want`: tells the thread whether it may go on. `reuse` gets the memory of each block that has been sent. */
+  /**
+   * `want` grants the thread credit (true) or cancels the read. `reuse` receives the buffer of each block once it is
+   * sent.
+   */
   constructor(shared: SharedPages, want: (isWanted: boolean) => void, reuse: (buffer: ArrayBuffer) => void) {
     this.#reuse = reuse;
     this.#shared = shared;
@@ -279,7 +292,7 @@ class Reading implements WorkerRead<WorkerResponse>, Listener {
     return this.#pieceBytes + this.#sortBytes;
   }
 
-  come({ pieces: blocks, end, sortBytes = 0 }: Heard): void {
+  onOutput({ pieces: blocks, end, sortBytes = 0 }: ReadOutput): void {
     this.#sortBytes = sortBytes;
     if (end !== undefined) {
       this.#end = end;
@@ -291,20 +304,20 @@ class Reading implements WorkerRead<WorkerResponse>, Listener {
       this.#pieces.push(...new FramedBlock(block).pieces);
       this.#pieceBytes += block.buffer.byteLength;
     }
-    this.#untold++;
+    this.#pendingChunks++;
     this.#wake?.();
   }
 
   async next(): Promise<boolean> {
-    if (this.#untold === 0) {
+    if (this.#pendingChunks === 0) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
       this.#wake = undefined;
     }
-    this.#untold--;
+    this.#pendingChunks--;
     if (this.#end === undefined) this.#want(true);
-    else if (this.#untold === 0) {
+    else if (this.#pendingChunks === 0) {
       if ('error' in this.#end) throw new Error(this.#end.error);
       return true;
     }
@@ -317,7 +330,7 @@ class Reading implements WorkerRead<WorkerResponse>, Listener {
     return { pieces: this.#pieces, count: end.count, more: end.more, cut: end.cut };
   }
 
-  /** The pages are kept until the thread has said that it reads them no more. */
+  /** The pages stay pinned until the thread confirms that it has stopped reading them. */
   close(): void {
     this.#isClosed = true;
     if (this.#end === undefined) this.#want(false);

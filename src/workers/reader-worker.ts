@@ -1,4 +1,4 @@
-/** The thread that src/workers/reader-threads.ts starts. Its own file, because threads begin with one. */
+/** Entry point of the worker threads that reader-threads.ts starts. */
 import { parentPort } from 'node:worker_threads';
 import { rangeTaskResponseJob } from '../apply/range-response-job.ts';
 import { BlockPool } from '../base/block-pool.ts';
@@ -12,41 +12,41 @@ import { PageView } from '../storage/lmdb/reader/page-view.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
 import { taskJob } from './reader-tasks.ts';
 import {
-  PORTIONS_AHEAD,
+  CHUNKS_AHEAD,
   CHUNK_BYTES,
   READY,
   SPARE_BLOCKS_MAX,
   type FromReader,
-  type Heard,
+  type ReadOutput,
   type ReadEnd,
   type ReadOrder,
   type ToReader,
 } from './reader-messages.ts';
 import { tidyTimer } from './tidy-timer.ts';
 
-/** Of a job, between two looks at what else there is to do. */
+/** Units of work between two checks of the time slice and the chunk size. */
 const STEP_UNITS = 256;
-/** How long a task may take until others have their turn. */
-const TURN_MS = 5;
+/** How long one read may run before the others get their time slice. */
+const SLICE_MS = 5;
 
-type Last = Heard & { readonly end: ReadEnd };
+type Last = ReadOutput & { readonly end: ReadEnd };
 
 interface Running {
   readonly id: number;
   readonly view: PageView;
   readonly job: Pick<Job<unknown>, 'close'>;
-  /** Whether it may go on. */
+  /** Whether the read may continue, that is, has credit. */
   readonly isReady: () => boolean;
-  /** Does a part of it; how it ended, where it has, and what is left to tell then. */
-  readonly go: () => Last | undefined;
-  /** One more portion may come. */
-  readonly want: () => void;
+  /** Runs one time slice. Returns the final message once the read has ended. */
+  readonly runSlice: () => Last | undefined;
+  /** Grants credit for one more chunk. */
+  readonly addCredit: () => void;
 }
 
 const running = new Map<number, Running>();
 let isScheduled = false;
 const cache = new PageCache();
-/** For the blocks of answers. */
+/** Buffers for the blocks of responses. */
 const pool = new BlockPool(SPARE_BLOCKS_MAX);
 const tidyLater = tidyTimer(() => {
   pool.dropUnused();
@@ -54,21 +54,21 @@ const tidyLater = tidyTimer(() => {
   return running.size > 0 || pool.size > 0;
 });
 
-function tell(message: FromReader): void {
+function post(message: FromReader): void {
   const buffers = message.pieces.map(({ buffer }) => buffer as ArrayBuffer);
   parentPort?.postMessage(message, buffers);
 }
 
-/** A part of all that may go on; messages are looked at in between. */
-function turn(): void {
+/** Runs one time slice of every ready read. Messages are handled between rounds. */
+function runSlices(): void {
   isScheduled = false;
-  for (const one of running.values()) {
-    if (!one.isReady()) continue;
+  for (const read of running.values()) {
+    if (!read.isReady()) continue;
     try {
-      const last = one.go();
-      if (last !== undefined) end(one, last);
+      const last = read.runSlice();
+      if (last !== undefined) end(read, last);
     } catch (error) {
-      end(one, { pieces: [], end: { error: messageOf(error) } });
+      end(read, { pieces: [], end: { error: messageOf(error) } });
     }
   }
   schedule();
@@ -77,77 +77,80 @@ function turn(): void {
 function schedule(): void {
   if (isScheduled || ![...running.values()].some(({ isReady }) => isReady())) return;
   isScheduled = true;
-  setImmediate(turn);
+  setImmediate(runSlices);
 }
 
 function end({ id, job, view }: Running, last: Last): void {
   running.delete(id);
   job.close();
   view.close();
-  tell({ id, ...last });
+  post({ id, ...last });
 }
 
-/** Sends the answer in portions, no more of them than are wanted. Where little of what it reads is wanted, others have their turn in between. */
+/**
+ * Sends the response in chunks, as far as the credit allows. A range that filters out most rows still yields after each
+ * time slice.
+ */
 function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: PageView): Running {
   const job = rangeTaskResponseJob(range, view, pool);
-  let credit = PORTIONS_AHEAD;
-  // Memory for sorting is told of in portions too, so that a range waits for room before it takes more.
-  let toldSortBytes = 0;
-  const go: Running['go'] = () => {
+  let credit = CHUNKS_AHEAD;
+  // Memory for sorting is reported in chunks too, so that a range waits for the memory budget before it uses more.
+  let reportedSortBytes = 0;
+  const runSlice: Running['runSlice'] = () => {
     const startMs = performance.now();
     while (!job.step(STEP_UNITS)) {
-      if (job.heldBytes - toldSortBytes < CHUNK_BYTES) {
-        if (performance.now() - startMs > TURN_MS) return undefined;
+      if (job.heldBytes - reportedSortBytes < CHUNK_BYTES) {
+        if (performance.now() - startMs > SLICE_MS) return undefined;
         continue;
       }
       credit--;
-      toldSortBytes = job.sortBytes;
-      tell({ id, pieces: job.builder.takeComplete(), sortBytes: toldSortBytes });
+      reportedSortBytes = job.sortBytes;
+      post({ id, pieces: job.builder.takeComplete(), sortBytes: reportedSortBytes });
       return undefined;
     }
     const { builder, count, more, cut } = job.result();
     return { pieces: builder.finish(), end: { count, more, cut } };
   };
-  return { id, view, job, isReady: () => credit > 0, go, want: () => credit++ };
+  return { id, view, job, isReady: () => credit > 0, runSlice, addCredit: () => credit++ };
 }
 
-/** All at once: a stretch is short. */
+/** Runs in a single slice, because a history batch is small. */
 function readHistory({ id, history }: Extract<ToReader, { history: unknown }>, view: PageView): Running {
   const state = packedState(view, []);
-  const go: Running['go'] = () => {
+  const runSlice: Running['runSlice'] = () => {
     const { fields, facts, nextRev } = encodeHistory(state, history);
     return { pieces: [fields, new Uint8Array(facts.buffer)], end: { nextRev } };
   };
-  return { id, view, job: { close() {} }, isReady: () => true, go, want: () => {} };
+  return { id, view, job: { close() {} }, isReady: () => true, runSlice, addCredit: () => {} };
 }
 
 function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view: PageView): Running {
   const job = taskJob(task, view, layers, new NodeFileSystem());
-  const go: Running['go'] = () => {
+  const runSlice: Running['runSlice'] = () => {
     const startMs = performance.now();
-    while (!job.step(STEP_UNITS)) if (performance.now() - startMs > TURN_MS) return undefined;
+    while (!job.step(STEP_UNITS)) if (performance.now() - startMs > SLICE_MS) return undefined;
     return { pieces: [], end: { answer: job.result() } };
   };
-  return { id, view, job, isReady: () => true, go, want: () => {} };
+  return { id, view, job, isReady: () => true, runSlice, addCredit: () => {} };
 }
 
-/** Sends the pieces in portions, no more of them than are wanted. */
+/** Sends the snapshot in chunks, as far as the credit allows. */
 function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: unknown }>, view: PageView): Running {
   const job = new SnapshotStreamJob(packedState(view, layers), snapshot, CHUNK_BYTES);
-  let credit = PORTIONS_AHEAD;
-  const go: Running['go'] = () => {
+  let credit = CHUNKS_AHEAD;
+  const runSlice: Running['runSlice'] = () => {
     const startMs = performance.now();
     while (!job.step(STEP_UNITS)) {
       if (job.hasChunk) {
         credit--;
-        tell({ id, pieces: job.take(), snapshotBytes: job.sizeBytes });
+        post({ id, pieces: job.take(), snapshotBytes: job.sizeBytes });
         return undefined;
       }
-      if (performance.now() - startMs > TURN_MS) return undefined;
+      if (performance.now() - startMs > SLICE_MS) return undefined;
     }
     return { pieces: job.take(), snapshotBytes: job.sizeBytes, end: { answer: job.result() } };
   };
-  return { id, view, job, isReady: () => credit > 0, go, want: () => credit++ };
+  return { id, view, job, isReady: () => credit > 0, runSlice, addCredit: () => credit++ };
 }
 
 function runningOf(message: ReadOrder, view: PageView): Running {
@@ -161,7 +164,7 @@ function begin(message: ReadOrder): void {
     const view = new PageView(message.pages, cache);
     running.set(message.id, runningOf(message, view));
   } catch (error) {
-    tell({ id: message.id, pieces: [], end: { error: messageOf(error) } });
+    post({ id: message.id, pieces: [], end: { error: messageOf(error) } });
   }
 }
 
@@ -170,9 +173,9 @@ parentPort?.on('message', (message: ToReader) => {
   tidyLater();
   if ('pages' in message) begin(message);
   else {
-    const one = running.get(message.id);
-    if (message.isWanted) one?.want();
-    else if (one !== undefined) end(one, { pieces: [], end: { isGivenUp: true } });
+    const read = running.get(message.id);
+    if (message.isWanted) read?.addCredit();
+    else if (read !== undefined) end(read, { pieces: [], end: { isGivenUp: true } });
   }
   schedule();
 });

@@ -1,48 +1,50 @@
 /** The main thread's end of a snapshot that a reader thread makes. */
 import type { SnapshotChunk, SnapshotChunks } from '../server/state/readers.ts';
-import type { Heard } from './reader-messages.ts';
+import type { ReadOutput } from './reader-messages.ts';
 
 export class SnapshotReading implements SnapshotChunks {
   readonly #release: () => void;
   readonly #want: (isWanted: boolean) => void;
-  /** What next() has not handed on. The thread is never more than a few portions ahead. */
-  #heard: Heard[] = [];
+  /** Chunks that next() has not yet returned. The thread is at most CHUNKS_AHEAD ahead. */
+  #outputs: ReadOutput[] = [];
   #isEnded = false;
   #isClosed = false;
   #wake: (() => void) | undefined;
 
-  /** `release` is called when the thread reads the pages no more. `want` tells the thread whether it may go on. */
+  /**
+   * `release` is called once the thread no longer reads the pages. `want` grants it credit (true) or cancels the read.
+   */
   constructor(release: () => void, want: (isWanted: boolean) => void) {
     this.#release = release;
     this.#want = want;
   }
 
-  come(heard: Heard): void {
-    if (heard.end !== undefined) {
+  onOutput(output: ReadOutput): void {
+    if (output.end !== undefined) {
       this.#isEnded = true;
       this.#release();
     }
-    if (!this.#isClosed) this.#heard.push(heard);
+    if (!this.#isClosed) this.#outputs.push(output);
     this.#wake?.();
   }
 
   async next(): Promise<SnapshotChunk | undefined> {
-    if (this.#heard.length === 0 && !this.#isEnded && !this.#isClosed) {
+    if (this.#outputs.length === 0 && !this.#isEnded && !this.#isClosed) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
-    const heard = this.#heard.shift();
-    if (heard?.end !== undefined && 'error' in heard.end) throw new Error(heard.end.error);
-    if (heard?.snapshotBytes === undefined) return undefined;
+    const output = this.#outputs.shift();
+    if (output?.end !== undefined && 'error' in output.end) throw new Error(output.end.error);
+    if (output?.snapshotBytes === undefined) return undefined;
     if (!this.#isEnded) this.#want(true);
-    return { pieces: heard.pieces, sizeBytes: heard.snapshotBytes };
+    return { pieces: output.pieces, sizeBytes: output.snapshotBytes };
   }
 
   close(): void {
     if (!this.#isEnded && !this.#isClosed) this.#want(false);
     this.#isClosed = true;
-    this.#heard = [];
+    this.#outputs = [];
     this.#wake?.();
   }
 }

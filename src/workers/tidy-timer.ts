@@ -1,8 +1,8 @@
-/** Gives back the memory that a burst of reads has left, a while after it. */
+/** Frees the memory left by a burst of reads, shortly after the burst. */
 
 const TIDY_MS = 5000;
 
-/** `tidy` returns whether it wants to be called again. The function that is returned starts the timer, unless that runs. */
+/** `tidy` returns whether it should be called again. The returned function starts the timer unless it is running. */
 export function tidyTimer(tidy: () => boolean): () => void {
   let isRunning = false;
   const start = (): void => {
