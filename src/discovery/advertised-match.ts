@@ -1,18 +1,18 @@
-/** Whether a member's entry in the initial cluster is what it advertises: names and addresses of one host are the same. */
+/** Checks that a member's URLs in --initial-cluster match its advertised URLs. A host name matches its address. */
 import { messageOf } from '../base/thrown.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NameService } from './name-service.ts';
 
-/** A name may become known only when its pod runs: it is asked for again until then. */
+/** A name may resolve only once its pod is running, so lookups are retried. */
 const RETRY_MS = 1000;
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 export interface MatchDeps {
   readonly names: Pick<NameService, 'address'>;
   readonly clock: Clock;
 }
 
-/** Both lists as URLs without a path. Rejects with an Error of one line that says how they differ. */
+/** Both lists contain URLs without a path. Rejects with a one-line Error that says how they differ. */
 export async function checkAdvertised(
   memberName: string,
   listed: readonly string[],
@@ -20,7 +20,7 @@ export async function checkAdvertised(
   deps: MatchDeps,
 ): Promise<void> {
   if (isSame(listed, advertised)) return;
-  const untilMs = deps.clock.monotonicMs() + PATIENCE_MS;
+  const untilMs = deps.clock.monotonicMs() + TIMEOUT_MS;
   let problem: string;
   if (listed.length !== advertised.length) {
     problem = `there are ${listed.length} and ${advertised.length} of them`;

@@ -1,17 +1,17 @@
-/** What gRPC clients of ours show and trust. */
+/** TLS credentials for quorate's own gRPC clients. */
 import { createSecureContext, DEFAULT_CIPHERS } from 'node:tls';
 import { credentials, type ChannelCredentials } from '@grpc/grpc-js';
 import { allowingWeakKeys } from '../base/tls-ciphers.ts';
 
 export interface ClientFiles {
-  /** null: those that the system trusts. */
+  /** CA certificates; null selects the default trust store. */
   readonly roots: Buffer | null;
   readonly key: Buffer | null;
   readonly cert: Buffer | null;
   readonly skipVerify: boolean;
 }
 
-/** As in Go, each certificate of `roots` vouches for what it has signed, also where another authority has signed it itself. */
+/** As in Go, every certificate in `roots` is a trust anchor, even if it is an intermediate CA. */
 export function channelCredentials({ roots, key, cert, skipVerify }: ClientFiles): ChannelCredentials {
   const verify = { rejectUnauthorized: !skipVerify };
   const trusted = roots === null ? {} : { ca: roots, allowPartialTrustChain: true };

@@ -1,4 +1,7 @@
-/** An etcd as registry for v3 discovery, over gRPC. Loads grpc-js: to be imported only where discovery is used. */
+/**
+ * A gRPC client for the etcd cluster that serves as the v3 discovery registry. It loads grpc-js, so import it only when
+ * discovery is used.
+ */
 import { codeOf, messageOf } from '../base/thrown.ts';
 import { readFileSync } from 'node:fs';
 import tls from 'node:tls';
@@ -12,7 +15,7 @@ import { channelCredentials } from './channel-credentials.ts';
 import { DiscoveryError, type RegistryClient, type RegistryEntry, type RegistryRange } from './registry.ts';
 
 export interface RegistrySecurity {
-  /** Without TLS, where neither the endpoint's scheme nor a file asks for it. */
+  /** Connect without TLS, unless the endpoint's scheme or another option here requires it. */
   readonly insecureTransport: boolean;
   readonly skipVerify: boolean;
   /** Paths; empty: none. */
@@ -29,14 +32,14 @@ export interface RegistryAccess {
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
   readonly security: RegistrySecurity;
-  /** Without both, nobody in particular. */
+  /** The client authenticates only if both user and password are set. */
   readonly user: string;
   readonly password: string;
 }
 
-/** An answer of the registry holds a few members and is never this long. */
+/** A registry response lists a few members and never reaches this size. */
 const RESPONSE_BYTES_MAX = 16 * 1024 ** 2;
-/** gRPC lets no client ping more often; servers would close the connection. */
+/** gRPC's minimum ping interval. Servers close the connections of clients that ping more often. */
 const KEEPALIVE_MS_MIN = 10_000;
 
 interface Method<Request, Response> {
@@ -64,7 +67,7 @@ const AUTHENTICATE: Method<rpc.AuthenticateRequestInit, rpc.AuthenticateResponse
 export class GrpcRegistryClient implements RegistryClient {
   readonly #access: RegistryAccess;
   readonly #clients: readonly grpc.Client[];
-  /** The endpoint that answered last. */
+  /** Index of the endpoint that responded last. */
   #at = 0;
   #token: string | undefined;
 
@@ -136,7 +139,7 @@ export class GrpcRegistryClient implements RegistryClient {
     return { entries: kvs.map(entryOf), revision: header?.revision ?? 0 };
   }
 
-  /** A token may have run out since it was given: then a new one is asked for, once. */
+  /** If the token has expired, authenticates again and retries once. */
   async #authenticated<Request, Response>(method: Method<Request, Response>, request: Request): Promise<Response> {
     try {
       return await this.#anyEndpoint(() => this.#unary(method, request, this.#access.requestTimeoutMs));
@@ -160,7 +163,7 @@ export class GrpcRegistryClient implements RegistryClient {
     }
   }
 
-  /** The endpoints in turn, beginning with the last good one, until one can be reached. */
+  /** Tries each endpoint, starting with the last good one, until one is reachable. */
   async #anyEndpoint<T>(call: () => Promise<T>): Promise<T> {
     for (let left = this.#clients.length; ; left--) {
       try {
@@ -174,7 +177,7 @@ export class GrpcRegistryClient implements RegistryClient {
     }
   }
 
-  /** A connection that is refused is known at once; only one that nobody answers takes the whole time. */
+  /** A refused connection fails immediately. Only an unresponsive endpoint takes the full dial timeout. */
   async #connected(): Promise<void> {
     const channel = this.#current().getChannel();
     const deadline = Date.now() + this.#access.dialTimeoutMs;
@@ -259,7 +262,7 @@ function text(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
-/** As etcd's client: the scheme decides where there is one, otherwise what the options say about TLS. */
+/** As in etcd's client, `https` and `unixs` use TLS and `http` does not. Otherwise the security options decide. */
 export function targetOf(
   endpoint: string,
   security: RegistrySecurity,

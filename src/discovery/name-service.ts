@@ -1,7 +1,7 @@
-/** What founding a cluster by DNS asks of the name servers. */
+/** The DNS lookups needed to bootstrap a cluster. */
 
 export interface SrvRecord {
-  /** As the record has it; a dot at its end is possible. */
+  /** As in the record; it may have a trailing dot. */
   readonly target: string;
   readonly port: number;
 }
@@ -9,6 +9,6 @@ export interface SrvRecord {
 export interface NameService {
   /** The records of `_SERVICE._tcp.DOMAIN`, the preferred ones first. Rejects with an Error of one line. */
   srv(service: string, domain: string): Promise<readonly SrvRecord[]>;
-  /** One address of a host, IPv4 where there is one; an address is its own. Rejects with an Error of one line. */
+  /** Resolves a host to one address, preferring IPv4. An IP address resolves to itself. Rejects with a one-line Error. */
   address(host: string): Promise<string>;
 }

@@ -1,8 +1,8 @@
 /**
- * v3 discovery: the founders of a cluster find each other through another etcd (etcd-behaviour §6.2). Its keys:
+ * v3 discovery: the initial members find each other through another etcd cluster (etcd-behaviour §6.2). Its keys:
  *
- *   /_etcd/registry/TOKEN/_config/size     how many founders there are, in decimal; set beforehand
- *   /_etcd/registry/TOKEN/members/ID       one per founder, `name=url,name=url`; the first ones by create revision count
+ *   /_etcd/registry/TOKEN/_config/size     number of initial members, in decimal; set beforehand
+ *   /_etcd/registry/TOKEN/members/ID       one per member, `name=url,name=url`; the first ones by create revision count
  */
 import { messageOf } from '../base/thrown.ts';
 import { posix } from 'node:path';
@@ -10,7 +10,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 
 const PREFIX = '/_etcd/registry';
-/** Waits between tries double from two seconds to about four minutes. */
+/** The retry backoff doubles from 2 seconds to about 4 minutes. */
 const BACKOFF_EXPONENT_MAX = 8;
 const INT64_MAX = 2n ** 63n - 1n;
 
@@ -26,9 +26,9 @@ export interface RegistryRange {
   readonly revision: number;
 }
 
-/** An etcd as registry. Each rejects with an Error when it cannot be reached, or refuses. */
+/** A client of the registry. Each method rejects with an Error if the registry is unreachable or refuses the request. */
 export interface RegistryClient {
-  /** Checks what would never work: credentials that the registry does not know. */
+  /** Authenticates, so that wrong credentials fail early instead of being retried. */
   connect(): Promise<void>;
   get(key: string): Promise<RegistryRange>;
   list(prefix: string): Promise<RegistryRange>;
@@ -51,7 +51,7 @@ export interface RegistryDeps {
   readonly logger: Logger;
 }
 
-/** After this, trying again makes no sense. */
+/** A permanent failure, which is not retried. */
 export class DiscoveryError extends Error {
   override readonly name = 'DiscoveryError';
 }
@@ -62,8 +62,8 @@ interface Size {
 }
 
 /**
- * Registers this member and waits, however long it takes, until all founders have. Resolves with them as --initial-cluster
- * would name them. Rejects with DiscoveryError when the registry says that this cannot be.
+ * Registers this member and waits, without a timeout, until all initial members have registered. Resolves with them in
+ * the format of --initial-cluster. Rejects with DiscoveryError on a permanent failure, such as a full cluster.
  */
 export async function joinThroughRegistry(member: RegistryMember, deps: RegistryDeps): Promise<string> {
   return new RegistryJoin(member, deps).run();
@@ -90,11 +90,11 @@ class RegistryJoin {
   async run(): Promise<string> {
     const { client, logger } = this.#deps;
     await client.connect();
-    await this.#persistently('cluster status check', () => this.#check());
-    await this.#persistently('register member itself', () => client.put(this.#ownKey, this.#member.entry));
+    await this.#withRetries('cluster status check', () => this.#check());
+    await this.#withRetries('register member itself', () => client.put(this.#ownKey, this.#member.entry));
     logger.info('register member itself successfully', { memberKey: this.#ownKey, memberInfo: this.#member.entry });
     for (;;) {
-      const { size, revision } = await this.#persistently('cluster status check', () => this.#check());
+      const { size, revision } = await this.#withRetries('cluster status check', () => this.#check());
       if (this.#found.length >= size || (await this.#wait(size, revision))) {
         logger.info('found all needed peers from discovery service', { clusterSize: size });
         return this.#found
@@ -105,8 +105,8 @@ class RegistryJoin {
     }
   }
 
-  /** What goes wrong on the way is tried again for as long as it takes; what the registry says is final. */
-  async #persistently<T>(reason: string, attempt: () => Promise<T>): Promise<T> {
+  /** Retries indefinitely, except after a DiscoveryError. */
+  async #withRetries<T>(reason: string, attempt: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         const result = await attempt();
@@ -138,7 +138,7 @@ class RegistryJoin {
     return { size, revision };
   }
 
-  /** Resolves with whether all have come; if not, the members are read anew. */
+  /** Resolves with whether all members have registered. If not, the caller reads the list again. */
   async #wait(size: number, revision: number): Promise<boolean> {
     const { client, logger } = this.#deps;
     logger.info('waiting for peers from discovery service', {

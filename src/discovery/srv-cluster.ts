@@ -1,15 +1,15 @@
-/** --discovery-srv: who founds the cluster, by the SRV records of a domain (etcd-behaviour §6.2). */
+/** --discovery-srv: finds the initial members in the SRV records of a domain (etcd-behaviour §6.2). */
 import { asError, messageOf } from '../base/thrown.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { NameService } from './name-service.ts';
 
 export interface SrvQuery {
   readonly domain: string;
-  /** Appended to the service's name after a dash; empty: nothing is. */
+  /** Suffix of the service name, appended after a dash unless it is empty. */
   readonly serviceName: string;
-  /** This member's name; the others have numbers for names until they tell theirs. */
+  /** This member's name. The others are numbered until they publish their own names. */
   readonly memberName: string;
-  /** Where the other members reach this one: the record that leads to the same address is its own. */
+  /** This member's advertised peer URLs. A record that resolves to one of these addresses is this member's. */
   readonly advertised: readonly AdvertisedUrl[];
 }
 
@@ -26,8 +26,8 @@ const SERVICES = [
 ] as const;
 
 /**
- * The founders as --initial-cluster would name them. The records for TLS and those without count together; one kind may be
- * missing. Rejects with an Error of one line if both are.
+ * Returns the initial members in the format of --initial-cluster. The TLS and plaintext records are combined. Rejects
+ * with a one-line Error if neither kind is found.
  */
 export async function clusterFromSrv(query: SrvQuery, names: NameService, logger: Logger): Promise<string> {
   const { domain, serviceName, memberName } = query;
@@ -35,7 +35,7 @@ export async function clusterFromSrv(query: SrvQuery, names: NameService, logger
   const errors: Error[] = [];
   for (const { scheme, service: base } of SERVICES) {
     const service = serviceName === '' ? base : `${base}-${serviceName}`;
-    const result = await founders(query, scheme, service, names).catch((error: unknown) => asError(error));
+    const result = await membersOfService(query, scheme, service, names).catch((error: unknown) => asError(error));
     const entries = result instanceof Error ? [] : result;
     if (result instanceof Error) errors.push(result);
     found.push(...entries);
@@ -57,8 +57,16 @@ export async function clusterFromSrv(query: SrvQuery, names: NameService, logger
   return found.join(',');
 }
 
-/** The founders that one service names. A record whose host has no address, or that is this member's with another scheme, is left out. */
-async function founders(query: SrvQuery, scheme: string, service: string, names: NameService): Promise<string[]> {
+/**
+ * The members listed for one service. Skips a record whose host does not resolve, or that names this member with a
+ * different scheme.
+ */
+async function membersOfService(
+  query: SrvQuery,
+  scheme: string,
+  service: string,
+  names: NameService,
+): Promise<string[]> {
   const { memberName, advertised, domain } = query;
   const own = new Map<string, AdvertisedUrl>();
   for (const url of advertised) own.set(`${await names.address(url.host)} ${url.port}`, url);

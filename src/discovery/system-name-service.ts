@@ -1,4 +1,4 @@
-/** The name servers of this machine. */
+/** A NameService that uses this machine's DNS configuration. */
 import { codeOf, messageOf } from '../base/thrown.ts';
 import { readFileSync } from 'node:fs';
 import { promises as dns } from 'node:dns';
@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import type { NameService, SrvRecord } from './name-service.ts';
 
 const RESOLV_CONF = '/etc/resolv.conf';
-/** Servers that do not answer: the member tries for this long, and its supervisor starts it again. */
+/** Timeout of one query. If all tries fail, the member exits and its supervisor restarts it. */
 const TRY_MS = 5000;
 const TRIES = 2;
 
@@ -54,8 +54,8 @@ function readResolvConf(): string {
 }
 
 /**
- * The names to ask for, in order: as the system's resolver does for hosts, which the one for SRV records does not do itself.
- * A name with a dot at its end stands for itself alone.
+ * Returns the names to query, in order. The system resolver applies the search list to host names, but the SRV resolver
+ * does not, so it is applied here. A name with a trailing dot is absolute.
  */
 export function searchNames(name: string, resolvConf: string): string[] {
   if (name.endsWith('.')) return [name.slice(0, -1)];

@@ -81,7 +81,7 @@ function rig(size: string | null = '3') {
   return { registry, clock, join };
 }
 
-describe('founders', () => {
+describe('initial members', () => {
   test('all get the same list, in the order they registered', async () => {
     const { join, registry } = rig();
     const joined = [join(0xabcn, 'n1=http://a:1,n1=http://b:1'), join(2n, 'n2=http://c:1'), join(1n, 'n0=http://d:1')];
