@@ -1,4 +1,4 @@
-/** How the backup does that this member writes; only where there is one. */
+/** Metrics of the continuous backup. Registered only if a backup is configured. */
 import type { MetricRegistry } from './metric-registry.ts';
 
 export interface BackupState {

@@ -1,8 +1,9 @@
 /**
- * Distributed tracing (etcd-behaviour §6.4): a span per gRPC call, as etcd's instrumentation names and describes it, sent to an
- * OpenTelemetry collector in batches. Fits the RPC dispatcher's tracing port. Loads much: to be imported only where it is on.
+ * Distributed tracing (etcd-behaviour §6.4): one span per gRPC call, with etcd's names and attributes, sent to an
+ * OpenTelemetry collector in batches. Implements the RPC dispatcher's tracing port. Its dependencies are large, so
+ * import it only when tracing is enabled.
  *
- * Nothing waits for the collector: while it does not answer, spans beyond QUEUE_SPANS_MAX are dropped.
+ * No request waits for the collector. While it is unresponsive, spans beyond QUEUE_SPANS_MAX are dropped.
  */
 import {
   createTraceState,
@@ -30,15 +31,15 @@ import {
 } from '@opentelemetry/sdk-trace';
 import { Code, etcdError } from '../base/etcd-error.ts';
 import type { Logger } from '../ports/logger.ts';
-import { answeredAttributes, innerSpan } from './inner-spans.ts';
+import { responseAttributes, innerSpan } from './inner-spans.ts';
 
 export interface TracingOptions {
-  /** `host:port` of the collector; spoken to without TLS. */
+  /** `host:port` of the collector. The connection is plaintext. */
   readonly address: string;
   readonly serviceName: string;
   /** Empty: none. */
   readonly instanceId: string;
-  /** How many of those calls are traced that do not say themselves whether they belong to a trace. */
+  /** Sampling rate for calls that carry no trace context. */
   readonly samplesPerMillion: number;
 }
 
@@ -47,13 +48,13 @@ const QUEUE_SPANS_MAX = 2048;
 const BATCH_SPANS_MAX = 512;
 const BATCH_DELAY_MS = 5000;
 const EXPORT_TIMEOUT_MS = 10_000;
-/** While requests of one call wait for their answers, no more of them than this have spans. */
+/** The most spans for pending requests of one call. */
 const INNER_SPANS_MAX = 64;
-/** When the server stops, what is queued gets this long to reach the collector: the process has to be gone soon. */
+/** Time allowed for exporting the queued spans at shutdown. It is short because the process must exit promptly. */
 const STOP_MS = 500;
 /** Version, trace id, parent's span id, flags; later versions may append more. */
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(?:$|-)/;
-/** Errors for which the server is to blame; the others end a span without a status. */
+/** Codes that mean a server fault. Spans that end with other codes have no status. */
 const SERVER_FAULTS: ReadonlySet<Code> = new Set([
   Code.Unknown,
   Code.DeadlineExceeded,
@@ -76,7 +77,7 @@ interface Connection {
 export class CallTracer {
   readonly #provider: TracerProvider;
   readonly #tracer: Tracer;
-  /** No call begins a trace by itself. */
+  /** Only calls that carry a trace context are traced. */
   readonly #onlyWithParent: boolean;
 
   constructor({ address, serviceName, instanceId, samplesPerMillion }: TracingOptions, logger: Logger) {
@@ -117,7 +118,7 @@ export class CallTracer {
     return span.isRecording() ? new CallSpan(this.#tracer, span, path) : undefined;
   }
 
-  /** Resolves when what is queued was sent, at the latest after that time. */
+  /** Resolves when the queued spans have been sent, or after `graceMs`. */
   async stop(graceMs = STOP_MS): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const over = new Promise<void>((resolve) => (timer = setTimeout(resolve, graceMs)));
@@ -126,7 +127,7 @@ export class CallTracer {
   }
 }
 
-/** Answers of requests that were refused before anything was done for them: no span tells of those. */
+/** Errors of requests that are rejected before any work starts. Such requests get no inner span. */
 const NOT_BEGUN: ReadonlySet<string> = new Set(
   (
     [
@@ -145,7 +146,7 @@ export class CallSpan {
   readonly #tracer: Tracer;
   readonly #span: Span;
   readonly #path: string;
-  /** The spans of requests that have no answer yet, oldest first. */
+  /** The spans of requests that have no response yet, oldest first. */
   readonly #inner: Span[] = [];
 
   constructor(tracer: Tracer, span: Span, path: string) {
@@ -162,7 +163,7 @@ export class CallSpan {
   }
 
   response(message: Uint8Array): void {
-    this.#inner.shift()?.setAttributes(answeredAttributes(this.#path, message)).end();
+    this.#inner.shift()?.setAttributes(responseAttributes(this.#path, message)).end();
   }
 
   end(code: Code, message: string): void {
@@ -173,14 +174,17 @@ export class CallSpan {
   }
 }
 
-/** `NOT_FOUND`, but for the one that is written in two ways. */
+/** Returns the canonical name, such as `NOT_FOUND`. Only Canceled is spelled differently there. */
 function statusName(code: Code): string {
   if (code === Code.Canceled) return 'CANCELLED';
   const name = Object.entries(Code).find(([, value]) => value === code)?.[0] ?? String(code);
   return name === 'OK' ? name : name.replace(/(?<!^)[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
 }
 
-/** Both as releases of etcd before 3.7 name them and as later ones do, but for the method, which has one name in two meanings. */
+/**
+ * Sets the attributes of both etcd 3.7 and earlier releases. `rpc.method` exists in both with different meanings, so
+ * only one of them can be used.
+ */
 function attributesOf(name: string, { address, server }: Connection): Attributes {
   const colon = address.lastIndexOf(':');
   const port = Number(address.slice(colon + 1));
@@ -198,7 +202,7 @@ function withoutBrackets(address: string): string {
   return address.replace(/^\[|\]$/g, '');
 }
 
-/** W3C's headers. What does not parse counts as absent. */
+/** Parses the W3C Trace Context headers. An invalid header counts as absent. */
 function parentContext(traceparent: string, tracestate: string | undefined): Context {
   const [, traceId, spanId, flags] = TRACEPARENT.exec(traceparent) ?? [];
   if (traceId === undefined || spanId === undefined) return ROOT_CONTEXT;
@@ -212,7 +216,7 @@ function parentContext(traceparent: string, tracestate: string | undefined): Con
   });
 }
 
-/** The library reports exports that fail in one place for the whole process. */
+/** OpenTelemetry reports failed exports through a single process-wide logger. */
 function logExports(logger: Logger): void {
   const warn = (message: string): void => logger.warn('distributed tracing', { error: message });
   diag.setLogger(

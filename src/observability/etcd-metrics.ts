@@ -127,7 +127,7 @@ function mvccMetrics(r: MetricRegistry) {
   const hashBuckets = exponentialBuckets(0.01, 2, 15);
   return {
     range: r.counter('etcd_mvcc_range_total', 'Ranges seen by this member.'),
-    /** As etcd_mvcc_range_total, under its name of old. */
+    /** The former name of etcd_mvcc_range_total. */
     rangeDebugging: r.counter('etcd_debugging_mvcc_range_total', 'Ranges seen by this member.'),
     put: r.counter('etcd_mvcc_put_total', 'Puts seen by this member.'),
     delete: r.counter('etcd_mvcc_delete_total', 'Deletes seen by this member.'),

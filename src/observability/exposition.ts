@@ -1,4 +1,4 @@
-/** The Prometheus text format, down to how Go writes numbers: the `le` labels are compared as text. */
+/** The Prometheus text format. Numbers are formatted as in Go, because `le` labels are compared as text. */
 
 import type { HistogramCell } from './instruments.ts';
 

@@ -10,7 +10,7 @@ const HANDLING_BUCKETS = new Float64Array([0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 
 const CODE_NAMES = Object.entries(Code)
   .sort(([, a], [, b]) => a - b)
   .map(([name]) => name);
-/** Clients choose the version they claim; a few are enough to tell. */
+/** Bounds cardinality, because clients can claim any version. */
 const CLIENT_VERSIONS_MAX = 64;
 
 export class GrpcMetrics {
@@ -74,9 +74,9 @@ export class GrpcMetrics {
     const byVersion = type === 'unary' ? this.#unaryByVersion : this.#streamByVersion;
     let cell = byVersion.get(clientApiVersion);
     if (cell === undefined) {
-      const isRoom = byVersion.size < CLIENT_VERSIONS_MAX;
-      cell = this.#clientRequests.with(type, isRoom ? clientApiVersion : 'other');
-      if (isRoom) byVersion.set(clientApiVersion, cell);
+      const isBelowLimit = byVersion.size < CLIENT_VERSIONS_MAX;
+      cell = this.#clientRequests.with(type, isBelowLimit ? clientApiVersion : 'other');
+      if (isBelowLimit) byVersion.set(clientApiVersion, cell);
     }
     cell.value++;
   }

@@ -1,4 +1,4 @@
-/** Results of the health endpoints; fits their metrics port. */
+/** Counts the results of the health endpoints. Implements their metrics port. */
 
 import type { EtcdMetrics } from './etcd-metrics.ts';
 

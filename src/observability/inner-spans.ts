@@ -1,4 +1,4 @@
-/** What a call's request asks of the server, as a span within that of the call: etcd's names and attributes. */
+/** Describes a request as a child span of its call's span, with etcd's names and attributes. */
 import type { Attributes } from '@opentelemetry/api';
 import { isReadOnlyTxn } from '../apply/txn-kind.ts';
 import {
@@ -22,7 +22,7 @@ export interface InnerSpan {
   readonly attributes: Attributes;
 }
 
-/** undefined: the message asks for nothing that has a span. */
+/** Returns undefined if the request has no span. */
 type Describe = (request: Uint8Array) => InnerSpan | undefined;
 
 const { Range, RangeStream, Put, DeleteRange, Txn, Compact } = KVService.methods;
@@ -76,8 +76,8 @@ export function innerSpan(path: string, request: Uint8Array): InnerSpan | undefi
   return BY_PATH[path]?.(request);
 }
 
-/** What is known with the answer only: the id of a lease that the server chose. */
-export function answeredAttributes(path: string, response: Uint8Array): Attributes {
+/** Attributes known only from the response: the ID of a granted lease, which the server may choose. */
+export function responseAttributes(path: string, response: Uint8Array): Attributes {
   return path === LeaseGrant.path ? { id: idOf(decodeLeaseGrantResponse(response).ID) } : {};
 }
 
@@ -123,7 +123,7 @@ function typeOf({ requestRange, requestPut, requestDeleteRange }: RequestOp): st
   return requestDeleteRange === undefined ? 'txn' : 'delete_range';
 }
 
-/** That is not empty. */
+/** Returns the first non-empty key. */
 function firstKey(subjects: readonly ({ readonly key: Uint8Array } | undefined)[]): string {
   return text(subjects.find((subject) => (subject?.key.length ?? 0) > 0)?.key ?? new Uint8Array());
 }
@@ -134,7 +134,7 @@ function text(key: Uint8Array): string {
   return Buffer.from(key.subarray(0, KEY_BYTES_MAX)).toString();
 }
 
-/** The library sends numbers alone, and most ids have more digits than those can tell apart. */
+/** OpenTelemetry attributes cannot be bigints, and most lease IDs exceed 2^53, so those are sent as strings. */
 function idOf(id: bigint): number | string {
   const number = Number(id);
   return Number.isSafeInteger(number) ? number : String(id);

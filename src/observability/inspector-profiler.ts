@@ -1,10 +1,10 @@
-/** Profiles of this process' JavaScript thread by Node's inspector. Loaded only when one is asked for. */
+/** Profiles the main JavaScript thread with Node's inspector. Loaded only when a profile is requested. */
 import { Session } from 'node:inspector/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import v8 from 'node:v8';
 
 export class InspectorProfiler {
-  /** Ends early, with what there is, when `signal` is aborted. */
+  /** If `signal` is aborted, returns the samples collected so far. */
   async profile(kind: 'cpu' | 'heap' | 'allocations', seconds: number, signal: AbortSignal): Promise<string> {
     const session = new Session();
     session.connect();
@@ -17,7 +17,7 @@ export class InspectorProfiler {
     }
   }
 
-  /** The snapshot is made at once, in which time nothing else runs; what follows is only its text. */
+  /** Taking the snapshot blocks the event loop. Only its text is streamed. */
   async *heapSnapshot(): AsyncGenerator<string> {
     const stream = v8.getHeapSnapshot();
     stream.setEncoding('utf8');
@@ -34,7 +34,7 @@ async function cpuProfile(session: Session, seconds: number, signal: AbortSignal
   return JSON.stringify(profile);
 }
 
-/** `withCollected`: what the garbage collector has taken meanwhile counts too. */
+/** With `withCollected`, objects that have since been garbage-collected are included. */
 async function heapProfile(
   session: Session,
   withCollected: boolean,

@@ -1,4 +1,4 @@
-/** Metric instruments whose hot path is an addition to a field; text is made only when somebody asks. */
+/** Metric instruments whose hot path only adds to a field. Text is formatted only at a scrape. */
 
 import type { Counter, Gauge, Histogram } from '../ports/metrics.ts';
 

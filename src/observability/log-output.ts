@@ -1,12 +1,12 @@
 /**
- * Where log lines go. Lines are written at once and in order, so that nothing is lost when the process is killed; but a reader
- * that is slow must not hold up the event loop, and one that is gone must not end the process.
+ * Log outputs. Lines are written synchronously and in order, so that none is lost when the process is killed. However,
+ * a slow reader must not block the event loop, and a closed one must not end the process.
  */
 
 import fs from 'node:fs';
 import { RotatingFile, type RotationOptions } from './rotating-file.ts';
 
-/** What may wait for a slow reader; beyond it lines are dropped. */
+/** Buffer limit for a slow reader. Further lines are dropped. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 const RETRY_MS = 20;
 const EXIT_TRIES = 20;
@@ -14,7 +14,7 @@ const EXIT_TRY_MS = 5;
 
 export interface LogOutput {
   write(line: string): void;
-  /** Writes what waits, as far as it goes within a fraction of a second. */
+  /** Tries to write the buffered lines, for a fraction of a second at most. */
   flush(): void;
 }
 
@@ -70,7 +70,10 @@ export class FdOutput implements LogOutput {
     }
   }
 
-  /** How many bytes are done with: 0 = try again later. A log that cannot be written (EPIPE, EIO, ENOSPC...) is let go. */
+  /**
+   * Returns the number of bytes consumed; 0 means try again later. After a write error (EPIPE, EIO, ENOSPC...) the
+   * bytes are discarded.
+   */
   #tryWrite(bytes: Buffer): number {
     try {
       return fs.writeSync(this.#fd, bytes);
@@ -87,7 +90,7 @@ export function openLogOutput(output: string, rotation?: RotationOptions): LogOu
   return rotation === undefined ? new FdOutput(fs.openSync(output, 'a')) : new RotatingFile(output, rotation);
 }
 
-/** A write to a full pipe would block: opens the pipe once more, for this process alone, so that it does not. */
+/** A write to a full pipe would block, so this reopens the pipe as non-blocking, without affecting other processes. */
 function unblocked(fd: number): number {
   try {
     if (!fs.fstatSync(fd).isFIFO()) return fd;

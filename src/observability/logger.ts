@@ -1,6 +1,6 @@
 /**
- * Logging in the shape of etcd's own: JSON lines on stderr with `level`, `ts`, `caller`, `msg`, then the fields. A log that
- * cannot be written is not worth dying for: errors of the stream are ignored.
+ * Logging in etcd's format: JSON lines on stderr with `level`, `ts`, `caller`, `msg`, then the fields. Write errors are
+ * ignored, because a failed log must not stop the server.
  */
 
 import { performance } from 'node:perf_hooks';
@@ -19,12 +19,12 @@ export interface LoggerOptions {
   readonly format?: 'json' | 'console';
   /** --log-outputs: `default` and `stderr`, `stdout`, or a file path. */
   readonly outputs?: readonly string[];
-  /** For the files among them (--enable-log-rotation). */
+  /** Applies to the outputs that are files (--enable-log-rotation). */
   readonly rotation?: RotationOptions | undefined;
 }
 
 export interface RootLogger extends Logger {
-  /** What is less severe is left out. Set on one, it holds for all that write to the same log. */
+  /** The minimum level that is logged. It is shared by a logger and all its children. */
   level: LogLevel;
   panic(message: string, fields?: LogFields): void;
   fatal(message: string, fields?: LogFields): void;
@@ -44,7 +44,7 @@ export function createLogger(options: LoggerOptions = {}, destination?: LogOutpu
   return new JsonLogger(root, root.child({ caller: 'server' }), { output: shaped, threshold });
 }
 
-/** A child of pino's keeps the level that it was made with: the level in force is here, where all see it change. */
+/** A pino child keeps the level that it was created with, so the current level is shared through this object instead. */
 interface Threshold {
   level: LogLevel;
 }
@@ -71,7 +71,7 @@ interface Shared {
 }
 
 class JsonLogger implements RootLogger {
-  /** Without a caller: what children are made from. */
+  /** The logger without a `caller` field, from which children are created. */
   readonly #root: Pino;
   readonly #pino: Pino;
   readonly #shared: Shared;
@@ -133,7 +133,7 @@ function entry(message: string, fields: LogFields | undefined): LogFields {
   return out;
 }
 
-/** Difference between the wall clock and the monotonic one, in ms; renewed when somebody set the clock. */
+/** Offset of the wall clock from the monotonic clock, in ms. Recomputed when the wall clock jumps. */
 let wallOffsetMs = Date.now() - performance.now();
 const CLOCK_JUMP_MS = 2;
 

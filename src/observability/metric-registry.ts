@@ -7,14 +7,17 @@ import { CounterCell, GaugeCell, HistogramCell } from './instruments.ts';
 type MetricType = 'counter' | 'gauge' | 'histogram';
 type Cell = CounterCell | GaugeCell | HistogramCell;
 
-/** Label values come from outside in places: beyond this many children a family counts all others in one, labelled `other`. */
+/**
+ * Bounds cardinality, because some label values come from clients. Further children are merged into one labelled
+ * `other`.
+ */
 const CHILDREN_MAX = 2000;
 const OTHER = 'other';
 
 interface Child<C> {
   readonly values: readonly string[];
   readonly cell: C;
-  /** The values as a scrape shows them. Made by the first one: there are a thousand children at a start. */
+  /** The formatted labels. Computed at the first scrape, because about 1,000 children are created at startup. */
   labels: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** process_*, os_fd_* and a few figures of the runtime, read when asked. */
+/** process_*, os_fd_* and a few runtime metrics, collected at each scrape. */
 
 import fs from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
@@ -10,7 +10,7 @@ const US = 1e-6;
 /** Each sample wakes an idle process. */
 const EVENT_LOOP_SAMPLE_MS = 50;
 
-/** Where there is no /proc, the figures that need it are 0. Returns what ends the measuring. */
+/** Without /proc, the metrics that need it are 0. Returns a function that stops the event-loop sampling. */
 export function registerProcessMetrics(r: MetricRegistry): () => void {
   const startedSeconds = Date.now() / 1000 - process.uptime();
   r.counter('process_cpu_seconds_total', 'CPU time used, user and system, in seconds.').collect(() => {
@@ -72,7 +72,7 @@ export function descriptorLimit(): number {
   });
 }
 
-/** Without a limit, the largest number of 64 bits. */
+/** Returns 2^64 if there is no limit. */
 function virtualMemoryLimit(): number {
   return orZero(() => {
     const limit = softLimit('Max address space');

@@ -1,7 +1,7 @@
 /**
- * A log file that makes way for a new one when it is full (--enable-log-rotation), under the names that lumberjack, and so
- * etcd, gives: etcd.log, etcd-2026-01-31T23-59-59.123.log, and .gz behind that when compressed. Lines are written at once, as
- * everywhere in the log; only old files are dealt with in the background.
+ * A log file that is rotated when it is full (--enable-log-rotation). Names follow lumberjack, and so etcd: etcd.log,
+ * etcd-2026-01-31T23-59-59.123.log, plus .gz when compressed. Lines are written synchronously. Only old files are
+ * compressed and deleted in the background.
  */
 import fs from 'node:fs';
 import { basename, dirname, extname, join } from 'node:path';
@@ -9,9 +9,9 @@ import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 
 export interface RotationOptions {
-  /** Size from which the file makes way. */
+  /** Size at which the file is rotated. */
   readonly sizeBytesMax: number;
-  /** Older backups are deleted; 0: none is for its age. */
+  /** Older backups are deleted; 0 means no age limit. */
   readonly ageMsMax: number;
   /** Backups beyond this many are deleted, the oldest first; 0: any number is kept. */
   readonly backupsMax: number;
@@ -38,13 +38,13 @@ export class RotatingFile {
   readonly #nowMs: () => number;
   #fd: number;
   #bytes: number;
-  /** Where the next rotation comes; later than the option says after one that failed. */
+  /** Size at which the next rotation happens. Raised after a rotation fails. */
   #limitBytes: number;
-  /** Tidying up under way, and whether there was another rotation since it began. */
+  /** The cleanup in progress, and whether another rotation has happened since it began. */
   #tidying: Promise<void> | undefined;
   #tidyAgain = false;
 
-  /** Goes on with a file that is there; creates it, and its directory, otherwise. Throws what the file system throws. */
+  /** Appends to the file, creating it and its directory if necessary. Throws file system errors. */
   constructor(path: string, options: RotationOptions, nowMs: () => number = Date.now) {
     this.#path = path;
     this.#options = options;
@@ -63,7 +63,7 @@ export class RotatingFile {
       for (let at = 0; at < bytes.length;) at += fs.writeSync(this.#fd, bytes, at);
       this.#bytes += bytes.length;
     } catch {
-      // A log that cannot be written is not worth dying for.
+      // A failed log must not stop the server.
     }
   }
 
@@ -77,7 +77,7 @@ export class RotatingFile {
   #rotate(): void {
     try {
       const { mode } = fs.fstatSync(this.#fd);
-      // Somebody else may have moved it.
+      // Another process may have moved the file.
       if (fs.existsSync(this.#path)) fs.renameSync(this.#path, this.#newBackupPath());
       const fd = fs.openSync(this.#path, 'a', mode & 0o777);
       fs.closeSync(this.#fd);
@@ -85,7 +85,7 @@ export class RotatingFile {
       this.#bytes = 0;
       this.#limitBytes = this.#options.sizeBytesMax;
     } catch {
-      // Better a file that is too long than no log; tried again when it has grown by as much again.
+      // An oversized file is better than no log. Retry once it has grown by another sizeBytesMax.
       this.#limitBytes = this.#bytes + this.#options.sizeBytesMax;
       return;
     }
@@ -149,7 +149,7 @@ export class RotatingFile {
   }
 }
 
-/** What is not complete is under no name that counts as a backup; a crash leaves the original. */
+/** Compresses under a temporary name, so that a partial file never counts as a backup and a crash leaves the original. */
 async function compressFile(path: string): Promise<void> {
   const temporary = `${path}${COMPRESSED_SUFFIX}.tmp`;
   try {
@@ -170,7 +170,7 @@ function stampOf(time: Date, localTime: boolean): string {
   return shifted.toISOString().slice(0, -1).replaceAll(':', '-');
 }
 
-/** undefined for what is no such stamp. */
+/** Returns undefined if `stamp` is not a valid timestamp. */
 function timeOf(stamp: string, localTime: boolean): number | undefined {
   const match = STAMP.exec(stamp);
   if (match === null) return undefined;
