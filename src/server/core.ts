@@ -1,4 +1,4 @@
-/** What every service of the server stands on: the log, the store behind it, and how to get a request from one to the other. */
+/** What all API services share: proposing requests to Raft, linearizable reads, response headers and the quota. */
 import type { Alarms } from '../apply/alarms.ts';
 import type { AnyResponse, Responses } from '../apply/applier.ts';
 import type { Command } from '../apply/command.ts';
@@ -29,34 +29,34 @@ import type { VolumeGuard } from './state/volume-guard.ts';
 
 /** Committed entries that may wait to be applied before new requests are refused. */
 const APPLY_BACKLOG_MAX = 5000;
-/** Proposals of this member under way, and their bytes; beyond, new ones are refused. */
+/** Limits on this member's pending proposals, by count and by bytes. Further proposals are rejected. */
 const PROPOSALS_MAX = 65_536;
 const PROPOSAL_BYTES_MAX = 512 * 1024 ** 2;
 
 /**
- * By so much the database is larger than etcd's where both hold next to nothing: it has more tables. A quota is for data; one of a few
- * pages could otherwise be used up for good.
+ * How much larger an empty database is than etcd's, because it has more tables. The quota excludes this overhead, which
+ * could otherwise exhaust a quota of a few pages permanently.
  */
-const OWN_BYTES = 40 * 1024;
+const OVERHEAD_BYTES = 40 * 1024;
 
 export interface CoreLimits {
   /** An encoded log entry may not be larger (max-request-bytes). */
   readonly requestBytesMax: number;
   readonly txnOpsMax: number;
-  /** A message of RangeStream ends with the KeyValue with which it has so much. */
+  /** A RangeStream message ends with the KeyValue that brings it to this size. */
   readonly rangeChunkBytes: number;
   /** Infinity when there is no quota. */
   readonly quotaBytes: number;
-  /** Whether the NOSPACE alarm is lifted without a person, where there is room or a write makes some. */
+  /** Whether NOSPACE is cleared automatically, when space is free again or for a write that leads to freeing some. */
   readonly autoDisarm: boolean;
-  /** How long a request may take that needs other members. */
+  /** Timeout of a request that needs other members. */
   readonly requestMs: number;
   readonly electionMs: number;
   readonly strictReconfigCheck: boolean;
   readonly learnersMax: number;
-  /** Revocations of leases may still come in when too much else waits to be applied (feature gate PriorityRequest). */
+  /** Lease revocations are still admitted when the apply backlog is over its limit (feature gate PriorityRequest). */
   readonly hasPriorities: boolean;
-  /** Renewals do not wait for what is to be applied (feature gate FastLeaseKeepAlive). */
+  /** Lease renewals do not wait for the apply backlog (feature gate FastLeaseKeepAlive). */
   readonly hasFastKeepAlive: boolean;
 }
 
@@ -84,15 +84,14 @@ export interface CoreDeps {
   readonly logger: Logger;
   readonly pendingBytes: () => number;
   readonly disk: StallDetector;
-  /** Without, nobody looks at the disk. */
+  /** undefined: free disk space is not checked. */
   readonly volumes: VolumeGuard | undefined;
-  /** Without, all ranges are read on this thread. */
+  /** undefined: all ranges are read on the main thread. */
   readonly readers?: Readers | undefined;
 }
 
 /**
- * The core and what it stands on. Nobody takes all of it: the type of a parameter picks what is used, so that a reader of a constructor
- * sees what the class touches.
+ * The core and its dependencies. Classes take a `Pick` of this type, so that a constructor shows what its class uses.
  */
 export interface Server extends CoreDeps {
   readonly core: ServerCore;
@@ -101,7 +100,9 @@ export interface Server extends CoreDeps {
 export class ServerCore {
   readonly #deps: CoreDeps;
   #stopping = false;
-  /** Whose NOSPACE alarm is a member's own doing, as far as is known here, and not a person's who wants no writes. */
+  /**
+   * IDs of members whose NOSPACE alarm counts as raised automatically, not by an operator who wants to block writes.
+   */
   readonly raisedNoSpace = new Set<bigint>();
 
   constructor(deps: CoreDeps) {
@@ -113,49 +114,49 @@ export class ServerCore {
     return this.#deps.disk.isStalled && !this.#deps.node.isSoleVoter;
   }
 
-  /** The header of an answer; the revision must be the one the answer was read or written at. */
+  /** Builds a response header. `revision` must be the revision at which the request read or wrote. */
   header(revision: number): ResponseHeaderInit {
     const { clusterId, memberId, node } = this.#deps;
     return { clusterId, memberId, revision, raftTerm: node.term };
   }
 
-  /** Completes the header of an answer that apply made. */
+  /** Completes the header of a response from the applier. */
   withHeader<T extends { header?: ResponseHeaderInit | undefined }>(response: T): T {
     return { ...response, header: this.header(response.header?.revision ?? this.#deps.store.currentRev) };
   }
 
-  /** Bytes that count against the quota: what the backend holds, less free pages, and what is on its way there. */
+  /** Bytes that count against the quota: the backend's pages in use, plus writes that are not flushed yet. */
   sizeBytes(): number {
     return this.#deps.backend.sizeInUseBytes() + this.#deps.pendingBytes();
   }
 
-  /** By the quota, and on the disk. */
+  /** Whether a write of this cost fits both the quota and the disk. */
   hasRoom(costBytes: number): boolean {
     const { limits, volumes } = this.#deps;
-    if (this.sizeBytes() - OWN_BYTES + costBytes >= limits.quotaBytes) return false;
+    if (this.sizeBytes() - OVERHEAD_BYTES + costBytes >= limits.quotaBytes) return false;
     return volumes === undefined || volumes.hasRoom(costBytes);
   }
 
   /**
-   * Puts a client's request through the log and returns what applying it answered. Throws (rejects with) EtcdError:
-   * InvalidAuthToken, RequestTooLarge, TooManyRequests, Timeout, Stopped, and whatever applying throws.
+   * Proposes a client's request and resolves to the result of applying it. Throws or rejects with an EtcdError:
+   * InvalidAuthToken, RequestTooLarge, TooManyRequests, Timeout, Stopped, or the applier's error.
    */
   propose<K extends Kind & keyof Responses>(caller: Caller, proposal: Proposal<K>): Promise<Responses[K]> {
-    // A login makes credentials, so those that come with it, which may be out of date, mean nothing.
+    // A login creates credentials, so any that come with it are ignored: they may have expired.
     const who = proposal.kind === 'authenticate' ? NOBODY : this.#deps.authenticator.identify(caller);
     if (who instanceof Promise) return who.then((found) => this.#submit(found, proposal)) as Promise<Responses[K]>;
     return this.#submit(who, proposal) as Promise<Responses[K]>;
   }
 
   /**
-   * As propose, for requests that this member makes itself. With `ownTerm`, only as the leader of that term: for what is
-   * right only as long as no other member leads. Rejects with NotLeader otherwise.
+   * Like propose(), for this member's own requests. With `ownTerm`, rejects with NotLeader unless this member is the
+   * leader of that term. Pass it for decisions that become wrong once another member leads.
    */
   async proposeInternal(proposal: Proposal, ownTerm?: number): Promise<AnyResponse | undefined> {
     return this.#submit(this.#deps.authenticator.self(), proposal, ownTerm);
   }
 
-  /** Puts a change of the members through the log; resolves when it is applied. Rejects with what refused it. */
+  /** Proposes a membership change. Resolves once it is applied; rejects with the reason if it is refused. */
   async proposeConfChange(change: Omit<ConfChange, 'id'>): Promise<void> {
     const { node, proposals, clock } = this.#deps;
     const id = this.#admit('none');
@@ -164,12 +165,12 @@ export class ServerCore {
     await outcome;
   }
 
-  /** Until when a request that comes in now may take. */
+  /** The monotonic deadline of a request that arrives now. */
   requestDeadlineMs(): number {
     return this.#deps.clock.monotonicMs() + this.#deps.limits.requestMs;
   }
 
-  /** Before another attempt. Rejects with Timeout after `deadlineMs`, and with Stopped. */
+  /** Waits before a retry. Rejects with Timeout if `deadlineMs` has passed, and with Stopped. */
   pause(ms: number, deadlineMs: number): Promise<void> {
     const { clock } = this.#deps;
     if (this.#stopping) return Promise.reject(etcdError('Stopped'));
@@ -190,8 +191,9 @@ export class ServerCore {
   }
 
   /**
-   * To be called once all is applied that was committed before this start. Who raised the alarms of that time is not known: better lifted
-   * than left for ever. Only one in nobody's name is certain to be a person's.
+   * Marks the NOSPACE alarms from before this start as automatic. Call once all entries committed before the start are
+   * applied. Their origin is unknown, and clearing one is better than leaving it raised forever. Only an alarm with
+   * member ID 0 is certain to be an operator's.
    */
   noteEarlierAlarms(): void {
     for (const { memberID } of this.#deps.alarms.list(AlarmType.NOSPACE)) {
@@ -234,7 +236,7 @@ export class ServerCore {
   #admit(kind: Kind): bigint {
     const { node, applyLoop, proposals, requestIds, limits } = this.#deps;
     if (this.#stopping) throw etcdError('Stopped');
-    // What ends leases takes load off the cluster.
+    // Revoking leases takes load off the cluster.
     const backlogMax = limits.hasPriorities && kind === 'leaseRevoke' ? 2 * APPLY_BACKLOG_MAX : APPLY_BACKLOG_MAX;
     if (node.commitIndex - applyLoop.appliedIndex > backlogMax) throw etcdError('TooManyRequests');
     if (proposals.size >= PROPOSALS_MAX) throw etcdError('TooManyRequests');

@@ -1,36 +1,36 @@
 /**
- * Runs long jobs in slices on the one thread there is, so that no request waits longer than a slice for the loop. Jobs take
- * turns; between two slices the event loop goes round once.
+ * Runs long jobs in time slices on the main thread, so that no request waits long for the event loop. Jobs are served
+ * round-robin, one slice per event-loop iteration.
  */
 import { asError } from '../base/thrown.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Job } from '../ports/job.ts';
 
-/** How long one slice may hold the loop, unless others are waiting. */
+/** How long one slice may block the event loop while no requests are pending. */
 const SLICE_MS = 1;
-/** While others are: a put takes several turns of the loop until it is answered, and there is a slice in each. */
+/** The slice while requests are pending. A put needs several event-loop iterations, and waits for a slice in each. */
 const SHARED_SLICE_MS = 0.25;
 /** A step is as long as the shortest slice. */
 const STEP_MS = SHARED_SLICE_MS;
-/** How long after the first of a turn others may begin in it, too. */
+/** New jobs run their first slice synchronously until this long after the first one in the event-loop iteration. */
 const BEGIN_MS = 4;
 const UNITS_FIRST = 64;
 const UNITS_MAX = 65_536;
-/** How soon blocked jobs are looked at again. */
+/** How often blocked jobs are polled. */
 const BLOCKED_MS = 5;
 
 const never = (): boolean => false;
 
 interface Running {
-  /** One step; true when the job is over, one way or the other. */
+  /** Runs one step. Returns true once the job has finished or failed. */
   readonly step: (units: number) => boolean;
   readonly isBlocked: () => boolean;
-  /** After a slice that did not finish it; true where that is its end. */
+  /** Called after a slice that did not finish the job. Returns true if the job was abandoned (see runShort). */
   readonly giveUp: () => boolean;
-  /** Closes it where it is, and tells who waits. */
+  /** Closes the unfinished job and rejects its promise. */
   readonly cancel: () => void;
-  /** Units per step, adapted so that it takes about as long as it should. */
+  /** Units per step, adapted so that a step takes about STEP_MS. */
   units: number;
 }
 
@@ -38,14 +38,14 @@ export class JobRunner {
   readonly #clock: Clock;
   readonly #areOthersWaiting: () => boolean;
   readonly #queue: Running[] = [];
-  #isTurnSoon = false;
-  /** Cancels the next look at blocked jobs. A job that can go on does not wait for that. */
-  #cancelLook: (() => void) | undefined;
+  #isSliceScheduled = false;
+  /** Cancels the next poll of blocked jobs, which a runnable job does not wait for. */
+  #cancelPoll: (() => void) | undefined;
   #isStopped = false;
-  /** Since when jobs begin in this turn of the loop. */
+  /** When the first job of this event-loop iteration began. */
   #begunMs: number | undefined;
 
-  /** `areOthersWaiting`: whether there are requests under way that need the loop but little of it. */
+  /** `areOthersWaiting`: whether short requests are pending that need the event loop. */
   constructor(clock: Clock, areOthersWaiting: () => boolean) {
     this.#clock = clock;
     this.#areOthersWaiting = areOthersWaiting;
@@ -56,19 +56,19 @@ export class JobRunner {
   }
 
   /**
-   * Runs the job to its end and closes it. A small job ends within the call. While `isBlocked` says so, the job waits: for a
-   * buffer that it fills, for instance. Rejects with Stopped where stop() came first.
+   * Runs the job to its end and closes it. A small job finishes within the call. The job pauses while `isBlocked`
+   * returns true, for example while a buffer that it fills is full. Rejects with Stopped after stop().
    */
   run<T>(job: Job<T>, isBlocked: () => boolean = never): Promise<T> {
     return this.#begin(job, isBlocked);
   }
 
-  /** As run, for a job that is over within a slice. One that is not is closed, unfinished: resolves with undefined. */
+  /** Like run(), but a job that needs more than one slice is closed unfinished, and the result is undefined. */
   runShort<T>(job: Job<T>): Promise<T | undefined> {
     return this.#begin<T | undefined>(job, never, undefined);
   }
 
-  /** `unfinished`: with what a job is given up that takes more than a slice; without, it goes on. */
+  /** If `unfinished` is given, a job that needs more than one slice is abandoned and resolves to that value. */
   #begin<T>(job: Job<T>, isBlocked: () => boolean, ...unfinished: T[]): Promise<T> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => {
@@ -99,7 +99,7 @@ export class JobRunner {
     });
   }
 
-  /** Many that come in one turn of the loop must not hold it, a slice each. */
+  /** Keeps many jobs that arrive in one event-loop iteration from blocking it for a slice each. */
   #mayBeginNow(): boolean {
     if (this.#begunMs === undefined) {
       this.#begunMs = this.#clock.monotonicMs();
@@ -111,7 +111,7 @@ export class JobRunner {
     return this.#clock.monotonicMs() - this.#begunMs < BEGIN_MS;
   }
 
-  /** For those who look again whether they are blocked. */
+  /** Waits for one poll interval. For callers that poll their own blocking condition. */
   pause(): Promise<void> {
     return new Promise((resolve) => void this.#clock.after(BLOCKED_MS, resolve));
   }
@@ -120,31 +120,31 @@ export class JobRunner {
     return this.#isStopped;
   }
 
-  /** Ends the jobs under way: what they read from may be closed then. */
+  /** Cancels all running jobs, so that the data they read can be closed. */
   stop(): void {
     this.#isStopped = true;
     for (const { cancel } of this.#queue.splice(0)) cancel();
   }
 
   #schedule(): void {
-    if (this.#isTurnSoon || this.#queue.length === 0) return;
-    const turn = (): void => {
-      this.#isTurnSoon = false;
-      this.#cancelLook = undefined;
-      this.#turn();
+    if (this.#isSliceScheduled || this.#queue.length === 0) return;
+    const runNext = (): void => {
+      this.#isSliceScheduled = false;
+      this.#cancelPoll = undefined;
+      this.#runNextSlice();
       this.#schedule();
     };
     if (this.#queue.every(({ isBlocked }) => isBlocked())) {
-      this.#cancelLook ??= this.#clock.after(BLOCKED_MS, turn);
+      this.#cancelPoll ??= this.#clock.after(BLOCKED_MS, runNext);
       return;
     }
-    this.#cancelLook?.();
-    this.#isTurnSoon = true;
-    this.#clock.soon(turn);
+    this.#cancelPoll?.();
+    this.#isSliceScheduled = true;
+    this.#clock.soon(runNext);
   }
 
-  /** One slice of the job that has waited longest, of those that can go on. */
-  #turn(): void {
+  /** Runs one slice of the runnable job that has waited longest. */
+  #runNextSlice(): void {
     const at = this.#queue.findIndex(({ isBlocked }) => !isBlocked());
     const [running] = at === -1 ? [] : this.#queue.splice(at, 1);
     if (running !== undefined && !this.#slice(running)) this.#queue.push(running);

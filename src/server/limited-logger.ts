@@ -1,4 +1,4 @@
-/** For lines that anybody who can connect may cause: so many a second are written, and the others counted. */
+/** Rate-limits log lines that any remote client can cause, and counts the suppressed ones. */
 import type { LogFields, Logger } from '../ports/logger.ts';
 
 const BURST_LINES = 50;
@@ -17,7 +17,7 @@ export class LimitedLogger {
     this.#filledMs = nowMs();
   }
 
-  /** `left-out`: how many lines before this one were not written. */
+  /** Adds the field `left-out`: the number of lines suppressed before this one. */
   warn(message: string, fields: LogFields = {}): void {
     const nowMs = this.#nowMs();
     this.#left = Math.min(BURST_LINES, this.#left + ((nowMs - this.#filledMs) / 1000) * LINES_PER_SECOND);

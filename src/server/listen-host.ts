@@ -1,4 +1,4 @@
-/** What Node is to listen on for the host of a URL, as Go reads it, and so etcd. */
+/** Maps the host of a listen URL to an address for Node, with the meaning that it has in Go and therefore in etcd. */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 
@@ -10,8 +10,8 @@ export interface HostAndPort {
 const ALL_OF_IPV4 = '0.0.0.0';
 
 /**
- * undefined: all addresses. Go means those of IPv6, too, by 0.0.0.0; where one of them is listened on by itself, in `all`, that would be in the way.
- * Of the addresses of a name, such as localhost, it prefers one of IPv4.
+ * Returns undefined for all addresses. In Go, 0.0.0.0 includes IPv6; here it does not if `all` has an IPv6 listener on
+ * the same port, which would conflict. For a name such as localhost, an IPv4 address is preferred, as in Go.
  */
 export async function listenHost(
   { host, port }: HostAndPort,

@@ -1,6 +1,6 @@
 import { Queue } from '../base/queue.ts';
 
-/** Runs so many at a time, in the order in which they came. */
+/** Runs at most `max` tasks at a time, in FIFO order. */
 export class Semaphore {
   readonly #max: number;
   readonly #waiting = new Queue<() => void>();
@@ -12,7 +12,7 @@ export class Semaphore {
 
   async run<T>(body: () => T | Promise<T>): Promise<T> {
     if (this.#running < this.#max) this.#running++;
-    // Whoever ends hands on its turn.
+    // A task that ends passes its slot directly to the next waiter.
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       return await body();

@@ -1,4 +1,4 @@
-/** The Auth service as a client asks for it: everything goes through the log, passwords only as their bcrypt hashes. */
+/** The Auth service. Every request goes through the Raft log, with passwords replaced by their bcrypt hashes. */
 import type { AuthKind, AuthRequest } from '../../apply/auth-command.ts';
 import { composed } from '../../apply/proposal.ts';
 import type { Responses } from '../../apply/applier.ts';
@@ -18,7 +18,7 @@ import { LimitedLogger } from '../limited-logger.ts';
 import type { PasswordHasher } from '../callers/password-hasher.ts';
 import type { TokenProvider } from '../callers/token-provider.ts';
 
-/** The server log shows no more than this of a name. */
+/** User names are truncated to this length in the server's log. */
 const NAME_CHARS_MAX = 64;
 
 export interface AuthApiDeps extends Pick<Server, 'core' | 'authenticator' | 'clock' | 'logger'> {
@@ -73,7 +73,7 @@ export class AuthApi {
       await this.#checkPassword(name, password);
       const request = { name, password: '', simpleToken: tokens.newPrefix() };
       const { header, token } = await this.#propose(caller, 'authenticate', request);
-      // The password that was right may have been changed before the entry came out of the log.
+      // Check the password again if the auth store changed before the entry was applied.
       if (store.revision === revision) return { header, token: await tokens.issue(name, revision, token ?? '') };
     }
   }
@@ -98,7 +98,10 @@ export class AuthApi {
     }
   }
 
-  /** Nobody makes the server hash who may not add users anyway. What this member knows may be old: it looks twice. */
+  /**
+   * Only an admin may make the server run bcrypt. The local auth state may be stale, so a rejection is checked again
+   * after a linearizable read.
+   */
   async #beforeHashing(caller: Caller): Promise<void> {
     const { authenticator } = this.#deps;
     try {

@@ -1,4 +1,4 @@
-/** The membership as a client asks for it (etcd-behaviour §2.9). */
+/** The Cluster service: lists and changes the membership (etcd-behaviour §2.9). */
 import { EMPTY } from '../../base/bytes.ts';
 import { etcdError, EtcdError } from '../../base/etcd-error.ts';
 import { ConfChangeType } from '../../gen/raftpb.ts';
@@ -16,9 +16,9 @@ import { checkAddition, checkPromotion, checkRemoval } from '../../membership/re
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
 
-/** How long a member must have been heard from to count as active. */
+/** How long a member must have been connected to count as active. */
 const HEALTH_INTERVAL_MS = 5000;
-/** A learner may become a voter once it has so much of the leader's log. */
+/** A learner can be promoted once it has this fraction of the leader's log. */
 const READY_FRACTION = 0.9;
 const RETRY_MS = 50;
 
@@ -31,7 +31,7 @@ export class ClusterApi {
   readonly #core: ServerCore;
   readonly #deps: ClusterApiDeps;
   readonly #sha1: Sha1;
-  /** Told how each promotion ended that this member decided on: why it failed, or undefined. */
+  /** Called for each promotion that this member decided, with the reason for its failure or undefined. */
   onPromotion: ((failure: string | undefined) => void) | undefined;
 
   constructor(deps: ClusterApiDeps, sha1: Sha1) {
@@ -40,14 +40,14 @@ export class ClusterApi {
     this.#sha1 = sha1;
   }
 
-  /** Its header has revision 0, as everything about members. */
+  /** The header has revision 0, as in all membership responses. */
   async list(caller: Caller, linearizable: boolean): Promise<MemberListResponseInit> {
     if (linearizable) await this.#core.linearizable();
     await this.#deps.authenticator.requireUser(caller);
     return this.#members();
   }
 
-  /** This and the other changes are for root. */
+  /** Requires root, as do all membership changes. */
   async add(caller: Caller, request: MemberAddRequest): Promise<MemberAddResponseInit> {
     const peerURLs = checkPeerUrls(request.peerURLs);
     await this.#deps.authenticator.requireAdmin(caller);
@@ -79,7 +79,8 @@ export class ClusterApi {
   async update(caller: Caller, request: MemberUpdateRequest): Promise<MemberListResponseInit> {
     const peerURLs = checkPeerUrls(request.peerURLs);
     await this.#deps.authenticator.requireAdmin(caller);
-    // An etcd before 3.5.31 or 3.6.12 takes over whether it is a learner, too, and would refuse its promotion later.
+    // etcd before 3.5.31 and 3.6.12 also copies isLearner from the update. Without it, it would refuse a later
+    // promotion.
     const { isLearner } = this.#require(request.ID);
     const member: Member = { id: request.ID, name: '', peerURLs, clientURLs: [], isLearner };
     const type = ConfChangeType.ConfChangeUpdateNode;
@@ -87,7 +88,7 @@ export class ClusterApi {
     return this.#members();
   }
 
-  /** Only the leader knows how far the learner is: another member asks it. */
+  /** Only the leader knows the learner's progress, so other members forward the request. */
   async promote(caller: Caller, id: bigint): Promise<MemberListResponseInit> {
     await this.#deps.authenticator.requireAdmin(caller);
     const { node, cluster, calls } = this.#deps;
@@ -110,7 +111,7 @@ export class ClusterApi {
     }
   }
 
-  /** Throws NotLeader where another member has to be asked. */
+  /** Rejects with NotLeader if this member is not the leader. */
   async promoteAsLeader(id: bigint): Promise<void> {
     try {
       await this.#promote(id);

@@ -1,4 +1,4 @@
-/** Going back to an earlier minor version (etcd-behaviour §2.10). */
+/** Downgrades the cluster to an earlier minor version (etcd-behaviour §2.10). */
 import { composed } from '../../apply/proposal.ts';
 import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { DowngradeAction, type DowngradeRequest, type DowngradeResponseInit } from '../../gen/rpc.ts';
@@ -13,39 +13,41 @@ export async function downgrade(deps: DowngradeDeps, request: DowngradeRequest):
   switch (request.action) {
     case DowngradeAction.VALIDATE:
       await validate(deps, request.version);
-      return answer(deps);
+      return response(deps);
     case DowngradeAction.ENABLE:
       await setDowngrade(deps.core, { enabled: true, ver: await validate(deps, request.version) });
-      return answer(deps);
+      return response(deps);
     case DowngradeAction.CANCEL:
       await deps.core.linearizable();
-      // Where there is nothing to cancel etcd says OK too.
+      // etcd also succeeds if there is nothing to cancel.
       if (deps.cluster.downgrade.isEnabled) await setDowngrade(deps.core, { enabled: false, ver: '' });
-      return answer(deps);
+      return response(deps);
     default:
       throw new EtcdError(Code.Unknown, 'etcdserver: unknown method');
   }
 }
 
-/** Puts the wish, or its end, through the log. */
+/** Proposes enabling or cancelling a downgrade. */
 export async function setDowngrade(core: ServerCore, request: { enabled: boolean; ver: string }): Promise<void> {
   await core.proposeInternal(composed({ downgradeInfoSet: request }));
 }
 
-/** The target as a version of the cluster. */
+/** Returns the target as a cluster version. */
 async function validate(deps: DowngradeDeps, text: string): Promise<string> {
   const target = parseTarget(text);
   if (target === undefined) throw etcdError('WrongDowngradeVersionFormat');
   clusterVersion(deps);
   await deps.core.linearizable();
   if (!isDowngradeFrom(clusterVersion(deps), target)) throw etcdError('InvalidDowngradeTargetVersion');
-  if (await isUnderWay(deps)) throw etcdError('DowngradeInProcess');
+  if (await isInProgress(deps)) throw etcdError('DowngradeInProcess');
   if (!isSupportedTarget(target)) throw etcdError('InvalidDowngradeTargetVersion');
   return target;
 }
 
-/** Not any more once every member stands for the version that was wanted: then the cluster can go on to the next one. */
-async function isUnderWay(deps: DowngradeDeps): Promise<boolean> {
+/**
+ * A downgrade no longer counts as in progress once every member reports the target version, so the next one can begin.
+ */
+async function isInProgress(deps: DowngradeDeps): Promise<boolean> {
   const { cluster } = deps;
   const { isEnabled, targetVersion } = cluster.downgrade;
   if (!isEnabled) return false;
@@ -58,7 +60,7 @@ function clusterVersion({ cluster }: DowngradeDeps): string {
   return version;
 }
 
-function answer(deps: DowngradeDeps): DowngradeResponseInit {
+function response(deps: DowngradeDeps): DowngradeResponseInit {
   const { core, store } = deps;
   return { header: core.header(store.currentRev), version: shortVersion(clusterVersion(deps)) };
 }

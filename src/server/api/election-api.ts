@@ -1,4 +1,7 @@
-/** v3election: the leader is who is first in the line of the election's name, with a value that tells of it. */
+/**
+ * The v3election service. The leader is the first client in the election's key queue, and its key holds the proclaimed
+ * value.
+ */
 import { equalBytes } from '../../base/bytes.ts';
 import { Code, contextCanceled, EtcdError } from '../../base/etcd-error.ts';
 import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
@@ -43,11 +46,12 @@ export class ElectionApi {
   }
 
   /**
-   * Resolves when the caller leads; the header is that of the entry into the line. Rejects with `election: session is expired` as
-   * soon as its lease ends while it waits: etcd tells it nothing, and elects it all the same.
+   * Resolves when the caller is elected, with the header of the txn that queued it. Rejects with `election: session is
+   * expired` as soon as the caller's lease ends during the wait. etcd does not notice that, and elects the caller
+   * anyway.
    */
   campaign(caller: WaitingCaller, request: CampaignRequest): Promise<CampaignResponseInit> {
-    return this.#queue.standing(() => this.#campaign(caller, request));
+    return this.#queue.asWaiter(() => this.#campaign(caller, request));
   }
 
   async #campaign(caller: WaitingCaller, { name, lease, value }: CampaignRequest): Promise<CampaignResponseInit> {
@@ -97,7 +101,7 @@ export class ElectionApi {
     return { header: response.header, kv };
   }
 
-  /** The leader, and whenever it or its value changes; ends with an error only. */
+  /** Yields the current leader, and again whenever the leader or its value changes. Ends only with an error. */
   async *observe(caller: WaitingCaller, { name }: LeaderRequest): AsyncGenerator<LeaderResponseInit, never> {
     const prefix = prefixOf(name);
     for (;;) {
@@ -109,11 +113,11 @@ export class ElectionApi {
           ? await this.#firstCandidate(caller, prefix, revision)
           : { header: response.header, kv };
       yield leader;
-      yield* this.#reign(caller, leader);
+      yield* this.#proclamations(caller, leader);
     }
   }
 
-  /** Waits for one where there is none yet. */
+  /** Waits for the first candidate of an election that has none. */
   async #firstCandidate(caller: WaitingCaller, prefix: Uint8Array, startRevision: number): Promise<Leader> {
     for await (const { header, kv, deleted } of this.#events(caller, { ...below(prefix), startRevision })) {
       if (!deleted) return { header: { ...header, revision: kv.modRevision }, kv };
@@ -121,8 +125,8 @@ export class ElectionApi {
     throw new EtcdError(Code.Canceled, 'the watch for candidates ended');
   }
 
-  /** What the leader proclaims, until it is none any more. */
-  async *#reign(caller: WaitingCaller, leader: Leader): AsyncGenerator<LeaderResponseInit, void> {
+  /** Yields the leader's proclamations until its key is deleted. */
+  async *#proclamations(caller: WaitingCaller, leader: Leader): AsyncGenerator<LeaderResponseInit, void> {
     const { key } = leader.kv;
     const startRevision = leader.header.revision + 1;
     for await (const { header, kv, deleted } of this.#events(caller, { key, startRevision })) {

@@ -1,6 +1,6 @@
 /**
- * Clients that stand in line: each has a key `<name>/<lease in hex>`, and the one whose key was created first is at the front
- * (etcd-behaviour §2.13). Locks and elections are such lines.
+ * The queue behind locks and elections (etcd-behaviour §2.13). Each client has a key `<name>/<lease in hex>`. The
+ * client whose key has the lowest create revision is first.
  */
 import { received } from '../../apply/proposal.ts';
 import { responseBytes } from '../../apply/segmented-response.ts';
@@ -38,21 +38,21 @@ export interface WaitingCaller extends Caller {
   onCancel(callback: () => void): void;
 }
 
-/** A client that brings no lease is granted one of this length. */
+/** TTL of the lease that is granted to a client without one. */
 const LEASE_SECONDS = 60;
-/** Clients that wait at once: each looks at the keys of all that wait for the same. */
-const IN_LINE_MAX = 1024;
-/** Looks at a line at a time. Each goes through all that wait in it, and everybody's writes wait behind those that are committed. */
-const LOOKS_MAX = 8;
+/** Limit on waiting clients. Each of them scans the keys of all clients in its queue. */
+const WAITERS_MAX = 1024;
+/** Limit on concurrent queue scans. Each reads the whole queue, and those in committed txns delay all other writes. */
+const SCANS_MAX = 8;
 
 const SLASH = new Uint8Array([0x2f]);
 
-/** What belongs to a client that stands in line. */
-export interface Place {
+/** A client's position in a queue. */
+export interface QueuePosition {
   readonly prefix: Uint8Array;
   readonly key: Uint8Array;
   readonly createRev: number;
-  /** What its owner is told when it is taken away. */
+  /** The error that the client receives if its key is deleted. */
   readonly gone: EtcdError;
 }
 
@@ -72,29 +72,26 @@ export interface KeyQueueDeps {
 export class KeyQueue {
   readonly #deps: KeyQueueDeps;
   readonly #waiting = new Set<Waiting>();
-  readonly #looks = new Semaphore(LOOKS_MAX);
-  #inLine = 0;
+  readonly #scans = new Semaphore(SCANS_MAX);
+  #waiterCount = 0;
   #isStopped = false;
 
   constructor(deps: KeyQueueDeps) {
     this.#deps = deps;
   }
 
-  /**
-   * Runs `body`, in which a client gets in line and waits, and counts it against IN_LINE_MAX. Rejects with TooManyRequests
-   * beyond that.
-   */
-  async standing<T>(body: () => Promise<T>): Promise<T> {
-    if (this.#inLine >= IN_LINE_MAX) throw etcdError('TooManyRequests');
-    this.#inLine++;
+  /** Runs `body`, in which a client joins a queue and waits. Rejects with TooManyRequests above WAITERS_MAX clients. */
+  async asWaiter<T>(body: () => Promise<T>): Promise<T> {
+    if (this.#waiterCount >= WAITERS_MAX) throw etcdError('TooManyRequests');
+    this.#waiterCount++;
     try {
       return await body();
     } finally {
-      this.#inLine--;
+      this.#waiterCount--;
     }
   }
 
-  /** The lease as it is, or a new one. Nobody keeps it alive but the client. */
+  /** Returns `lease`, or grants a new one if it is 0. The client must keep the lease alive. */
   async leaseFor(caller: Caller, lease: bigint): Promise<bigint> {
     if (lease !== 0n) return lease;
     const { ID = 0n } = await this.#deps.leases.grant(caller, { ID: 0n, TTL: LEASE_SECONDS });
@@ -103,30 +100,30 @@ export class KeyQueue {
 
   async range(caller: Caller, request: RangeRequestInit): Promise<RangeResponse> {
     const { kv } = this.#deps;
-    const pieces = await this.#look(caller, () => kv.range(caller, decodeRangeRequest(encodeRangeRequest(request))));
-    return decodeRangeResponse(concatBytes(...pieces));
+    const segments = await this.#scan(caller, () => kv.range(caller, decodeRangeRequest(encodeRangeRequest(request))));
+    return decodeRangeResponse(concatBytes(...segments));
   }
 
   async txn(caller: Caller, request: TxnRequestInit): Promise<TxnResponse> {
     const { core, kv } = this.#deps;
-    const response = await this.#look(caller, () => kv.txn(caller, received('txn', encodeTxnRequest(request))));
+    const response = await this.#scan(caller, () => kv.txn(caller, received('txn', encodeTxnRequest(request))));
     return decodeTxnResponse(responseBytes(core.withHeader(response), encodeTxnResponse));
   }
 
-  #look<T>(caller: Caller, look: () => T | Promise<T>): Promise<T> {
-    return this.#looks.run(() => {
+  #scan<T>(caller: Caller, scan: () => T | Promise<T>): Promise<T> {
+    return this.#scans.run(() => {
       if (caller.cancelled) throw contextCanceled();
-      return look();
+      return scan();
     });
   }
 
   /**
-   * Resolves when the place is the first in line, with the answer that shows it there. Rejects with what `place` has for that as
-   * soon as its key is gone, most likely with its lease; with Canceled when the caller is gone, with Stopped, and with what its
-   * reads are refused with.
+   * Resolves once `position` is first in its queue, with the range response that shows its key. Rejects with `position.gone`
+   * as soon as the key is deleted, usually because its lease ended. Also rejects with Canceled if the caller is gone,
+   * with Stopped, and with the errors of its reads.
    */
-  async untilFirst(caller: WaitingCaller, place: Place): Promise<RangeResponse> {
-    const { prefix, createRev, gone } = place;
+  async untilFirst(caller: WaitingCaller, position: QueuePosition): Promise<RangeResponse> {
+    const { prefix, createRev, gone } = position;
     const waiting: Waiting = { error: this.#isStopped ? etcdError('Stopped') : undefined, watch: undefined };
     this.#waiting.add(waiting);
     caller.onCancel(() => interrupt(waiting, contextCanceled()));
@@ -137,39 +134,39 @@ export class KeyQueue {
         const { header, kvs } = await this.range(caller, { ...newestBelow(prefix), maxCreateRevision: createRev - 1 });
         const [ahead] = kvs;
         if (ahead === undefined) break;
-        own ??= await this.#watchOwn(caller, waiting, place);
+        own ??= await this.#watchOwn(caller, waiting, position);
         await this.#untilGone(waiting, decodeKeyValue(ahead).key, header?.revision ?? 0);
       }
-      return await this.#stillThere(caller, place);
+      return await this.#stillThere(caller, position);
     } finally {
       own?.fail(gone);
       this.#waiting.delete(waiting);
     }
   }
 
-  /** Throws what `place` has for it where the key is gone, or another's by now. */
-  async #stillThere(caller: WaitingCaller, { key, createRev, gone }: Place): Promise<RangeResponse> {
+  /** Throws `gone` if the key was deleted, even if it was created again. */
+  async #stillThere(caller: WaitingCaller, { key, createRev, gone }: QueuePosition): Promise<RangeResponse> {
     const response = await this.range(caller, { key });
     if (firstOf(response)?.createRevision !== createRev) throw gone;
     return response;
   }
 
-  /** Ends the wait when the key of the one who waits is deleted. */
-  async #watchOwn(caller: WaitingCaller, waiting: Waiting, place: Place): Promise<KeyWatch> {
-    const { header } = await this.#stillThere(caller, place);
-    const watch = new KeyWatch(this.#deps.hub, { key: place.key, startRevision: (header?.revision ?? 0) + 1 });
+  /** Interrupts the wait when the waiter's own key is deleted. */
+  async #watchOwn(caller: WaitingCaller, waiting: Waiting, position: QueuePosition): Promise<KeyWatch> {
+    const { header } = await this.#stillThere(caller, position);
+    const watch = new KeyWatch(this.#deps.hub, { key: position.key, startRevision: (header?.revision ?? 0) + 1 });
     void untilDeleted(watch).then(
-      () => interrupt(waiting, place.gone),
-      // The watch may end for other reasons, which tell nothing of the key: it is looked at when its turn comes.
+      () => interrupt(waiting, position.gone),
+      // The watch may end for reasons unrelated to the key. The key is checked again when it reaches the front.
       () => {},
     );
     return watch;
   }
 
   /**
-   * Takes the key of one that has given up out of the line, unless it is another's by now. In this server's name: the caller,
-   * who was allowed to put it there, may be gone by now, and its token with it. Not while the server stops or its disk is stalled:
-   * the client may come back to another member, and finds its place kept until its lease ends.
+   * Deletes the key of a client that gave up, unless the key was created again since. It runs as the server, because
+   * the caller's token may no longer be valid. It does nothing while the server is stopping or its disk is stalled: the
+   * client may reconnect to another member, and keeps its position until its lease ends.
    */
   async leave(key: Uint8Array, createRev: number): Promise<void> {
     if (this.#isStopped || this.#deps.core.isUnavailable) return;
@@ -179,13 +176,13 @@ export class KeyQueue {
         success: [{ requestDeleteRange: { key } }],
       });
     } catch (error) {
-      // Its lease will end.
+      // The key is deleted anyway when its lease ends.
       const { logger } = this.#deps;
       logger.warn('failed to remove the key of a client that gave up waiting', { error: String(error) });
     }
   }
 
-  /** Everybody's wait ends with Stopped. */
+  /** Ends every wait with Stopped. */
   stop(): void {
     this.#isStopped = true;
     this.interruptAll(etcdError('Stopped'));
@@ -229,7 +226,7 @@ export function waiterKey(prefix: Uint8Array, lease: bigint): Uint8Array {
   return concatBytes(prefix, new TextEncoder().encode(lease.toString(16)));
 }
 
-/** The first in line. */
+/** A request for the first key in the queue. */
 export function oldestBelow(prefix: Uint8Array): RangeRequestInit {
   return { ...below(prefix), sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.CREATE, limit: 1 };
 }
@@ -238,12 +235,12 @@ function newestBelow(prefix: Uint8Array): RangeRequestInit {
   return { ...below(prefix), sortOrder: SortOrder.DESCEND, sortTarget: SortTarget.CREATE, limit: 1 };
 }
 
-/** The range of all keys that begin so; `prefix` ends in a slash, so there is an end. */
+/** The range of all keys with this prefix. The prefix ends in a slash, so the range has an end. */
 export function below(prefix: Uint8Array): { key: Uint8Array; rangeEnd: Uint8Array | undefined } {
   return { key: prefix, rangeEnd: prefixEnd(prefix) };
 }
 
-/** 0: that there is no such key. */
+/** Compares the key's create revision. 0 tests that the key does not exist. */
 export function createdAt(key: Uint8Array, createRevision: number): CompareInit {
   return { result: CompareResult.EQUAL, target: CompareTarget.CREATE, key, createRevision };
 }

@@ -1,4 +1,4 @@
-/** A watch of this server's own, read response by response. */
+/** A watch for the server's own use, read one response at a time. */
 import { concatBytes } from '../../base/bytes.ts';
 import { Code, EtcdError } from '../../base/etcd-error.ts';
 import {
@@ -13,7 +13,7 @@ import type { WatchStream } from '../../watch/watch-stream.ts';
 
 export class KeyWatch {
   readonly #stream: WatchStream;
-  /** Bounded by the hub, which keeps back what a sink with too large a backlog would get. */
+  /** Bounded, because the hub stops sending to a sink whose backlog is too large. */
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #error: EtcdError | undefined;
@@ -23,7 +23,7 @@ export class KeyWatch {
     const queuedBytes = (): number => this.#queuedBytes;
     this.#stream = hub.openStream({
       send: (bytes) => this.#push(bytes),
-      sendSegments: (pieces) => this.#push(concatBytes(...pieces)),
+      sendSegments: (segments) => this.#push(concatBytes(...segments)),
       get backlogBytes() {
         return queuedBytes();
       },
@@ -31,7 +31,10 @@ export class KeyWatch {
     this.#stream.request(decodeWatchRequest(encodeWatchRequest({ createRequest: request })));
   }
 
-  /** The next response with events. Rejects when the watch is cancelled by the server, and with what fail() was given. */
+  /**
+   * Resolves to the next response with events. Rejects if the server cancels the watch, or with the error passed to
+   * fail().
+   */
   async next(): Promise<WatchResponse> {
     for (;;) {
       if (this.#error !== undefined) throw this.#error;

@@ -1,4 +1,7 @@
-/** Range, Put, DeleteRange, Txn and Compact as a client asks for them. Requests that go through the log come encoded too. */
+/**
+ * The KV service: Range, Put, DeleteRange, Txn and Compact. Write requests arrive with their encoded bytes, for the
+ * log.
+ */
 import type { Responses } from '../../apply/applier.ts';
 import { authorizeTxn } from '../../apply/authorize.ts';
 import { readOnlyTxn } from '../../apply/kv.ts';
@@ -25,7 +28,7 @@ import { planRange, planTxn, type RangePlan, type ReadPlan } from './read-plan.t
 import { SharedRanges, type OnBegun, type ReadRange } from './shared-ranges.ts';
 import { TxnResponseJob, encodeTxnResult } from './txn-response-job.ts';
 
-/** How often a write that makes room is tried, where others use up the room in between. */
+/** Attempts to write a compaction mark, in case other writes raise NOSPACE again in between. */
 const MARK_ATTEMPTS = 5;
 
 export type KvApiDeps = Pick<
@@ -39,7 +42,7 @@ export class KvApi {
   readonly #compactor: Compactor;
   readonly #reads: MeasuredReads;
   readonly #large: LargeReads;
-  readonly #held: MemoryBudget;
+  readonly #budget: MemoryBudget;
   readonly #shared: SharedRanges;
   readonly #singleKeyResponse = new SingleKeyResponse();
 
@@ -49,11 +52,13 @@ export class KvApi {
     this.#reads = new MeasuredReads(deps.clock, durations);
     this.#compactor = compactor;
     this.#large = new LargeReads(deps.jobs, held);
-    this.#held = held;
+    this.#budget = held;
     this.#shared = new SharedRanges(deps.store);
   }
 
-  /** One key's answer comes at once, without a promise: nothing else may run between the read and its header. */
+  /**
+   * A single-key read returns synchronously where possible. Nothing may run between the read and building its header.
+   */
   range(caller: Caller, request: RangeRequest): Uint8Array[] | Promise<Uint8Array[]> {
     validateRange(request);
     const waiting = request.serializable ? undefined : this.#core.linearizable();
@@ -67,13 +72,13 @@ export class KvApi {
     );
   }
 
-  /** The encoded messages of the stream, each in pieces. */
+  /** Yields the stream's encoded messages, each in segments. */
   rangeStream(caller: Caller, request: RangeRequest): AsyncGenerator<Uint8Array[]> {
-    return rangeStream({ server: this.#deps, large: this.#large, held: this.#held }, caller, request);
+    return rangeStream({ server: this.#deps, large: this.#large, held: this.#budget }, caller, request);
   }
 
   put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
-    this.#refuseWithoutRoom(putCost(put.request));
+    this.#requireSpace(putCost(put.request));
     validatePut(put.request);
     return this.#core.propose(caller, put);
   }
@@ -83,33 +88,35 @@ export class KvApi {
     return this.#core.propose(caller, deletion);
   }
 
-  /** One that writes: see readTxn. */
+  /** For txns that write. Read-only txns use readTxn(). */
   txn(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
     const { request } = txn;
     const cost = txnCost(request);
     const isMark = cost > 0 && this.#deps.limits.autoDisarm && isCompactionMark(request);
-    if (cost > 0 && !isMark) this.#refuseWithoutRoom(cost);
+    if (cost > 0 && !isMark) this.#requireSpace(cost);
     validateTxn(request, this.#deps.limits.txnOpsMax);
     return isMark && this.#isShortOfSpace() ? this.#proposeMark(caller, txn) : this.#core.propose(caller, txn);
   }
 
   /**
-   * No member carries out such a write under the alarm, etcd's included. So the alarm is lifted first, through the log; where others
-   * write in between it may be back before the txn, which then has done nothing.
+   * Writes a compaction mark (see isCompactionMark) despite NOSPACE. No member, quorate or etcd, applies a put under
+   * the alarm, so the alarm is first cleared through the log. Other writes may raise it again before the txn, which
+   * then has no effect and is retried.
    */
   async #proposeMark(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
     for (let attempt = 1; ; attempt++) {
-      const lifted: bigint[] = [];
+      const cleared: bigint[] = [];
       for (const { memberID } of this.#deps.alarms.list(AlarmType.NOSPACE)) {
-        if (await this.#core.clearNoSpaceAlarm(memberID)) lifted.push(memberID);
+        if (await this.#core.clearNoSpaceAlarm(memberID)) cleared.push(memberID);
       }
       try {
         return await this.#core.propose(caller, txn);
       } catch (error) {
         if (attempt === MARK_ATTEMPTS || !isNoSpace(error)) throw error;
       } finally {
-        // Whoever has room again lifts its own. Where this fails, the next write that finds no room raises one.
-        for (const memberID of lifted) await this.#core.raiseNoSpaceAlarm(memberID).catch(() => {});
+        // Restore the alarms: each member clears its own once it has space. If this fails, the next write that does not
+        // fit raises one.
+        for (const memberID of cleared) await this.#core.raiseNoSpaceAlarm(memberID).catch(() => {});
       }
     }
   }
@@ -118,7 +125,7 @@ export class KvApi {
     return this.#deps.alarms.isActive(AlarmType.NOSPACE);
   }
 
-  /** One that isReadOnlyTxn. The encoded answer in pieces. */
+  /** For txns that satisfy isReadOnlyTxn. Returns the encoded response in segments. */
   readTxn(caller: Caller, request: TxnRequest): Uint8Array[] | Promise<Uint8Array[]> {
     validateTxn(request, this.#deps.limits.txnOpsMax);
     const waiting = isSerializableTxn(request) ? undefined : this.#core.linearizable();
@@ -127,7 +134,7 @@ export class KvApi {
     );
   }
 
-  /** With `physical` the answer comes when the old revisions are gone and that is on disk. */
+  /** With `physical`, resolves only once the old revisions are deleted and the deletion is on disk. */
   async compact(caller: Caller, compaction: Proposal<'compaction'>): Promise<CompactionResponseInit> {
     await this.#deps.authenticator.requireAdmin(caller);
     const response = await this.#core.propose(caller, compaction);
@@ -186,12 +193,12 @@ export class KvApi {
   async #scanOffThread(caller: Caller, plan: RangePlan, onBegun?: OnBegun): Promise<ReadRange> {
     const { store, readers } = this.#deps;
     let revision = 0;
-    const hand = (): RangeTask | undefined => {
+    const makeTask = (): RangeTask | undefined => {
       revision = store.currentRev;
       onBegun?.(revision);
       return store.offloadRange(plan.request, plan.permitted);
     };
-    const answer = readers && (await readInWorker(this.#deps, this.#large, caller, hand));
+    const answer = readers && (await readInWorker(this.#deps, this.#large, caller, makeTask));
     return answer === undefined ? this.#scanInSlices(caller, plan, onBegun) : { ...answer, revision };
   }
 
@@ -204,10 +211,10 @@ export class KvApi {
     return { pieces: builder.finish(), ...read };
   }
 
-  #refuseWithoutRoom(costBytes: number): void {
+  #requireSpace(costBytes: number): void {
     if (this.#isShortOfSpace()) throw etcdError('NoSpace');
     if (this.#core.hasRoom(costBytes)) return;
-    // The refusal does not wait for the alarm, which keeps the next ones out on every member.
+    // Reject without waiting for the alarm, which blocks further writes on every member.
     void this.#core.raiseNoSpace();
     throw etcdError('NoSpace');
   }

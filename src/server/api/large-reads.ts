@@ -1,6 +1,6 @@
 /**
- * Ranges whose answers take longer than a slice to read: so many at a time, connection by connection, and no more of them than
- * memory has room for. Whoever asks for little is not held up by it.
+ * Admission control for reads that take longer than one slice. It limits their concurrency and memory, and serves
+ * connections round-robin. Short reads are not delayed.
  */
 import type { ResponseJob } from '../../apply/range-response-job.ts';
 import { contextCanceled, etcdError, type EtcdError } from '../../base/etcd-error.ts';
@@ -9,21 +9,21 @@ import type { Caller } from '../callers/caller.ts';
 import type { MemoryBudget } from '../callers/memory-budget.ts';
 import type { JobRunner } from '../job-runner.ts';
 
-/** A read whose steps somebody else does, off this thread. */
+/** A read that runs on a worker thread. */
 export interface WorkerRead<T> {
-  /** What has come of it so far. */
+  /** Size of the result so far. */
   readonly heldBytes: number;
-  /** Resolves with whether it is over. */
+  /** Resolves to true once the read is finished. */
   next(): Promise<boolean>;
-  /** Only then. */
+  /** Call only after the read is finished. */
   result(): T;
-  /** Once, finished or not. */
+  /** Call once, whether or not the read is finished. */
   close(): void;
 }
 
-/** Under way at a time: each pins a state of the database. */
+/** Limit on concurrent reads, each of which pins a state of the database. */
 const RUNNING_MAX = 16;
-/** Waiting in all, and of one connection. */
+/** Limits on waiting reads, in total and per connection. */
 const WAITING_MAX = 4096;
 const WAITING_PER_CONNECTION_MAX = 256;
 
@@ -35,31 +35,31 @@ interface Waiting {
 
 export class LargeReads {
   readonly #jobs: JobRunner;
-  readonly #held: MemoryBudget;
+  readonly #budget: MemoryBudget;
   /** Oldest first. */
   readonly #running = new Set<object>();
-  /** By connection; none of the lists is empty. The first connection is the next. */
+  /** By connection, in the order of service. No list is empty. */
   readonly #waiting = new Map<string, Waiting[]>();
   #waitingCount = 0;
-  /** Between a job's end and the start of the one that waited for it. */
-  #promised = 0;
+  /** Slots reserved for waiters that were woken but have not started yet. */
+  #reservedSlots = 0;
 
-  constructor(jobs: JobRunner, held: MemoryBudget) {
+  constructor(jobs: JobRunner, budget: MemoryBudget) {
     this.#jobs = jobs;
-    this.#held = held;
+    this.#budget = budget;
   }
 
-  /** Rejects with TooManyRequests, with Canceled once nobody waits for the answer, and with what the job throws. */
+  /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the job's error. */
   async run<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T> {
-    if (!this.#hasPlace) {
+    if (!this.#hasFreeSlot) {
       const short = await this.#jobs.runShort(make());
       if (short !== undefined) return short;
-      if (!this.#hasPlace) {
-        await this.#turn(caller);
-        this.#promised--;
+      if (!this.#hasFreeSlot) {
+        await this.#waitForSlot(caller);
+        this.#reservedSlots--;
       }
     }
-    const job = new CountedJob(caller, make(), (bytes) => this.#held.otherChanged(bytes));
+    const job = new CountedJob(caller, make(), (bytes) => this.#budget.otherChanged(bytes));
     this.#running.add(job);
     try {
       return await this.#jobs.run(job, () => this.#isBlocked(job));
@@ -70,17 +70,17 @@ export class LargeReads {
   }
 
   /**
-   * As run, for a read that others do. `begin` is called when its turn has come; where that gives undefined, so does this. Rejects with
-   * what the read rejects with.
+   * Like run(), for a read on a worker thread. Calls `begin` once a slot is free, and resolves to undefined if `begin`
+   * returns undefined. Rejects with the read's error.
    */
   async runInWorker<T>(caller: Caller, begin: () => WorkerRead<T> | undefined): Promise<T | undefined> {
-    if (!this.#hasPlace) {
-      await this.#turn(caller);
-      this.#promised--;
+    if (!this.#hasFreeSlot) {
+      await this.#waitForSlot(caller);
+      this.#reservedSlots--;
     }
-    const report = reporter((bytes) => this.#held.otherChanged(bytes));
+    const report = reporter((bytes) => this.#budget.otherChanged(bytes));
     let read: WorkerRead<T> | undefined;
-    // Whatever becomes of it, its place is the next one's.
+    // Whatever the outcome, the slot passes to the next waiter.
     try {
       read = begin();
       if (read === undefined) return undefined;
@@ -100,18 +100,18 @@ export class LargeReads {
     }
   }
 
-  get #hasPlace(): boolean {
-    return this.#running.size + this.#promised < RUNNING_MAX;
+  get #hasFreeSlot(): boolean {
+    return this.#running.size + this.#reservedSlots < RUNNING_MAX;
   }
 
-  /** The oldest waits only for clients that are slow to read; the others for memory. */
+  /** While the memory budget is full, only the oldest read continues, unless slow clients alone exceed the budget. */
   #isBlocked(job: object): boolean {
-    if (!this.#held.isFull) return false;
+    if (!this.#budget.isFull) return false;
     const [oldest] = this.#running;
-    return job !== oldest || this.#held.total - this.#held.otherBytes > this.#held.max;
+    return job !== oldest || this.#budget.total - this.#budget.otherBytes > this.#budget.max;
   }
 
-  #turn(caller: Caller): Promise<void> {
+  #waitForSlot(caller: Caller): Promise<void> {
     const connection = caller.peerAddress ?? '';
     if (this.#waitingCount >= WAITING_MAX) this.#dropCancelled();
     const own = this.#waiting.get(connection) ?? [];
@@ -129,7 +129,7 @@ export class LargeReads {
     for (const [connection, list] of this.#waiting) {
       const next = list.shift();
       this.#waiting.delete(connection);
-      // Behind the other connections.
+      // Move this connection behind the others.
       if (list.length > 0) this.#waiting.set(connection, list);
       if (next === undefined) continue;
       this.#waitingCount--;
@@ -137,7 +137,7 @@ export class LargeReads {
         next.reject(contextCanceled());
         continue;
       }
-      this.#promised++;
+      this.#reservedSlots++;
       next.resolve();
       return;
     }
@@ -156,7 +156,7 @@ export class LargeReads {
   }
 }
 
-/** Takes how much is held, and tells by how much that has changed. */
+/** Returns a function that takes the current size and reports the difference from the previous one. */
 function reporter(changed: (byBytes: number) => void): (bytes: number) => void {
   let reported = 0;
   return (bytes) => {
@@ -166,7 +166,7 @@ function reporter(changed: (byBytes: number) => void): (bytes: number) => void {
   };
 }
 
-/** Reports what it holds until it is closed, and ends when its caller is gone. */
+/** Wraps a job: reports its memory use until it is closed, and aborts it when its caller is gone. */
 class CountedJob<T> implements Job<T> {
   readonly #caller: Caller;
   readonly #job: ResponseJob<T>;

@@ -1,8 +1,8 @@
-/** Handing leadership over, because a client asks for it or because this member is about to stop. */
+/** Leadership transfer, on a client's request or before this member stops. */
 import { etcdError } from '../../base/etcd-error.ts';
 import type { Server } from '../core.ts';
 
-const LOOK_MS = 10;
+const POLL_MS = 10;
 
 export type LeadershipDeps = Pick<
   Server,
@@ -21,13 +21,14 @@ export async function moveLeader(deps: LeadershipDeps, target: bigint): Promise<
   node.transferLeader(target);
   while (node.leader !== target) {
     if (clock.monotonicMs() >= deadlineMs) throw etcdError('TimeoutLeaderTransfer');
-    await core.pause(LOOK_MS, deadlineMs);
+    await core.pause(POLL_MS, deadlineMs);
   }
 }
 
 /**
- * To the voter that has been heard from for longest, preferring those that have stored every committed entry: a voter with a stalled disk
- * is connected too. Whatever comes of it, this member may stop.
+ * Transfers leadership to the voter that has been connected longest. Voters that have stored every committed entry are
+ * preferred, because a voter with a stalled disk is connected too. A failure is only logged, so that this member can
+ * still stop.
  */
 export async function handOver(deps: LeadershipDeps): Promise<void> {
   const { node, cluster, transport, memberId, logger } = deps;

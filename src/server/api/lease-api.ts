@@ -1,4 +1,4 @@
-/** Leases as a client asks for them. */
+/** The Lease service. */
 import { composed, received } from '../../apply/proposal.ts';
 import { authorizeLeaseRead, authorizeLeaseWrite } from '../../apply/authorize.ts';
 import { LEASE_COST_BYTES } from '../../apply/quota-cost.ts';
@@ -23,7 +23,7 @@ import type { Server, ServerCore } from '../core.ts';
 /** Between two attempts to reach the leader. */
 const RETRY_MS = 50;
 
-/** All of them are in memory, on every member. */
+/** Every member holds all leases in memory. */
 const LEASES_MAX = 1_000_000;
 
 /** In seconds. */
@@ -80,9 +80,9 @@ export class LeaseApi {
   }
 
   /**
-   * TTL 0 in the answer: the lease is gone. One that has expired is waited for until it is. Rejects with Timeout. A leader that
-   * others could have replaced asks them first: its successor knows nothing of what it renews. Needs WRITE on the keys that
-   * are attached.
+   * Renews a lease. TTL 0 in the response means that the lease is gone; for an expired lease, the response waits for
+   * its revocation. Unless it is the sole voter, the leader first confirms its leadership, because a successor would
+   * not know of the renewal. Needs WRITE on the attached keys. Rejects with Timeout.
    */
   keepAlive(caller: Caller, ID: bigint): LeaseKeepAliveResponseInit | Promise<LeaseKeepAliveResponseInit> {
     return this.#deps.auth.enabled ? this.#keepAliveAs(caller, ID) : this.#keepAlive(ID);
@@ -106,14 +106,14 @@ export class LeaseApi {
     return renewal.clearCheckpoint ? this.#clearCheckpoint(ID).then(() => response) : response;
   }
 
-  /** Answers TTL -1 for a lease that does not exist. The caller gets its keys only with READ on all of them. */
+  /** Returns TTL -1 if the lease does not exist. Listing its keys needs READ on all of them. */
   async timeToLive(caller: Caller, request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponseInit> {
     const { authenticator, store } = this.#deps;
     let checked = NOBODY;
     await authenticator.permit(caller, (auth, who) => {
       auth.checkUser(who);
       if (request.keys) authorizeLeaseRead(auth, store, who, request.ID);
-      // Root's token may be older.
+      // Root's token may carry an older auth revision.
       checked = { ...who, revision: auth.revision };
     });
     const response = await this.#timeToLive(request);
@@ -124,16 +124,19 @@ export class LeaseApi {
   #timeToLive(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponseInit> {
     const { lessor, store, node, applyLoop } = this.#deps;
     const header = this.#core.header(store.currentRev);
-    // What others were told of may be committed, and not applied here.
-    const isLevel = applyLoop.appliedIndex >= node.commitIndex;
-    if (!lessor.primary || !isLevel) return this.#timeToLiveOfLeader(request);
+    // An entry that another member has acknowledged may be committed but not yet applied here.
+    const isCaughtUp = applyLoop.appliedIndex >= node.commitIndex;
+    if (!lessor.primary || !isCaughtUp) return this.#timeToLiveOfLeader(request);
     return this.#timeToLiveHere(request).then((found) => ({ header, ID: request.ID, ...(found ?? { TTL: -1 }) }));
   }
 
-  /** For another member. Rejects with LeaseNotFound, or with an error where this member does not lead. */
+  /**
+   * Renews a lease on the leader, also for other members. Rejects with LeaseNotFound, or another error if this member
+   * is not the leader.
+   */
   async renewAsLeader(ID: bigint): Promise<number> {
     const { lessor, clock, limits } = this.#deps;
-    // A lease that is known here needs nothing of what is still to be applied: large writes must not end it.
+    // Renewing a known lease does not wait for the apply backlog, so that large writes cannot make it expire.
     await (limits.hasFastKeepAlive && lessor.has(ID) ? this.#core.confirmLeader() : this.#catchUp());
     for (;;) {
       const renewal = lessor.renew(ID, clock.monotonicMs());
@@ -151,7 +154,10 @@ export class LeaseApi {
     }
   }
 
-  /** For another member. undefined where the lease is not there; rejects where this member does not lead. */
+  /**
+   * Reads a lease on the leader, also for other members. undefined: no such lease. Rejects if this member is not the
+   * leader.
+   */
   async timeToLiveAsLeader(request: LeaseTimeToLiveRequest): Promise<LeaseDetails | undefined> {
     await this.#catchUp();
     if (!this.#deps.lessor.primary) throw etcdError('LeaderChanged');
@@ -164,7 +170,7 @@ export class LeaseApi {
     return this.#core.linearizable();
   }
 
-  /** Needs READ on the keys of all of them. */
+  /** Needs READ on the keys of all leases. */
   leases(caller: Caller): LeaseLeasesResponseInit | Promise<LeaseLeasesResponseInit> {
     const { auth, authenticator, store, lessor } = this.#deps;
     if (!auth.enabled) return this.#leases();
@@ -211,7 +217,10 @@ export class LeaseApi {
     }
   }
 
-  /** Only the leader knows the time. Asks whoever leads until someone answers; rejects with LeaseNotFound or Timeout. */
+  /**
+   * Only the leader tracks expiry. Retries on the current leader until it responds. Rejects with LeaseNotFound or
+   * Timeout.
+   */
   async #atLeader<T>(here: () => Promise<T>, there: (urls: readonly string[]) => Promise<T>): Promise<T> {
     const { node, cluster, lessor } = this.#deps;
     const deadlineMs = this.#core.requestDeadlineMs();
@@ -228,8 +237,8 @@ export class LeaseApi {
   }
 
   /**
-   * The keys are those attached when this is called, however long it takes to read them; the time is that of the answer, when
-   * the lease may have ended. Rejects with LeaderChanged where this member does not lead any more by then.
+   * Returns the keys that were attached at the time of the call. The TTL is read after the keys, when the lease may
+   * have ended. Rejects with LeaderChanged if this member is no longer the leader by then.
    */
   async #timeToLiveHere({ ID, keys }: LeaseTimeToLiveRequest): Promise<LeaseDetails | undefined> {
     const { lessor, store, clock, jobs } = this.#deps;
@@ -242,7 +251,10 @@ export class LeaseApi {
     return { TTL: remainingSeconds ?? grantedTtlSeconds, grantedTTL: grantedTtlSeconds, keys: attached };
   }
 
-  /** Before the owner may rely on the renewal: the next leader goes by the checkpoint. */
+  /**
+   * Must complete before the renewal is acknowledged, because the next leader takes the remaining TTL from the
+   * checkpoint.
+   */
   async #clearCheckpoint(ID: bigint): Promise<void> {
     await this.#core.proposeInternal(composed({ leaseCheckpoint: { checkpoints: [{ ID, remainingTTL: 0 }] } }));
   }

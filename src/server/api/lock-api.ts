@@ -1,4 +1,4 @@
-/** v3lock: a lock is held by who is first in the line of its name. */
+/** The v3lock service. The first client in the lock's key queue holds the lock. */
 import { received } from '../../apply/proposal.ts';
 import { Code, EtcdError } from '../../base/etcd-error.ts';
 import { encodeDeleteRangeRequest } from '../../gen/rpc.ts';
@@ -29,7 +29,7 @@ export class LockApi {
 
   /** Resolves when the caller holds the lock. Rejects with `mutex: session is expired` as soon as its lease ends while it waits. */
   lock(caller: WaitingCaller, request: LockRequest): Promise<LockResponseInit> {
-    return this.#queue.standing(() => this.#lock(caller, request));
+    return this.#queue.asWaiter(() => this.#lock(caller, request));
   }
 
   async #lock(caller: WaitingCaller, { name, lease }: LockRequest): Promise<LockResponseInit> {

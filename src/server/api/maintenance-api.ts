@@ -1,4 +1,4 @@
-/** Alarms, status, hashes, defragmentation and snapshots as a client asks for them. */
+/** The Maintenance service: alarms, status, hashes and defragmentation. */
 import { composed } from '../../apply/proposal.ts';
 import { diskStalled, etcdError } from '../../base/etcd-error.ts';
 import {
@@ -18,7 +18,7 @@ import type { Server, ServerCore } from '../core.ts';
 import { hashKv } from '../state/worker-job.ts';
 import type { Flusher } from '../state/flusher.ts';
 
-/** Seconds, of what succeeded. */
+/** Durations are in seconds, and cover successful calls only. */
 export interface MaintenanceMetrics {
   readonly hashDuration: Histogram;
   readonly hashRevDuration: Histogram;
@@ -52,17 +52,17 @@ export class MaintenanceApi {
   readonly #deps: MaintenanceApiDeps;
   readonly #flusher: Flusher;
   readonly #metrics: MaintenanceMetrics | undefined;
-  readonly #onDefragment: (isUnderWay: boolean) => void;
-  /** Only one rewrites the file at a time, and one more waits, on behalf of everyone who asked meanwhile. */
+  readonly #onDefragment: (isRunning: boolean) => void;
+  /** One defragmentation runs at a time. All requests that arrive meanwhile share the next one. */
   #defragmenting: Promise<void> = Promise.resolve();
   #nextDefragment: Promise<void> | undefined;
 
-  /** `onDefragment`: called when one begins (true), and when it is over. */
+  /** `onDefragment` is called with true when a defragmentation begins, and with false when it ends. */
   constructor(
     deps: MaintenanceApiDeps,
     flusher: Flusher,
     metrics?: MaintenanceMetrics,
-    onDefragment: (isUnderWay: boolean) => void = () => {},
+    onDefragment: (isRunning: boolean) => void = () => {},
   ) {
     this.#core = deps.core;
     this.#deps = deps;
@@ -71,7 +71,9 @@ export class MaintenanceApi {
     this.#flusher = flusher;
   }
 
-  /** All three actions go through the log, GET too. Any user may ask; setting and clearing are for root. */
+  /**
+   * All three actions go through the log, including GET. Any user may list alarms; raising and clearing require root.
+   */
   async alarm(caller: Caller, request: AlarmRequest): Promise<AlarmResponseInit> {
     const { authenticator } = this.#deps;
     if (request.action === AlarmAction.GET) await authenticator.requireUser(caller);
@@ -79,13 +81,13 @@ export class MaintenanceApi {
     return this.#core.propose(caller, composed<'alarm'>({ alarm: request }));
   }
 
-  /** For any user. */
+  /** Any authenticated user may call it. */
   status(caller: Caller): StatusResponseInit | Promise<StatusResponseInit> {
     const { auth, authenticator } = this.#deps;
     return auth.enabled ? authenticator.requireUser(caller).then(() => this.ownStatus()) : this.ownStatus();
   }
 
-  /** For this server's own use. */
+  /** Like status(), without the permission check. */
   ownStatus(): StatusResponseInit {
     const { store, node, applyLoop, backend, limits, memberId, cluster, serverVersion } = this.#deps;
     const { isEnabled: enabled, targetVersion } = cluster.downgrade;
@@ -106,7 +108,7 @@ export class MaintenanceApi {
     };
   }
 
-  /** For root. */
+  /** Requires root. */
   async hash(caller: Caller): Promise<HashResponseInit> {
     await this.#deps.authenticator.requireAdmin(caller);
     const { store, jobs } = this.#deps;
@@ -115,7 +117,7 @@ export class MaintenanceApi {
     return { header, hash };
   }
 
-  /** For root. */
+  /** Requires root. */
   async hashKv(caller: Caller, revision: number): Promise<HashKVResponseInit> {
     await this.#deps.authenticator.requireAdmin(caller);
     const header = this.#core.header(this.#deps.store.currentRev);
@@ -124,13 +126,13 @@ export class MaintenanceApi {
     return { header, hash, compactRevision, hashRevision };
   }
 
-  /** Rewrites the database file without its free pages. Reads and writes go on; flushes wait. For root. */
+  /** Rewrites the database file without its free pages. Reads and writes continue; flushes wait. Requires root. */
   async defragment(caller: Caller): Promise<void> {
     await this.#deps.authenticator.requireAdmin(caller);
     return this.rewriteDatabase();
   }
 
-  /** As defragment, for this member itself. */
+  /** Like defragment(), without the permission check. */
   rewriteDatabase(): Promise<void> {
     this.#nextDefragment ??= this.#defragmenting.then(() => {
       this.#nextDefragment = undefined;
@@ -165,7 +167,7 @@ export class MaintenanceApi {
     return new Promise((resolve, reject) => {
       const work = (): void => {
         backend.defragment((error) => {
-          // Else the file that was replaced stays open until the next flush.
+          // Otherwise the replaced file stays open until the next flush.
           if (error === undefined) store.buffer.refreshBase();
           this.#flusher.release();
           if (error !== undefined) {
@@ -178,7 +180,7 @@ export class MaintenanceApi {
           resolve();
         });
       };
-      // Where more is written during the copy than may wait in memory, the writes go first.
+      // If the writes during the copy outgrow the write buffer, abort the defragmentation in their favour.
       const giveUp = (): boolean => backend.giveUpDefragment?.() === true;
       this.#flusher.flush(() => this.#flusher.hold(work, giveUp));
     });

@@ -1,11 +1,11 @@
-/** Times reads: from when the request came in, and the reading alone, which begins when the state is recent enough. */
+/** Times reads twice: from the request's arrival, and for the read alone, after any wait for linearizability. */
 import type { Clock } from '../../ports/clock.ts';
 
 export type ReadKind = 'Range' | 'ReadonlyTxn';
 
 export interface ReadDurations {
-  request(kind: ReadKind, seconds: number, isAnswered: boolean): void;
-  reading(kind: ReadKind, seconds: number, isAnswered: boolean): void;
+  request(kind: ReadKind, seconds: number, succeeded: boolean): void;
+  reading(kind: ReadKind, seconds: number, succeeded: boolean): void;
 }
 
 export class MeasuredReads {
@@ -17,20 +17,22 @@ export class MeasuredReads {
     this.#durations = durations;
   }
 
-  /** For reads that take some microseconds: looking at the clock would be a tenth of that. They are counted as taking no time. */
+  /**
+   * For reads that take microseconds. They are recorded with zero duration, because reading the clock would add 10%.
+   */
   atOnce<T>(kind: ReadKind, read: () => T): T {
-    let isAnswered = false;
+    let succeeded = false;
     try {
-      const answer = read();
-      isAnswered = true;
-      return answer;
+      const result = read();
+      succeeded = true;
+      return result;
     } finally {
-      this.#durations?.request(kind, 0, isAnswered);
-      this.#durations?.reading(kind, 0, isAnswered);
+      this.#durations?.request(kind, 0, succeeded);
+      this.#durations?.reading(kind, 0, succeeded);
     }
   }
 
-  /** Reads once `recent` (undefined: already); answers at once where that is possible. */
+  /** Reads after `recent` resolves, or at once if it is undefined. Returns synchronously where possible. */
   run<T>(kind: ReadKind, recent: Promise<void> | undefined, read: () => T | Promise<T>): T | Promise<T> {
     const startMs = this.#clock.monotonicMs();
     if (recent === undefined) return this.#read(kind, startMs, startMs, read);
@@ -44,32 +46,32 @@ export class MeasuredReads {
   }
 
   #read<T>(kind: ReadKind, startMs: number, readMs: number, read: () => T | Promise<T>): T | Promise<T> {
-    let answer: T | Promise<T>;
+    let result: T | Promise<T>;
     try {
-      answer = read();
+      result = read();
     } catch (error) {
       this.#ended(kind, startMs, readMs, false);
       throw error;
     }
-    if (answer instanceof Promise) return this.#later(answer, kind, startMs, readMs);
+    if (result instanceof Promise) return this.#later(result, kind, startMs, readMs);
     this.#ended(kind, startMs, readMs, true);
-    return answer;
+    return result;
   }
 
-  async #later<T>(answer: Promise<T>, kind: ReadKind, startMs: number, readMs: number): Promise<T> {
-    let isAnswered = false;
+  async #later<T>(result: Promise<T>, kind: ReadKind, startMs: number, readMs: number): Promise<T> {
+    let succeeded = false;
     try {
-      const value = await answer;
-      isAnswered = true;
+      const value = await result;
+      succeeded = true;
       return value;
     } finally {
-      this.#ended(kind, startMs, readMs, isAnswered);
+      this.#ended(kind, startMs, readMs, succeeded);
     }
   }
 
-  #ended(kind: ReadKind, startMs: number, readMs: number, isAnswered: boolean): void {
+  #ended(kind: ReadKind, startMs: number, readMs: number, succeeded: boolean): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#durations?.request(kind, (nowMs - startMs) / 1000, isAnswered);
-    this.#durations?.reading(kind, (nowMs - readMs) / 1000, isAnswered);
+    this.#durations?.request(kind, (nowMs - startMs) / 1000, succeeded);
+    this.#durations?.reading(kind, (nowMs - readMs) / 1000, succeeded);
   }
 }

@@ -1,4 +1,4 @@
-/** RangeStream: a range in chunks at one revision, so that a long answer is never whole in memory. */
+/** RangeStream: sends a range in chunks at one revision, so that the whole response need not be in memory at once. */
 import { authorizeRange } from '../../apply/authorize.ts';
 import { rangeResult, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
 import { validateRange } from '../../apply/validate.ts';
@@ -23,13 +23,14 @@ export interface RangeStreamDeps {
 }
 
 interface Chunk extends RangeChunk {
-  /** Field `kvs` of a RangeResponse, in pieces end to end. */
+  /** The encoded field `kvs` of a RangeResponse, in segments. */
   readonly kvs: readonly Uint8Array[];
 }
 
 /**
- * The encoded messages of one RangeStream call, in order, each in pieces. Together they say what Range answers; only the last has a
- * header, `more` and `count`. The revision is fixed by the first chunk; compacting it meanwhile fails the stream.
+ * Yields the encoded messages of one RangeStream call, each in segments. Together they equal the Range response; only
+ * the last has a header, `more` and `count`. The first chunk fixes the revision, and the stream fails if that revision
+ * is compacted meanwhile.
  */
 export async function* rangeStream(
   deps: RangeStreamDeps,
@@ -54,7 +55,7 @@ async function* inKeyOrder(
 ): AsyncGenerator<Uint8Array[]> {
   const { core, store, jobs, authenticator, limits } = server;
   const stream = store.rangeStream(request, limits.rangeChunkBytes);
-  const readElsewhere = async (): Promise<Chunk | undefined> => {
+  const readOffThread = async (): Promise<Chunk | undefined> => {
     const read = await readInWorker(server, large, caller, () => stream.hand());
     return read && { ...stream.took(read), kvs: read.pieces };
   };
@@ -63,10 +64,10 @@ async function* inKeyOrder(
     const chunk = await jobs.run(stream.next(builder));
     return { ...chunk, kvs: builder.finish() };
   };
-  const isElsewhere = server.readers !== undefined && isLong(server, request);
+  const isOffloaded = server.readers !== undefined && isLong(server, request);
   for (;;) {
     const { last, count, more, revision, kvs } =
-      (isElsewhere ? await readElsewhere() : undefined) ?? (await readHere());
+      (isOffloaded ? await readOffThread() : undefined) ?? (await readHere());
     if (!last) {
       yield messageOf(kvs);
       continue;
@@ -78,8 +79,8 @@ async function* inKeyOrder(
 }
 
 /**
- * Without an order, but with another target than the key, Range sorts by it. So the whole range has to be read before the first
- * message is known: etcd sorts each chunk by itself, and repeats and loses keys where there are several.
+ * Range sorts by a sort target other than the key even if no sort order is given. The whole range must then be read
+ * before the first message. etcd sorts each chunk separately instead, which repeats and loses keys.
  */
 async function* sorted(
   { server, large, held }: RangeStreamDeps,
@@ -94,7 +95,7 @@ async function* sorted(
   try {
     let builder = new RangeResponseBuilder();
     let chunkBytes = 0;
-    // From the end, so that what is sent is let go of.
+    // Reversed, so that pop() releases each KeyValue as it is sent.
     kvs.reverse();
     for (let kv = kvs.pop(); kv !== undefined; kv = kvs.pop()) {
       builder.take(kv, 0, kv.length);

@@ -1,6 +1,6 @@
 /**
- * Clients that ask for the same range while it is read get one answer. After an outage all of them list the same objects at once: a read for
- * each would take the processor and the memory as often as there are clients.
+ * Clients that request the same range while it is being read share one result. After an outage, all clients list the
+ * same objects at once, and separate reads would multiply CPU time and memory by the number of clients.
  */
 import { shareAmong } from '../../base/shared-memory.ts';
 import { encodeRangeRequest, type RangeRequest } from '../../gen/rpc.ts';
@@ -8,7 +8,7 @@ import type { MvccStore } from '../../mvcc/store.ts';
 import type { Caller } from '../callers/caller.ts';
 
 export interface ReadRange {
-  /** Field `kvs` of a RangeResponse, in pieces end to end. */
+  /** The encoded field `kvs` of a RangeResponse, in segments. */
   readonly pieces: readonly Uint8Array[];
   readonly count: number;
   readonly more: boolean;
@@ -20,13 +20,13 @@ export type OnBegun = (revision: number) => void;
 
 export type ReadFor = (caller: Caller, onBegun: OnBegun) => Promise<ReadRange>;
 
-/** A read under way. It is called off when none of its callers is there any more. */
+/** A read in progress. It counts as cancelled once all of its callers are gone. */
 class SharedRead implements Caller {
   readonly token = undefined;
   readonly commonName = undefined;
   readonly peerAddress: string;
   readonly callers: Caller[];
-  /** Of the store when the reading began; undefined before. */
+  /** The store's revision when the read began; undefined until then. */
   begunAt: number | undefined;
   readonly result: Promise<ReadRange>;
 
@@ -45,16 +45,18 @@ class SharedRead implements Caller {
 
 export class SharedRanges {
   readonly #store: Pick<MvccStore, 'currentRev' | 'totals'>;
-  /** By what is asked for. */
+  /** By encoded request. */
   readonly #reads = new Map<string, SharedRead>();
 
   constructor(store: Pick<MvccStore, 'currentRev' | 'totals'>) {
     this.#store = store;
   }
 
-  /** Linearizable for whoever calls it once everything is applied that was committed when the client asked. */
+  /**
+   * The result is linearizable if everything that was committed when the request arrived is applied before this call.
+   */
   read(caller: Caller, request: RangeRequest, read: ReadFor): Promise<ReadRange> {
-    // A former revision may have been compacted away since another read of it began, and has to be refused then.
+    // A past revision is never shared: it may have been compacted since another read began, and must then be rejected.
     if (request.revision > 0) return read(caller, () => {});
     const key = Buffer.from(encodeRangeRequest({ ...request, serializable: false })).toString('latin1');
     const known = this.#reads.get(key);
@@ -72,14 +74,14 @@ export class SharedRanges {
   async #begin(key: string, caller: Caller, read: ReadFor): Promise<ReadRange> {
     const shared = new SharedRead(caller, read);
     this.#reads.set(key, shared);
-    let answer: ReadRange;
+    let range: ReadRange;
     try {
-      answer = await shared.result;
+      range = await shared.result;
     } finally {
       if (this.#reads.get(key) === shared) this.#reads.delete(key);
     }
-    // From here on nobody joins, and this goes on before those who wait for the same promise.
-    if (shared.callers.length > 1) for (const piece of answer.pieces) shareAmong(piece, shared.callers.length);
-    return answer;
+    // No caller can join from here on, and this code runs before the other callers that await the same promise.
+    if (shared.callers.length > 1) for (const segment of range.pieces) shareAmong(segment, shared.callers.length);
+    return range;
   }
 }

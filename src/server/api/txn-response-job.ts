@@ -1,4 +1,4 @@
-/** A read-only txn: its comparisons and ranges, one after the other, in slices, all of the state at its first step. */
+/** Executes a read-only txn in slices. All of its comparisons and ranges see the state at the job's first step. */
 import { readQueries } from '../../apply/kv.ts';
 import { RangeComparison } from '../../apply/compare.ts';
 import { RangeResponseJob, type ResponseJob } from '../../apply/range-response-job.ts';
@@ -13,7 +13,7 @@ import type { MvccStore } from '../../mvcc/store.ts';
 
 export interface TxnResult {
   readonly succeeded: boolean;
-  /** The answer of each operation, in order: an encoded RangeResponse in pieces. */
+  /** The response to each operation, in order: an encoded RangeResponse in segments. */
   readonly ranges: readonly (readonly Uint8Array[])[];
   readonly revision: number;
 }
@@ -22,15 +22,15 @@ export class TxnResponseJob implements ResponseJob<TxnResult> {
   readonly #store: MvccStore;
   readonly #request: TxnRequest;
   #source: PinnedSource | undefined;
-  /** The comparison under way, the one at #compared. */
+  /** The comparison in progress, at index #compared. */
   #comparison: { readonly comparison: RangeComparison; readonly job: RangeJob } | undefined;
   #compared = 0;
   /** The branch that was taken; undefined while comparing. */
   #branch: { readonly succeeded: boolean; readonly queries: readonly RangeRequest[] } | undefined;
-  /** The range under way, the one after those in #answers. */
+  /** The range in progress, which follows those in #responses. */
   #range: RangeResponseJob<RangeResponseBuilder> | undefined;
-  readonly #answers: (readonly Uint8Array[])[] = [];
-  #answeredBytes = 0;
+  readonly #responses: (readonly Uint8Array[])[] = [];
+  #responseBytes = 0;
 
   constructor(store: MvccStore, request: TxnRequest) {
     this.#store = store;
@@ -38,7 +38,7 @@ export class TxnResponseJob implements ResponseJob<TxnResult> {
   }
 
   get heldBytes(): number {
-    return this.#answeredBytes + (this.#range?.heldBytes ?? 0);
+    return this.#responseBytes + (this.#range?.heldBytes ?? 0);
   }
 
   /** At most one comparison or range per step. */
@@ -46,15 +46,15 @@ export class TxnResponseJob implements ResponseJob<TxnResult> {
     const source = (this.#source ??= new PinnedSource(this.#store));
     if (this.#branch === undefined) this.#compare(source, units);
     else this.#read(source, this.#branch.queries, units);
-    if (this.#branch === undefined || this.#answers.length < this.#branch.queries.length) return false;
-    this.#store.totals.addReads(this.#compared + this.#answers.length);
+    if (this.#branch === undefined || this.#responses.length < this.#branch.queries.length) return false;
+    this.#store.totals.addReads(this.#compared + this.#responses.length);
     return true;
   }
 
   result(): TxnResult {
     const { succeeded } = must(this.#branch, 'result of an unfinished txn');
     const { currentRev } = must(this.#source, 'state that a txn has read');
-    return { succeeded, ranges: this.#answers, revision: currentRev };
+    return { succeeded, ranges: this.#responses, revision: currentRev };
   }
 
   close(): void {
@@ -63,7 +63,7 @@ export class TxnResponseJob implements ResponseJob<TxnResult> {
     this.#source?.close();
   }
 
-  /** The first that does not hold decides. */
+  /** The first comparison that fails selects the failure branch. */
   #compare(source: PinnedSource, units: number): void {
     const compare = this.#request.compare[this.#compared];
     if (compare === undefined) return this.#choose(source, true);
@@ -85,15 +85,15 @@ export class TxnResponseJob implements ResponseJob<TxnResult> {
   }
 
   #read(source: PinnedSource, queries: readonly RangeRequest[], units: number): void {
-    const query = must(queries[this.#answers.length], 'a range that is not answered');
+    const query = must(queries[this.#responses.length], 'a range that is not answered');
     this.#range ??= new RangeResponseJob(
       new RangeResponseBuilder(),
       (visitor) => new RangeJob(source, query, { visitor }),
     );
     if (!this.#range.step(units)) return;
     const { builder, count, more } = this.#range.result();
-    this.#answeredBytes += builder.heldBytes;
-    this.#answers.push(builder.answer({ revision: source.currentRev }, count, more));
+    this.#responseBytes += builder.heldBytes;
+    this.#responses.push(builder.answer({ revision: source.currentRev }, count, more));
     this.#range.close();
     this.#range = undefined;
   }
@@ -104,17 +104,17 @@ const RESPONSES_TAG = 0x1a;
 const RESPONSE_RANGE_TAG = 0x0a;
 const PREFIX_BYTES_MAX = 2 * FIELD_PREFIX_BYTES_MAX;
 
-/** A TxnResponse in pieces, end to end. */
+/** Encodes a TxnResponse in segments. */
 export function encodeTxnResult({ succeeded, ranges }: TxnResult, header: ResponseHeaderInit): Uint8Array[] {
-  const pieces = [encodeTxnResponse({ header, succeeded })];
+  const segments = [encodeTxnResponse({ header, succeeded })];
   for (const range of ranges) {
-    pieces.push(beforeRange(range.reduce((sum, piece) => sum + piece.length, 0)));
-    for (const piece of range) pieces.push(piece);
+    segments.push(beforeRange(range.reduce((sum, segment) => sum + segment.length, 0)));
+    for (const segment of range) segments.push(segment);
   }
-  return pieces;
+  return segments;
 }
 
-/** A ResponseOp up to the bytes of its RangeResponse. */
+/** Encodes the prefix of a ResponseOp, which the bytes of its RangeResponse follow. */
 function beforeRange(rangeBytes: number): Uint8Array {
   const out = new Uint8Array(PREFIX_BYTES_MAX);
   const inner = new Uint8Array(PREFIX_BYTES_MAX);

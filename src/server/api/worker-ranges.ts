@@ -1,4 +1,4 @@
-/** Ranges that are read off this thread. */
+/** Offloads long ranges to reader threads. */
 import { EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { messageOf } from '../../base/thrown.ts';
 import type { RangeRequest } from '../../gen/rpc.ts';
@@ -11,7 +11,7 @@ import type { LargeReads } from './large-reads.ts';
 
 export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'store'>;
 
-/** Whether it takes long to read. What is only counted, and filtered or sorted, takes as long as the rest. */
+/** Whether the range is slow to read. A count at the current revision is not; a count at a past revision is. */
 export function isLong({ store, readers }: Pick<Server, 'readers' | 'store'>, request: RangeRequest): boolean {
   const { key, rangeEnd, limit, countOnly, revision } = request;
   const keysMin = readers?.keysMin ?? LONG_RANGE_KEYS;
@@ -20,22 +20,22 @@ export function isLong({ store, readers }: Pick<Server, 'readers' | 'store'>, re
   return store.isAbove(key, scanEnd(key, rangeEnd), keysMin);
 }
 
-/** `hand` is called when its turn has come. undefined: the range is to be read here. */
+/** Calls `makeTask` for the task once a slot is free. undefined: the caller must read the range on the main thread. */
 export async function readInWorker(
   { jobs, logger, readers }: WorkerRangeDeps,
   large: LargeReads,
   caller: Caller,
-  hand: () => RangeTask | undefined,
+  makeTask: () => RangeTask | undefined,
 ): Promise<WorkerResponse | undefined> {
   try {
     return await large.runInWorker(caller, () => {
-      const range = hand();
+      const range = makeTask();
       return range && readers?.begin(range);
     });
   } catch (error) {
     if (error instanceof EtcdError) throw error;
     if (jobs.isStopped) throw etcdError('Stopped');
-    logger.error('a thread did not read a range to its end; it is read again', { error: messageOf(error) });
+    logger.error('a reader thread failed to read a range; retrying on the main thread', { error: messageOf(error) });
     return undefined;
   }
 }

@@ -1,4 +1,4 @@
-/** On the leader: compacts by itself, as --auto-compaction-mode and --auto-compaction-retention say. */
+/** Automatic compaction on the leader, as set by --auto-compaction-mode and --auto-compaction-retention. */
 import { received } from '../../apply/proposal.ts';
 import { isEtcdError } from '../../base/etcd-error.ts';
 import { goDuration } from '../../base/go-duration.ts';
@@ -32,22 +32,22 @@ export class AutoCompactor {
     this.#cancel?.();
   }
 
-  /** One at a time: the next look comes an interval after this one has ended. */
+  /** Checks never overlap: the next one starts an interval after this one ends. */
   #wait(schedule: CompactionSchedule): void {
     if (this.#isStopped) return;
     this.#cancel = this.#deps.clock.after(schedule.intervalMs, () => {
-      void this.#look(schedule).finally(() => this.#wait(schedule));
+      void this.#check(schedule).finally(() => this.#wait(schedule));
     });
   }
 
-  async #look(schedule: CompactionSchedule): Promise<void> {
+  async #check(schedule: CompactionSchedule): Promise<void> {
     const { clock, store, node } = this.#deps;
     const target = schedule.due(clock.monotonicMs(), store.currentRev);
     if (target === undefined || !node.isLeader) return;
     if (await this.#compact(target, schedule.intervalMs)) schedule.done(clock.monotonicMs(), target);
   }
 
-  /** Whether nothing is left to be done: a client may have compacted that far. */
+  /** Returns whether the revision is now compacted, by this call or earlier by a client. */
   async #compact(revision: number, retryMs: number): Promise<boolean> {
     const { clock, logger, node } = this.#deps;
     const { mode } = this.#wanted;

@@ -1,4 +1,6 @@
-/** What a member does by itself while it leads. Each duty looks at its own pace whether this member leads. */
+/**
+ * The leader's background tasks. They run on every member, and each checks on its own timer whether the member leads.
+ */
 import { AutoCompactor } from './auto-compactor.ts';
 import { ClusterVersionMonitor } from './cluster-version.ts';
 import type { AutoCompaction } from './compaction-schedule.ts';
@@ -7,7 +9,7 @@ import { CorruptionChecker, type CorruptionCheckerOptions } from './corruption-c
 import { LeaseExpirer } from './lease-expirer.ts';
 
 export interface BackgroundTaskOptions {
-  /** Between two looks whether a downgrade is done; 0: never. */
+  /** How often to check whether a downgrade has finished. 0: never. */
   readonly downgradeCheckMs: number;
   readonly corruption: CorruptionCheckerOptions;
   readonly autoCompaction: AutoCompaction | undefined;

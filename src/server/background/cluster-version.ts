@@ -1,4 +1,7 @@
-/** On the leader: keeps the version of the cluster where its members and a wanted downgrade say (etcd-behaviour §9.5). */
+/**
+ * On the leader: updates the cluster version from the members' versions and any requested downgrade (etcd-behaviour
+ * §9.5).
+ */
 import { composed } from '../../apply/proposal.ts';
 import { isReached, type MemberVersion, minorOf, nextClusterVersion, wouldRise } from '../../membership/versions.ts';
 import type { Server, ServerCore } from '../core.ts';
@@ -16,7 +19,7 @@ export type ClusterVersionMonitorDeps = Pick<
 export class ClusterVersionMonitor {
   readonly #core: ServerCore;
   readonly #deps: ClusterVersionMonitorDeps;
-  /** Between two looks whether a downgrade is done; 0: never. */
+  /** How often to check whether a downgrade has finished. 0: never. */
   readonly #downgradeCheckMs: number;
   readonly #cancels = new Set<() => void>();
   #deciding = false;
@@ -42,7 +45,7 @@ export class ClusterVersionMonitor {
     const { node, cluster, logger } = this.#deps;
     if (!node.isLeader || this.#deciding) return;
     this.#deciding = true;
-    // What the members say now must not be set by a later leader, after what that one has set.
+    // Propose only in this term. Forwarded to a later leader, a stale decision could override that leader's own.
     const { term } = node;
     try {
       const versions = await memberVersions(this.#deps);
@@ -59,8 +62,9 @@ export class ClusterVersionMonitor {
   }
 
   /**
-   * When all members have the version that the cluster was to go back to. Where each of them could also be newer, the wish is all
-   * that holds the cluster there: it stays until it is cancelled, or a member joins that has only that version.
+   * Ends the downgrade once all members report the target version. If all of them also support a newer version, only
+   * the downgrade keeps the cluster version from rising. It then stays enabled until it is cancelled, or until a member
+   * joins that supports only the target version.
    */
   async #endDowngrade(): Promise<void> {
     const { node, cluster, logger } = this.#deps;
@@ -86,7 +90,7 @@ export class ClusterVersionMonitor {
   }
 }
 
-/** undefined unless all are known. */
+/** The lowest server version, or undefined if any member's version is unknown. */
 function lowestOf(members: readonly (MemberVersion | undefined)[]): string | undefined {
   const versions = members.map((member) => member?.server);
   return versions.reduce((lowest, version) => {

@@ -6,18 +6,18 @@ export type AutoCompaction =
   | { readonly mode: 'periodic'; readonly retentionMs: number }
   | { readonly mode: 'revision'; readonly retentionRevisions: number };
 
-/** Looked at every `intervalMs`, on every member: one that becomes the leader knows the past then. */
+/** Polled every `intervalMs` on every member, so that a new leader already has the revision samples. */
 export interface CompactionSchedule {
   readonly intervalMs: number;
-  /** Up to where to compact now; undefined: nothing is due. `rev` is the current revision. */
+  /** Returns the revision to compact at, or undefined if no compaction is due. `rev` is the current revision. */
   due(nowMs: number, rev: number): number | undefined;
-  /** What was due is done. Without this call it stays due at the next look. */
+  /** Records a completed compaction. Without this call, it is still due at the next poll. */
   done(nowMs: number, rev: number): void;
 }
 
 const HOUR_MS = 3_600_000;
-/** Looks per compaction. */
-const LOOKS = 10;
+/** Polls per compaction period. */
+const POLLS_PER_PERIOD = 10;
 const REVISION_INTERVAL_MS = 300_000;
 
 export function compactionSchedule(wanted: AutoCompaction, nowMs: number, rev: number): CompactionSchedule {
@@ -27,16 +27,16 @@ export function compactionSchedule(wanted: AutoCompaction, nowMs: number, rev: n
 }
 
 /**
- * Keeps the revisions of one retention back, sampled at each look. The first compaction comes after a whole retention, later
- * ones after at most an hour.
+ * Retains the revisions of one retention period, using the revision sampled at each poll. The first compaction comes
+ * after a full period, and later ones at most an hour apart.
  */
 class PeriodicSchedule implements CompactionSchedule {
   readonly intervalMs: number;
   readonly #compactEveryMs: number;
   readonly #samplesMax: number;
-  /** Revisions at the last looks, the oldest first; at least one. */
+  /** The revisions at the latest polls, oldest first. Never empty. */
   readonly #samples: number[];
-  /** What has to pass after #doneMs. */
+  /** The time from #doneMs to the next compaction. */
   #waitMs: number;
   #doneMs: number;
   #doneRev = 0;
@@ -44,7 +44,7 @@ class PeriodicSchedule implements CompactionSchedule {
   constructor(retentionMs: number, nowMs: number, rev: number) {
     assert(retentionMs > 0, 'a retention without length', { retentionMs });
     this.#compactEveryMs = Math.min(retentionMs, HOUR_MS);
-    this.intervalMs = this.#compactEveryMs / LOOKS;
+    this.intervalMs = this.#compactEveryMs / POLLS_PER_PERIOD;
     this.#samplesMax = Math.floor(retentionMs / this.intervalMs + 1e-6) + 1;
     this.#samples = [rev];
     this.#waitMs = retentionMs;
@@ -55,7 +55,7 @@ class PeriodicSchedule implements CompactionSchedule {
     const [oldest = rev] = this.#samples;
     this.#samples.push(rev);
     if (this.#samples.length > this.#samplesMax) this.#samples.shift();
-    // Ten intervals may add up to a little less than what they are a tenth of.
+    // Allow for rounding: ten intervals may add up to slightly less than the period.
     const isTime = nowMs - this.#doneMs >= this.#waitMs - 1e-3;
     return isTime && oldest !== this.#doneRev ? oldest : undefined;
   }
@@ -67,7 +67,7 @@ class PeriodicSchedule implements CompactionSchedule {
   }
 }
 
-/** Keeps so many revisions. */
+/** Retains a fixed number of revisions. */
 class RevisionSchedule implements CompactionSchedule {
   readonly intervalMs = REVISION_INTERVAL_MS;
   readonly #retention: number;

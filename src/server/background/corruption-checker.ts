@@ -1,6 +1,6 @@
 /**
- * Compares this member's data with the others': before it serves, and on the leader from time to time. Members that hold
- * different data would answer differently for ever; the CORRUPT alarm stops all of them until an operator has looked.
+ * Compares this member's data with its peers': at start-up, and periodically on the leader. Diverged members would
+ * return different results forever, so the CORRUPT alarm stops all of them until an operator intervenes.
  */
 import { composed } from '../../apply/proposal.ts';
 import { AlarmType } from '../../gen/rpc.ts';
@@ -38,7 +38,7 @@ export class CorruptionChecker {
   readonly #options: CorruptionCheckerOptions;
   readonly #cancels = new Set<() => void>();
   #isStopped = false;
-  /** Compactions up to this revision were found equal on all members. */
+  /** All members' compaction hashes matched up to this revision. */
   #compactionsCheckedRev = 0;
 
   constructor(deps: CorruptionCheckerDeps, options: CorruptionCheckerOptions) {
@@ -48,8 +48,8 @@ export class CorruptionChecker {
   }
 
   /**
-   * Before the log is followed: at the revision that the database was left at. Members that do not answer in time prove
-   * nothing. Rejects when one has other data.
+   * Compares hashes at the database's stored revision, before Raft starts. Peers that do not respond in time are
+   * ignored. Rejects if a peer has different data.
    */
   async initialCheck(): Promise<void> {
     const { memberId, logger, limits } = this.#deps;
@@ -61,8 +61,8 @@ export class CorruptionChecker {
       logger.error('found different data on other members', { others: different.map(hex), hashRevision, hash });
       throw new Error(`${hex(memberId)} found data inconsistency with peers`);
     }
-    const answered = peers.filter(({ answer }) => answer !== undefined).length;
-    logger.info('initial corruption check passed', { revision: own.hashRevision, 'members-asked': answered });
+    const responded = peers.filter(({ answer }) => answer !== undefined).length;
+    logger.info('initial corruption check passed', { revision: own.hashRevision, 'members-asked': responded });
   }
 
   start(): void {
@@ -86,12 +86,12 @@ export class CorruptionChecker {
     await this.#core.linearizable();
     const after = await this.#hash();
     const suspect = suspectOf(memberId, before, after, peers);
-    const answered = peers.filter(({ answer }) => answer !== undefined).length;
-    logger.debug('compared the data of the members', { revision: before.hashRevision, 'members-asked': answered });
-    if (suspect !== undefined) await this.#accuse(suspect, before.hashRevision);
+    const responded = peers.filter(({ answer }) => answer !== undefined).length;
+    logger.debug('compared the data of the members', { revision: before.hashRevision, 'members-asked': responded });
+    if (suspect !== undefined) await this.#raiseAlarm(suspect, before.hashRevision);
   }
 
-  /** Compares what compactions hashed, from the newest one that was not found equal yet. */
+  /** Compares the hashes computed during compactions, starting with the newest one that is not yet verified. */
   async checkCompactions(): Promise<void> {
     const { node, store, memberId, logger } = this.#deps;
     if (!node.isLeader) return;
@@ -102,7 +102,7 @@ export class CorruptionChecker {
       if (peers.length === 0) return;
       checked++;
       const { corrupt, isConclusive } = compactionVerdict(memberId, own, peers);
-      for (const id of corrupt) await this.#accuse(id, own.hashRevision);
+      for (const id of corrupt) await this.#raiseAlarm(id, own.hashRevision);
       if (!isConclusive) continue;
       if (corrupt.length === 0) this.#compactionsCheckedRev = own.hashRevision;
       logger.info('finished compaction hash check', {
@@ -113,7 +113,7 @@ export class CorruptionChecker {
     }
   }
 
-  /** One at a time: however long it takes, the next begins `periodMs` after it has ended. */
+  /** Checks never overlap: the next one starts `periodMs` after this one ends. */
   #every(periodMs: number, check: () => Promise<void>): void {
     if (this.#isStopped) return;
     const { clock, logger } = this.#deps;
@@ -156,10 +156,13 @@ export class CorruptionChecker {
   }
 
   /** Raises the CORRUPT alarm of a member, unless it is raised. */
-  async #accuse(id: bigint, revision: number): Promise<void> {
+  async #raiseAlarm(id: bigint, revision: number): Promise<void> {
     const { alarms, logger } = this.#deps;
     if (alarms.list(AlarmType.CORRUPT).some(({ memberID }) => memberID === id)) return;
-    logger.error('the data of members differ', { corrupt: id === 0n ? 'unknown' : hex(id), revision });
+    logger.error('members hold different data; raising the CORRUPT alarm', {
+      corrupt: id === 0n ? 'unknown' : hex(id),
+      revision,
+    });
     await this.#core.proposeInternal(composed({ alarm: { action: 1, memberID: id, alarm: AlarmType.CORRUPT } }));
   }
 }

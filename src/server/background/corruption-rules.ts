@@ -1,17 +1,17 @@
-/** What the hashes of members say about each other (etcd-behaviour §9.5, §2.11). Ids of members stand for whom to suspect. */
+/** Decides from the members' hashes which members are corrupt (etcd-behaviour §9.5, §2.11). */
 import type { CompactionHash, HashKv } from '../../mvcc/hash-kv.ts';
 
-/** What a member answered when it was asked for its hash at a revision. */
+/** A peer's response to a request for its hash at a revision. */
 export interface PeerHash {
   readonly id: bigint;
-  /** undefined where it did not answer, or has not (or no longer) that revision. */
-  readonly answer: (CompactionHash & { /** Its current one. */ readonly revision: number }) | undefined;
+  /** undefined if the peer did not respond, or does not have that revision. */
+  readonly answer: (CompactionHash & { /** Current revision. */ readonly revision: number }) | undefined;
 }
 
-/** The alarm of nobody in particular: it is known that somebody is corrupt, and not who. */
+/** The member ID in an alarm when hashes differ but the corrupt member cannot be identified. */
 export const SOMEBODY = 0n;
 
-/** Members whose hash at the same revision, of the same history, is another one. */
+/** The peers that report a different hash for the same revision and compact revision. */
 export function differing(own: CompactionHash, peers: readonly PeerHash[]): bigint[] {
   return peers
     .filter(({ answer }) => answer?.compactRevision === own.compactRevision && !agree(own, answer.hash))
@@ -23,10 +23,12 @@ function agree({ hash, twin }: CompactionHash, other: number): boolean {
 }
 
 /**
- * The first member whose data cannot be right, or undefined if there is none. The leader hashes its own data twice around
- * the question, so that what was applied meanwhile is not held against a member:
+ * Returns the first member whose data must be wrong, or undefined. The leader hashes its own data twice, so that
+ * entries applied during the check do not incriminate a peer:
  *
- *   leader hashes (`before`) → peers hash the same revision and answer → leader waits for all they had → hashes again (`after`)
+ * 1. The leader hashes its data (`before`).
+ * 2. The peers hash the same revision and respond.
+ * 3. The leader applies everything committed so far, and hashes again (`after`).
  */
 export function suspectOf(self: bigint, before: HashKv, after: HashKv, peers: readonly PeerHash[]): bigint | undefined {
   const isSameHistory = before.hashRevision === after.hashRevision && before.compactRevision === after.compactRevision;
@@ -34,32 +36,34 @@ export function suspectOf(self: bigint, before: HashKv, after: HashKv, peers: re
   const different = new Set(differing(before, peers));
   return peers.find(({ id, answer }) => {
     if (answer === undefined) return false;
-    // Nobody can have applied what the leader has not.
+    // No peer can have applied more than the leader has by now.
     const isAhead = answer.revision > after.revision || answer.compactRevision > after.compactRevision;
     return isAhead || different.has(id);
   })?.id;
 }
 
 export interface CompactionVerdict {
-  /** Whose alarm to raise; SOMEBODY where no hash has a majority. */
+  /** The members to raise an alarm for; SOMEBODY if no hash has a majority. */
   readonly corrupt: readonly bigint[];
-  /** Every member answered with the same history: earlier compactions need not be looked at. */
+  /** Corruption was found or every member agreed, so earlier compactions need no check. */
   readonly isConclusive: boolean;
 }
 
-/** On the leader: the hash that each member made when it compacted. Most members are right. */
+/**
+ * On the leader: compares the hashes that the members computed during a compaction. The majority is taken to be right.
+ */
 export function compactionVerdict(self: bigint, own: CompactionHash, peers: readonly PeerHash[]): CompactionVerdict {
   const idsByHash = new Map([[own.hash, [self]]]);
-  let answered = 0;
+  let responded = 0;
   for (const { id, answer } of peers) {
     if (answer?.compactRevision !== own.compactRevision) continue;
-    answered++;
+    responded++;
     const hash = agree(own, answer.hash) ? own.hash : answer.hash;
     const ids = idsByHash.get(hash);
     if (ids === undefined) idsByHash.set(hash, [id]);
     else ids.push(id);
   }
-  if (idsByHash.size === 1) return { corrupt: [], isConclusive: answered === peers.length };
+  if (idsByHash.size === 1) return { corrupt: [], isConclusive: responded === peers.length };
   const quorum = Math.floor((peers.length + 1) / 2) + 1;
   const groups = [...idsByHash.values()];
   const most = groups.find((ids) => ids.length >= quorum);

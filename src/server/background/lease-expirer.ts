@@ -1,15 +1,16 @@
 /**
- * On the leader: proposes to revoke leases that have expired, and to store checkpoints of long ones. Only in the term that this
- * member leads: a leader that stood still must not put an end, through its successor, to leases that were renewed there.
+ * On the leader: proposes the revocation of expired leases, and checkpoints for long ones. Proposals are valid only in
+ * this leader's term. Otherwise a leader that was paused could revoke, through its successor, leases that the successor
+ * has renewed.
  */
 import { composed, received } from '../../apply/proposal.ts';
 import { isEtcdError } from '../../base/etcd-error.ts';
 import { encodeLeaseRevokeRequest } from '../../gen/rpc.ts';
 import type { Server, ServerCore } from '../core.ts';
 
-/** As etcd: expired leases are looked for this often. */
+/** How often to check for expired leases, as in etcd. */
 const PERIOD_MS = 500;
-/** Revokes proposed at once. They share one append to the log and one sync; the rest follows when they are applied. */
+/** Revocations proposed at once. They share one WAL append and sync; the next round starts once they are applied. */
 const REVOKES_PER_ROUND = 1000;
 const CHECKPOINTS_PER_ENTRY = 1000;
 
@@ -39,7 +40,7 @@ export class LeaseExpirer {
     this.#cancel = undefined;
   }
 
-  /** Round after round until none is left; a later tick does not start a second such loop. */
+  /** Runs rounds until no expired lease is left. Only one such loop runs at a time. */
   async #revokeExpired(): Promise<void> {
     if (this.#revoking) return;
     this.#revoking = true;
@@ -55,7 +56,7 @@ export class LeaseExpirer {
     }
   }
 
-  /** Raft may know already what the lessor is about to be told. */
+  /** Raft may have stepped down before the lessor is demoted. */
   #isPrimary(): boolean {
     const { lessor, node } = this.#deps;
     return lessor.primary && node.isLeader;
@@ -66,7 +67,8 @@ export class LeaseExpirer {
       const { term } = this.#deps.node;
       await this.#core.proposeInternal(received('leaseRevoke', encodeLeaseRevokeRequest({ ID })), term);
     } catch (error) {
-      // Revoked by a client meanwhile, or to be tried again: the lessor hands it out once more.
+      // LeaseNotFound: a client revoked it first. After any other error, the lessor returns the lease again for a
+      // retry.
       if (isEtcdError(error, 'LeaseNotFound')) return;
       this.#deps.logger.warn('failed to revoke lease', { 'lease-id': ID.toString(16), error: String(error) });
     }

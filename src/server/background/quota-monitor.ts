@@ -1,28 +1,31 @@
 /**
- * Keeps room for writes, so that nobody has to look after the quota: lifts this member's NOSPACE alarm when there is room again, as well as
- * those of former members, and rewrites the database file when free pages are what brings it near the quota.
+ * Keeps a member writable without an operator. Clears this member's NOSPACE alarm, and those of former members, when
+ * space is free again. Defragments the database when free pages bring its file near the quota.
  *
- * The quota counts what the database uses. Free pages are used again, but a large value needs adjacent ones, so the file can grow
- * past what is in it. Its size is what operators and etcd's alerts compare with the quota.
+ * The quota counts only pages in use. Free pages are reused, but a large value needs adjacent ones, so the file can
+ * outgrow its content. Operators and etcd's alerts compare the file size with the quota.
  */
 import { AlarmType } from '../../gen/rpc.ts';
 import type { Server, ServerCore } from '../core.ts';
 
-const LOOK_MS = 1000;
-/** Between the mark where the alarm is raised, the quota, and the one where it is lifted: a share of the quota, at most so much. */
-const DISTANCE_SHARE = 0.1;
-const DISTANCE_BYTES_MAX = 64 * 1024 ** 2;
-/** Both are shares of the quota. A file above the first is rewritten, if that makes it smaller by the second. */
+const POLL_MS = 1000;
+/**
+ * Hysteresis: the alarm is cleared once usage is this share of the quota below it, or HYSTERESIS_BYTES_MAX if that is
+ * less.
+ */
+const HYSTERESIS_SHARE = 0.1;
+const HYSTERESIS_BYTES_MAX = 64 * 1024 ** 2;
+/** Shares of the quota. A file larger than FILE_SHARE is defragmented if that would free at least GAIN_SHARE. */
 const FILE_SHARE = 0.8;
 const GAIN_SHARE = 0.1;
-/** A slow disk copies so much in a second. What is written meanwhile waits in memory, and may not be more than this. */
+/** The assumed copy rate of a slow disk, and the most that may be written, and so buffered, during the copy. */
 const COPY_BYTES_PER_SECOND = 100 * 1024 ** 2;
 const WAITING_BYTES_MAX = 8 * 1024 ** 2;
-/** After a rewrite that failed, on a full disk for instance. */
+/** Delay after a failed defragmentation, on a full disk for example. */
 const RETRY_MS = 10 * 60_000;
 
 export interface QuotaMonitorOptions {
-  /** Whether the alarm is lifted; otherwise a person does it, as with etcd. */
+  /** Whether NOSPACE is cleared automatically. Otherwise an operator clears it, as with etcd. */
   readonly liftsAlarm: boolean;
   /** Rewrites the database file without its free pages. */
   readonly rewrite: () => Promise<void>;
@@ -39,7 +42,7 @@ export class QuotaMonitor {
   readonly #options: QuotaMonitorOptions;
   #cancel: (() => void) | undefined;
   #isBusy = false;
-  /** What clients had put by the last look. */
+  /** The store's total of put bytes at the last poll. */
   #putBytes = 0;
   #rewriteAgainMs = -Infinity;
 
@@ -51,9 +54,9 @@ export class QuotaMonitor {
 
   start(): void {
     this.#deps.volumes?.refresh();
-    this.#cancel = this.#deps.clock.after(LOOK_MS, () => {
+    this.#cancel = this.#deps.clock.after(POLL_MS, () => {
       this.start();
-      if (!this.#isBusy) void this.#look();
+      if (!this.#isBusy) void this.#poll();
     });
   }
 
@@ -61,56 +64,59 @@ export class QuotaMonitor {
     this.#cancel?.();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { store, logger } = this.#deps;
     const writtenBytes = store.totals.putBytes - this.#putBytes;
     this.#putBytes = store.totals.putBytes;
     this.#isBusy = true;
     try {
-      for (const id of this.#liftable()) {
-        // Where somebody else was first, it may be only for a moment, and the alarm comes back.
+      for (const id of this.#clearable()) {
+        // Already cleared by another request, perhaps only briefly. Keep the ID, because the alarm may return.
         if (!(await this.#core.clearNoSpaceAlarm(id))) continue;
         this.#core.raisedNoSpace.delete(id);
-        logger.info('there is room again: lifted the alarm', { alarm: 'NOSPACE', member: id.toString(16) });
+        logger.info('cleared the alarm because space is available again', {
+          alarm: 'NOSPACE',
+          member: id.toString(16),
+        });
       }
       if (this.#isWorthRewriting(writtenBytes)) await this.#rewrite();
     } catch (error) {
-      // Without a leader, for instance. The next look comes soon.
-      logger.warn('failed to make room', { error: String(error) });
+      // There may be no leader, for example. The next poll retries.
+      logger.warn('failed to clear the NOSPACE alarm or defragment the database; will retry', { error: String(error) });
     } finally {
       this.#isBusy = false;
     }
   }
 
-  /** Whose alarms are to be lifted now. */
-  #liftable(): bigint[] {
+  /** The members whose alarms are to be cleared now. */
+  #clearable(): bigint[] {
     const { alarms, limits } = this.#deps;
     if (!this.#options.liftsAlarm) return [];
     const raised = alarms.list(AlarmType.NOSPACE).map(({ memberID }) => memberID);
-    const found = raised.filter((id) => this.#mayLift(id));
-    const distance = Math.min(limits.quotaBytes * DISTANCE_SHARE, DISTANCE_BYTES_MAX);
-    return found.length > 0 && this.#core.hasRoom(distance) ? found : [];
+    const found = raised.filter((id) => this.#mayClear(id));
+    const hysteresisBytes = Math.min(limits.quotaBytes * HYSTERESIS_SHARE, HYSTERESIS_BYTES_MAX);
+    return found.length > 0 && this.#core.hasRoom(hysteresisBytes) ? found : [];
   }
 
   /**
-   * Each member decides about its own. One that was removed cannot any more, nor one of the cluster that a restored snapshot comes from: every
-   * member lifts theirs, because an etcd that leads would not.
+   * Each member clears its own alarm. A removed member cannot, nor can a member of the cluster that a restored snapshot
+   * came from. Every member clears those alarms, not just the leader, because the leader may be an etcd member.
    */
-  #mayLift(id: bigint): boolean {
+  #mayClear(id: bigint): boolean {
     const { cluster, memberId } = this.#deps;
     if (cluster.isRemoved(id)) return true;
     return this.#core.raisedNoSpace.has(id) && (id === memberId || cluster.member(id) === undefined);
   }
 
-  /** `writtenBytes`: in the time of one look. */
+  /** `writtenBytes`: bytes put since the last poll. */
   #isWorthRewriting(writtenBytes: number): boolean {
     const { backend, limits, clock } = this.#deps;
     const { quotaBytes } = limits;
     if (backend.sizeBytes() < quotaBytes * FILE_SHARE || clock.monotonicMs() < this.#rewriteAgainMs) return false;
     const usedBytes = backend.sizeInUseBytes();
     if (backend.sizeBytes() - usedBytes < quotaBytes * GAIN_SHARE) return false;
-    const looks = (1000 / LOOK_MS) * (1 + usedBytes / COPY_BYTES_PER_SECOND);
-    return writtenBytes * looks <= WAITING_BYTES_MAX;
+    const polls = (1000 / POLL_MS) * (1 + usedBytes / COPY_BYTES_PER_SECOND);
+    return writtenBytes * polls <= WAITING_BYTES_MAX;
   }
 
   async #rewrite(): Promise<void> {

@@ -1,4 +1,6 @@
-/** From what a caller shows to who it is, and whether it may go on. Costs one look at a flag while auth is off. */
+/**
+ * Identifies callers from their credentials and checks their permissions. While auth is off, it only tests one flag.
+ */
 import { NOBODY, ROOT, type AuthInfo } from '../../auth/auth-info.ts';
 import type { AuthStore } from '../../auth/auth-store.ts';
 import { etcdError } from '../../base/etcd-error.ts';
@@ -13,15 +15,15 @@ export interface AuthenticatorDeps {
   readonly tokens: TokenProvider;
   /** Whether the common name of a verified certificate is a user's name (client-cert-auth). */
   readonly certificateNames: boolean;
-  /** Its users may make snapshots. */
+  /** Users with this role may take snapshots. */
   readonly snapshotRole?: string | undefined;
-  /** Whether a range over more than a user may read is answered with what he may read. */
+  /** Whether a range that exceeds the user's permissions returns its readable parts instead of an error. */
   readonly partialRanges?: boolean;
 }
 
 export interface PermittedRange {
   readonly who: AuthInfo;
-  /** In key order; undefined: all of it. */
+  /** The readable parts of the range, in key order. undefined: all of it. */
   readonly parts: readonly KeyInterval[] | undefined;
 }
 
@@ -56,7 +58,7 @@ export class Authenticator {
     return store.enabled ? { username: ROOT, revision: store.revision } : NOBODY;
   }
 
-  /** Rejects with InvalidAuthToken, and with what `check` throws of the caller. */
+  /** Identifies the caller and runs `check` on it. Rejects with InvalidAuthToken, or with the error of `check`. */
   async permit(caller: Caller, check: (store: AuthStore, who: AuthInfo) => void): Promise<AuthInfo> {
     const { store } = this.#deps;
     if (!store.enabled) return NOBODY;
@@ -71,8 +73,8 @@ export class Authenticator {
   }
 
   /**
-   * Rejects as permit where the caller may not read the range. Where he may read a part of it, and that is to be answered, those are its
-   * parts.
+   * Rejects like permit() if the caller may not read the range. With `partialRanges`, returns the readable parts
+   * instead, if there are any.
    */
   async permitRange(caller: Caller, request: RangeRequest): Promise<PermittedRange> {
     let parts: PermittedRange['parts'];
@@ -83,7 +85,7 @@ export class Authenticator {
     return { who, parts };
   }
 
-  /** As requireAdmin, but lets those make snapshots, too, who have the role for it. */
+  /** Like requireAdmin(), but also admits users with the snapshot role. */
   async requireSnapshots(caller: Caller): Promise<void> {
     if (this.enabled) await this.permit(caller, (store, who) => store.checkAdmin(who, this.#deps.snapshotRole));
   }
@@ -93,7 +95,7 @@ export class Authenticator {
     if (this.enabled) await this.permit(caller, (store, who) => store.checkUser(who));
   }
 
-  /** After a read: what allowed it must not have changed meanwhile. Throws AuthOldRevision. */
+  /** Call after a read. Throws AuthOldRevision if the auth store has changed since the read was authorized. */
   checkFresh(who: AuthInfo): void {
     if (who.revision !== 0 && who.revision !== this.#deps.store.revision) throw etcdError('AuthOldRevision');
   }

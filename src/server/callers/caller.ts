@@ -1,13 +1,13 @@
-/** Who calls, as the transport tells it. Only the common name is verified; the rest is what the client claims. */
+/** The caller of a request, as reported by the transport. The common name is verified; the token is not yet. */
 export interface Caller {
   readonly token: string | undefined;
-  /** The verified client certificate's; undefined if the client showed none, or if the certificate is the gateway's. */
+  /** From the verified client certificate. undefined if the client presented none, or if it is the gateway's. */
   readonly commonName: string | undefined;
-  /** True once nobody waits for the answer any more. */
+  /** True once the client no longer waits for the response. */
   readonly cancelled: boolean;
   /** The address from which the connection came. */
   readonly peerAddress?: string;
 }
 
-/** This server itself, for requests of its own: may do everything. */
+/** The caller of the server's own requests. It has all permissions. */
 export const SELF: Caller = { token: undefined, commonName: undefined, cancelled: false };

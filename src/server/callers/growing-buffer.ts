@@ -1,4 +1,4 @@
-/** Bytes that come in pieces of any size, end to end; however small the pieces, it takes no more than twice their bytes. */
+/** Concatenates chunks of any size into one buffer, which grows by doubling, so that tiny chunks add no overhead. */
 const FIRST_BYTES = 1024;
 
 export class GrowingBuffer {
@@ -9,7 +9,7 @@ export class GrowingBuffer {
     return this.#length;
   }
 
-  /** What it takes in memory. */
+  /** Allocated bytes. */
   get capacity(): number {
     return this.#buffer.length;
   }
@@ -19,14 +19,14 @@ export class GrowingBuffer {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  push(piece: Uint8Array): void {
-    const needed = this.#length + piece.length;
+  push(chunk: Uint8Array): void {
+    const needed = this.#length + chunk.length;
     if (needed > this.#buffer.length) {
       const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#buffer.length, FIRST_BYTES));
       this.#buffer.copy(larger, 0, 0, this.#length);
       this.#buffer = larger;
     }
-    this.#buffer.set(piece, this.#length);
+    this.#buffer.set(chunk, this.#length);
     this.#length = needed;
   }
 
@@ -37,7 +37,7 @@ export class GrowingBuffer {
     this.#length -= count;
   }
 
-  /** Whoever has the bytes keeps them. */
+  /** Empties the buffer. Views returned by `bytes` stay valid. */
   clear(): void {
     this.#buffer = Buffer.alloc(0);
     this.#length = 0;

@@ -1,25 +1,25 @@
 /**
- * One request of plain HTTP and its answer on a connection that carries gRPC, too. Transports of gRPC hand it on, the HTTP
- * endpoints answer it, and neither knows the other.
+ * A plain HTTP request and its response, on a connection that also carries gRPC. This interface decouples the gRPC
+ * transports, which receive the request, from the HTTP endpoints, which handle it.
  */
 export interface HttpExchange {
   readonly method: string;
   /** Path and query, as the client wrote them. */
   readonly target: string;
   readonly isTls: boolean;
-  /** `name` in lower case. `host` is whom the request is addressed to. */
+  /** `name` must be in lower case. `host` returns the request's authority. */
   header(name: string): string | undefined;
-  /** To be read once, or not at all. Throws when the client is gone before its end. */
+  /** Readable at most once. Throws if the client disconnects before the end of the body. */
   readonly body: AsyncIterable<Uint8Array>;
-  /** Aborted when the client is gone before it got the whole answer. */
+  /** Aborted if the client disconnects before it has the complete response. */
   readonly signal: AbortSignal;
-  /** Ends the exchange at once, whatever was answered. */
+  /** Ends the exchange at once, even in the middle of a response. */
   abort(): void;
-  /** The head of the answer, once; with `isEnd` nothing follows. Names are in lower case, values have one char per byte. */
+  /** Sends the status and headers, once. With `isEnd`, no body follows. Names are in lower case; values are Latin-1. */
   respond(status: number, headers: Readonly<Record<string, string>>, isEnd: boolean): void;
-  /** A promise when the client does not keep up: it resolves when more can be written, or never will. */
+  /** Returns a promise as backpressure. It resolves when more can be written, or when the client is gone. */
   write(part: Uint8Array): Promise<void> | undefined;
-  /** After the last part. */
+  /** Ends the response body. */
   end(): void;
 }
 

@@ -1,37 +1,37 @@
 /**
- * What requests and answers take in memory while their clients are slow to send or to read them: all together, with a limit.
- * Beyond it, those that hold most and let go of nothing lose their connections. Who reads at any pace is left alone.
+ * A shared limit on the memory that requests and responses occupy while their clients are slow to send or read them.
+ * Above the limit, the stalled connections that hold the most are closed. A client that keeps reading is not evicted.
  */
 import type { Clock } from '../../ports/clock.ts';
 
-/** Whoever is counted; a connection, mostly. */
+/** A user of the budget, usually a connection. */
 export interface Holder {
   readonly heldBytes: number;
-  /** How many bytes it has let go of, ever: taken by its client, or done with. */
+  /** Total bytes released so far: read by the client, or no longer needed. */
   readonly releasedBytes: number;
-  /** Lets go of everything, at once. */
+  /** Releases everything at once. */
   evict(): void;
 }
 
 export const MEMORY_BUDGET_BYTES_MAX = 256 * 1024 ** 2;
-/** How often it is looked who moves, while too much is held. */
-const LOOK_MS = 250;
-/** Who lets go of less than this between two looks stands still. */
+/** How often the holders' progress is checked while the budget is exceeded. */
+const POLL_MS = 250;
+/** A holder that releases less than this between two checks counts as stalled. */
 const MOVED_BYTES_MIN = 16 * 1024;
-/** Evicted until holders hold no more than this part of the limit. */
-const RELIEVED = 0.75;
+/** Eviction stops once the holders use at most this share of the limit. */
+const EVICTION_TARGET_SHARE = 0.75;
 /** Holders of less than the average divided by this are never evicted. */
-const LITTLE = 4;
+const SMALL_HOLDER_DIVISOR = 4;
 
 export class MemoryBudget {
   readonly max: number;
   readonly #clock: Clock;
-  /** With what each had let go of when it was looked at last; undefined: not looked at yet. */
+  /** Each holder's releasedBytes at the last check; undefined before its first check. */
   readonly #holders = new Map<Holder, number | undefined>();
-  /** By holders, and by others. */
+  /** Bytes that belong to holders, and bytes that belong to none. */
   #heldBytes = 0;
   #otherBytes = 0;
-  #isLooking = false;
+  #isPolling = false;
 
   constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX) {
     this.#clock = clock;
@@ -55,51 +55,51 @@ export class MemoryBudget {
     this.#holders.set(holder, undefined);
   }
 
-  /** The holder has let go of everything. */
+  /** Call after the holder has released everything. */
   leave(holder: Holder): void {
     this.#holders.delete(holder);
   }
 
-  /** A holder holds so much more; less where it is negative. */
+  /** Records a change, positive or negative, in a holder's bytes. */
   changed(byBytes: number): void {
     this.#heldBytes += byBytes;
     this.#watch();
   }
 
-  /** As changed, for what nobody can be made to let go of. */
+  /** Like changed(), for memory that eviction cannot free. */
   otherChanged(byBytes: number): void {
     this.#otherBytes += byBytes;
     this.#watch();
   }
 
   #watch(): void {
-    if (this.isFull && !this.#isLooking) this.#lookLater();
+    if (this.isFull && !this.#isPolling) this.#schedulePoll();
   }
 
-  #lookLater(): void {
-    this.#isLooking = true;
-    this.#clock.after(LOOK_MS, () => {
-      this.#isLooking = false;
-      this.#look();
-      if (this.isFull) this.#lookLater();
+  #schedulePoll(): void {
+    this.#isPolling = true;
+    this.#clock.after(POLL_MS, () => {
+      this.#isPolling = false;
+      this.#poll();
+      if (this.isFull) this.#schedulePoll();
       else this.#forget();
     });
   }
 
-  #look(): void {
-    const still: Holder[] = [];
+  #poll(): void {
+    const stalled: Holder[] = [];
     for (const [holder, before] of this.#holders) {
       const { releasedBytes } = holder;
       this.#holders.set(holder, releasedBytes);
       const moved = before === undefined ? Infinity : releasedBytes - before;
-      if (holder.heldBytes > 0 && moved < MOVED_BYTES_MIN) still.push(holder);
+      if (holder.heldBytes > 0 && moved < MOVED_BYTES_MIN) stalled.push(holder);
     }
     if (!this.isFull) return;
-    still.sort((a, b) => b.heldBytes - a.heldBytes);
-    // Who holds little next to the others is not what memory is short of.
-    const bytesMin = this.#heldBytes / this.#holders.size / LITTLE;
-    for (const holder of still) {
-      if (this.#heldBytes <= this.max * RELIEVED || holder.heldBytes < bytesMin) return;
+    stalled.sort((a, b) => b.heldBytes - a.heldBytes);
+    // A holder that is small compared with the others is not the cause of the shortage.
+    const bytesMin = this.#heldBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
+    for (const holder of stalled) {
+      if (this.#heldBytes <= this.max * EVICTION_TARGET_SHARE || holder.heldBytes < bytesMin) return;
       holder.evict();
     }
   }

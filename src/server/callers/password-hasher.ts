@@ -1,11 +1,11 @@
-/** bcrypt, which takes its time on purpose: somewhere else, so that nobody else waits for it. */
+/** Runs bcrypt, which is slow by design, off the main thread so that it delays no other request. */
 export interface PasswordHasher {
-  /** Hashes a new password. Rejects with an EtcdError where it is too long, or where there are too many requests. */
+  /** Hashes a new password. Rejects with an EtcdError if the password is too long or too many requests are waiting. */
   hash(password: string): Promise<Uint8Array>;
   /** Whether the hash is of this password. Rejects with TooManyRequests when too many wait already. */
   matches(username: string, password: string, hash: Uint8Array): Promise<boolean>;
-  /** Takes as long as `matches` and tells nothing: of names that nobody has. */
+  /** For unknown users: takes as long as matches(), so that timing does not reveal whether a user exists. */
   pretend(username: string, password: string): Promise<void>;
-  /** Ends what it runs on. */
+  /** Stops the hasher's threads. */
   stop(): Promise<void>;
 }

@@ -1,27 +1,28 @@
-/** Requests that come on one connection before those ahead of them are answered: in turn, and not too many. */
+/** Serializes the pipelined requests of each connection, and limits how many may wait. */
 const WAITING_MAX = 64;
 
-interface Line {
-  /** Resolves when the request that came last is over. */
+interface Pipeline {
+  /** Resolves when the latest request has finished. */
   last: Promise<void>;
   size: number;
 }
 
 export class RequestQueue {
-  readonly #lines = new WeakMap<object, Line>();
+  readonly #pipelines = new WeakMap<object, Pipeline>();
 
   /**
-   * Resolves when the requests before this one are over; undefined when there is none. False: there are too many, and the
-   * connection should go. `over`: this one is.
+   * Queues a request; `over` must resolve when it has finished. Returns a promise that resolves once the earlier
+   * requests have finished, or undefined if there are none. Returns false if too many are waiting: close the connection
+   * then.
    */
   enter(connection: object, over: Promise<void>): Promise<void> | undefined | false {
-    const line = this.#lines.get(connection) ?? { last: Promise.resolve(), size: 0 };
-    if (line.size > WAITING_MAX) return false;
-    this.#lines.set(connection, line);
-    const before = line.size === 0 ? undefined : line.last;
-    line.size++;
-    line.last = Promise.all([before, over]).then(() => {
-      line.size--;
+    const pipeline = this.#pipelines.get(connection) ?? { last: Promise.resolve(), size: 0 };
+    if (pipeline.size > WAITING_MAX) return false;
+    this.#pipelines.set(connection, pipeline);
+    const before = pipeline.size === 0 ? undefined : pipeline.last;
+    pipeline.size++;
+    pipeline.last = Promise.all([before, over]).then(() => {
+      pipeline.size--;
     });
     return before;
   }

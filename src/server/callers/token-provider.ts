@@ -1,15 +1,18 @@
-/** How a member tells who sent a token, and makes one for somebody whose password was right. */
+/** Issues auth tokens after a successful login, and maps tokens to users. */
 import type { AuthInfo } from '../../auth/auth-info.ts';
 import type { SimpleTokens } from '../../auth/simple-tokens.ts';
 import { indexOfToken } from '../../auth/simple-tokens.ts';
 import type { Caller } from './caller.ts';
 
 export interface TokenProvider {
-  /** Begins a token that goes through the log; empty for tokens that do not. */
+  /** Returns the random prefix of a token that is replicated through the log. Empty for tokens that are not. */
   newPrefix(): string;
-  /** The token that a login answers with; `logged` is what came out of the log. Throws (or rejects with) EtcdError. */
+  /**
+   * Returns the token for a login response. `logged` is the token from applying the login. Throws or rejects with
+   * EtcdError.
+   */
   issue(username: string, authRevision: number, logged: string): string | Promise<string>;
-  /** undefined: not valid (any more). `authRevision` is that of the auth store now. */
+  /** Returns undefined for an invalid or expired token. `authRevision` is the auth store's current revision. */
   identify(token: string, authRevision: number, caller: Caller): Identity | Promise<Identity>;
 }
 
@@ -18,16 +21,16 @@ export type Identity = AuthInfo | undefined;
 export interface SimpleTokenDeps {
   readonly tokens: SimpleTokens;
   readonly monotonicMs: () => number;
-  /** Letters that nobody can guess. */
+  /** Returns cryptographically random letters. */
   readonly newPrefix: () => string;
   readonly appliedIndex: () => number;
-  /** Before another look at the applied index. */
+  /** Waits between two polls of the applied index. */
   readonly pause: () => Promise<void>;
   /** How long a token may wait for its log entry. */
   readonly waitMs: number;
 }
 
-/** Requests that may wait for the log at once; tokens from nowhere must not gather memory. */
+/** Limit on requests that wait for their token's log entry, so that forged tokens cannot exhaust memory. */
 const WAITING_MAX = 4096;
 
 export class SimpleTokenProvider implements TokenProvider {
@@ -58,7 +61,7 @@ export class SimpleTokenProvider implements TokenProvider {
     return username === undefined ? undefined : { username, revision };
   }
 
-  /** The login may have been answered by a member that is ahead of this one. */
+  /** The login may have been served by a member that is ahead of this one. */
   async #whenApplied(index: number, token: string, authRevision: number, caller: Caller): Promise<Identity> {
     const { appliedIndex, pause, monotonicMs, waitMs } = this.#deps;
     const untilMs = monotonicMs() + waitMs;

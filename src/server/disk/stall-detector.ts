@@ -16,7 +16,10 @@ const POLL_CREDIT_MS_MAX = 2 * POLL_MS;
 const STALL_TIMEOUT_MS_MIN = 3000;
 /** A commit is probed once it has shown no progress for this long. */
 const PROBE_AFTER_MS = 400;
-/** Probes vouch for a commit for this many timeouts, plus its size at this rate. A single file can hang on a disk that responds. */
+/**
+ * Successful probes count as progress for this many timeouts, plus the commit's size at this rate. The limit exists
+ * because a single file can hang on a disk that responds.
+ */
 const COMMIT_TIMEOUTS = 7;
 const COMMIT_BYTES_PER_MS_MIN = 50;
 /** A disk counts as slow from a wait of half the timeout until this many timeouts after it. */
@@ -132,7 +135,7 @@ export class StallDetector {
     return this.#sinceProbeMs;
   }
 
-  /** Before #health changes to `health`. */
+  /** Call before #health changes to `health`. */
   #log(health: DiskHealth, nowMs: number): void {
     const { logger } = this.#deps;
     const begins = health === 'stalled' && !this.isStalled;

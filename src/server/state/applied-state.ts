@@ -1,4 +1,6 @@
-/** Up to where a database holds the log: rows that go to disk together with the changes up to there. */
+/**
+ * The position up to which the database reflects the log. It is committed atomically with the changes up to that index.
+ */
 import { getUint64BE, putUint64BE } from '../../base/bytes.ts';
 import { utf8Encode } from '../../base/utf8.ts';
 import type { ConfState } from '../../gen/raftpb.ts';
@@ -25,7 +27,7 @@ export function readApplied(reader: Reader): AppliedState {
   };
 }
 
-/** The rows of table `meta` that tell how far the log is applied, and the schema. */
+/** The rows of table `meta` that record the applied state and the storage version. */
 export function appliedRows(applied: AppliedState, clusterVersion: string | undefined): Map<string, Uint8Array> {
   const storageVersion = storedStorageVersion(clusterVersion);
   return new Map([
@@ -36,7 +38,7 @@ export function appliedRows(applied: AppliedState, clusterVersion: string | unde
   ]);
 }
 
-/** Puts them into the buffer: they go to disk with the changes up to that index. */
+/** Puts the applied state into the write buffer, so that it is flushed with the changes up to its index. */
 export function stampApplied(buffer: WriteBuffer, applied: AppliedState, clusterVersion: string | undefined): void {
   const rows = appliedRows(applied, clusterVersion);
   for (const [name, value] of rows) buffer.put('meta', utf8Encode(name), value);

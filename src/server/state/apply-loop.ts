@@ -1,4 +1,4 @@
-/** Applies committed entries in order, in slices, and answers whoever proposed them. */
+/** Applies committed entries in order, in time slices, and settles their proposals. */
 import { assert } from '../../base/assert.ts';
 import type { EtcdError } from '../../base/etcd-error.ts';
 import { Queue } from '../../base/queue.ts';
@@ -12,25 +12,28 @@ import { EntryType, type Entry } from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Proposals, ReadEntry } from '../raft/proposals.ts';
 
-/** How long applying may hold the loop before others get a turn. */
+/** How long applying may block the event loop before it yields. */
 const SLICE_MS = 5;
-/** Entries between two looks whether the write buffer is full. */
-const ENTRIES_PER_LOOK = 32;
-/** How long one slice of a large write may hold it. */
+/** Entries applied between two checks for a full write buffer. */
+const ENTRIES_PER_CHECK = 32;
+/** How long one slice of a large write may block the event loop. */
 const LARGE_SLICE_MS = 3;
-/** So much of a large write is done between two looks at the clock: some tenths of a millisecond. */
+/** Work units of a large write between two clock readings: a few tenths of a millisecond. */
 const LARGE_STEP_UNITS = 128;
 
 export interface ApplyLoopDeps {
   readonly clock: Clock;
   readonly proposals: Proposals;
-  /** How large writes are cut, where that is not a matter of time. */
+  /** Slices large writes by work units instead of by time. */
   readonly slices?: FixedSlices | undefined;
 }
 
-/** What applies the entries, and who is told. It is made after the loop, because it knows the loop. */
+/** Applies the entries and receives the loop's events. It depends on the loop, so it is passed to start(). */
 export interface EntryHandler {
-  /** A job where it takes several slices: its last step is part of the one in which the entry becomes applied. */
+  /**
+   * Returns a job if the entry needs several slices. The job's last step and the advance of the applied index are
+   * atomic.
+   */
   readonly apply: (
     command: Command,
     nowMs: number,
@@ -38,35 +41,39 @@ export interface EntryHandler {
     origin: EntryOrigin | undefined,
   ) => ApplyResult | EntryJob;
   readonly applyConfChange: (entry: Entry) => ConfChangeOutcome;
-  /** The empty entry was applied that the leader of `term` began it with. */
+  /** The empty entry with which the leader began `term` was applied. */
   readonly onTermBegun: (term: number) => void;
-  /** After a run of entries: the log may forget up to here, the flusher has work. */
+  /** A batch of entries up to `index` was applied: the log may be compacted, and the flusher has work. */
   readonly onApplied: (index: number) => void;
-  /** Applying has to wait, because the write buffer is full. */
+  /** Whether applying must wait because the write buffer is full. */
   readonly isBlocked: () => boolean;
-  /** How long it has to rest after what it has applied, because the write buffer fills; 0 for not at all. */
+  /**
+   * Backpressure: how long to pause after the entries just applied, because the write buffer is filling. 0: no pause.
+   */
   readonly takeRestMs?: (() => number) | undefined;
-  /** Calls back when the NOSPACE alarm is set. */
+  /** Resolves once the NOSPACE alarm is raised, or the attempt has failed. */
   readonly raiseNoSpace: () => Promise<void>;
   readonly applySeconds: (command: Command, seconds: number, success: boolean) => void;
-  /** Sees every entry in the step in which it is applied, before anybody is answered. */
+  /** Called synchronously for every applied entry, before any client receives its response. */
   readonly onEntry?: ((entry: Entry) => void) | undefined;
 }
 
-/** For tests, whose clock may stand still while something runs, and in which other things are to happen in between. */
+/**
+ * Slice sizes for tests, whose clock may stand still while code runs and which interleave other events with the slices.
+ */
 export interface FixedSlices {
   readonly units: number;
   readonly pauseMs: number;
 }
 
-/** What became of a change of the members: refused where there is an error. */
+/** The outcome of a membership change. `error` is set if the change was refused. */
 export interface ConfChangeOutcome {
   /** The id of the proposal. */
   readonly id: bigint;
   readonly error: EtcdError | undefined;
 }
 
-/** An entry that is being carried out in slices: nothing of it is to be seen yet, and those behind it wait. */
+/** An entry that is being applied in slices. None of its effects is visible yet, and later entries wait. */
 interface LargeEntry {
   readonly entry: Entry;
   readonly job: EntryJob;
@@ -91,12 +98,12 @@ export class ApplyLoop {
   #appliedIndex: number;
   #appliedTerm: number;
   #scheduled = false;
-  /** Ends a rest early. */
-  #cancelRest: (() => void) | undefined;
+  /** Cancels the current throttle pause. */
+  #cancelPause: (() => void) | undefined;
   #isStopped = false;
-  /** The entry after #appliedIndex, while it is under way. */
+  /** The entry after #appliedIndex, while it is being applied in slices. */
   #large: LargeEntry | undefined;
-  /** When the clock was looked at last. */
+  /** The latest reading of the monotonic clock. */
   #nowMs = 0;
 
   constructor(deps: ApplyLoopDeps, appliedIndex: number, appliedTerm: number) {
@@ -105,7 +112,7 @@ export class ApplyLoop {
     this.#appliedTerm = appliedTerm;
   }
 
-  /** Before the first entry comes. */
+  /** Call before the first entry is pushed. */
   start(handler: EntryHandler): void {
     this.#handler = handler;
   }
@@ -122,30 +129,30 @@ export class ApplyLoop {
     return this.#entries.size + (this.#large === undefined ? 0 : 1);
   }
 
-  /** Whether an entry is being carried out in slices. */
+  /** Whether an entry is being applied in slices. */
   get isWithinEntry(): boolean {
     return this.#large !== undefined;
   }
 
-  /** Takes committed entries, which follow those given before, and applies what fits into a slice. */
+  /** Queues committed entries, which must follow those pushed before, and applies as many as fit in one slice. */
   push(entries: readonly Entry[]): void {
     for (const entry of entries) this.#entries.push(entry);
     if (!this.#scheduled) this.#slice();
   }
 
-  /** Goes on after what it waited for has come. */
+  /** Continues applying once the cause of a wait is gone. */
   resume(): void {
-    if (this.#cancelRest !== undefined) {
-      this.#cancelRest();
-      this.#cancelRest = undefined;
+    if (this.#cancelPause !== undefined) {
+      this.#cancelPause();
+      this.#cancelPause = undefined;
       this.#scheduled = false;
     }
     if (!this.#scheduled) this.#slice();
   }
 
   /**
-   * The state machine was replaced by a later one, which holds everything up to `index`. Nothing of what was pushed may be
-   * waiting: see backlog.
+   * Continues from a snapshot that has replaced the state machine and covers the log up to `index`. The backlog must be
+   * empty.
    */
   restart(index: number, term: number): void {
     assert(this.backlog === 0 && index >= this.#appliedIndex, 'the state is replaced while entries are applied', {
@@ -159,7 +166,7 @@ export class ApplyLoop {
     this.#wakeWaiters();
   }
 
-  /** Applies nothing any more; the next start goes on where this one ends. What is under way leaves no trace, and is replayed whole. */
+  /** Stops applying. A partly applied entry leaves no trace, and the next start replays it from its beginning. */
   stop(): void {
     this.#isStopped = true;
     this.#large?.job.close();
@@ -181,17 +188,17 @@ export class ApplyLoop {
     if (this.#isStopped || this.#handler === undefined) return;
     const { clock } = this.#deps;
     const { isBlocked, onApplied } = this.#handler;
-    if (!this.#canGoOn(isBlocked)) return;
+    if (!this.#canContinue(isBlocked)) return;
     const startMs = clock.monotonicMs();
     const before = this.#appliedIndex;
     this.#nowMs = startMs;
     for (let done = 1; !this.#isStopped && (this.#large !== undefined || this.#entries.size > 0); done++) {
       if (this.#large === undefined) this.#applyEntry(this.#entries.shift() as Entry);
       const isLarge = this.#large !== undefined;
-      if (this.#large !== undefined && (!this.#canGoOn(isBlocked) || !this.#sliceLarge(this.#large))) break;
+      if (this.#large !== undefined && (!this.#canContinue(isBlocked) || !this.#sliceLarge(this.#large))) break;
       if (this.#nowMs - startMs >= SLICE_MS) break;
       // One large write may fill the buffer by itself.
-      if ((isLarge || done % ENTRIES_PER_LOOK === 0) && isBlocked()) break;
+      if ((isLarge || done % ENTRIES_PER_CHECK === 0) && isBlocked()) break;
     }
     if (this.#appliedIndex > before) {
       onApplied(this.#appliedIndex);
@@ -204,35 +211,35 @@ export class ApplyLoop {
     const { clock, slices } = this.#deps;
     const { isBlocked, takeRestMs } = this.#running();
     const restMs = this.#large === undefined ? (takeRestMs?.() ?? 0) : 0;
-    const goOn = (): void => {
-      this.#cancelRest = undefined;
+    const proceed = (): void => {
+      this.#cancelPause = undefined;
       this.#scheduled = false;
       this.#slice();
     };
-    // A rest is due even where nothing waits: what comes next would be applied at once.
-    if (restMs > 0) this.#cancelRest = clock.after(restMs, goOn);
-    else if (!this.#canGoOn(isBlocked)) return;
-    else if (this.#large === undefined || slices === undefined) clock.soon(goOn);
-    else clock.after(slices.pauseMs, goOn);
+    // Pause even if the queue is empty. Otherwise the next entries would be applied at once.
+    if (restMs > 0) this.#cancelPause = clock.after(restMs, proceed);
+    else if (!this.#canContinue(isBlocked)) return;
+    else if (this.#large === undefined || slices === undefined) clock.soon(proceed);
+    else clock.after(slices.pauseMs, proceed);
     this.#scheduled = true;
   }
 
-  /** What is under way does not wait for the write buffer: it is none of its bytes yet. */
-  #canGoOn(isBlocked: () => boolean): boolean {
+  /** A large entry in progress does not wait for the write buffer, which holds none of its changes yet. */
+  #canContinue(isBlocked: () => boolean): boolean {
     if (this.#large !== undefined) return this.#large.job.isBlocked?.() !== true;
     return this.#entries.size > 0 && !isBlocked();
   }
 
-  /** Goes on with a large write for one slice; true when the entry is applied. */
+  /** Runs one slice of a large write. Returns true once the entry is applied. */
   #sliceLarge({ entry, job, command, id, startMs }: LargeEntry): boolean {
     const { clock, slices } = this.#deps;
     const endMs = slices === undefined ? this.#nowMs + LARGE_SLICE_MS : -Infinity;
     do {
       if (job.step(slices?.units ?? LARGE_STEP_UNITS)) {
-        // All of it is visible as of this step: nothing may come between that and the index.
+        // This step made the whole write visible. Nothing may run before the applied index advances too.
         this.#large = undefined;
         this.#applied(entry);
-        this.#answer(command, id, startMs, job.result());
+        this.#respond(command, id, startMs, job.result());
         job.close();
         return true;
       }
@@ -280,10 +287,10 @@ export class ApplyLoop {
     const startMs = clock.monotonicMs();
     const result = this.#running().apply(command, startMs, entry.index, header);
     if ('step' in result) this.#large = { entry, job: result, command, id, startMs };
-    else this.#answer(command, id, startMs, result);
+    else this.#respond(command, id, startMs, result);
   }
 
-  #answer(command: Command, id: bigint, startMs: number, { response, error, raisesNoSpace }: ApplyResult): void {
+  #respond(command: Command, id: bigint, startMs: number, { response, error, raisesNoSpace }: ApplyResult): void {
     const endMs = this.#deps.clock.monotonicMs();
     this.#nowMs = endMs;
     this.#running().applySeconds(command, (endMs - startMs) / 1000, isApplied(error));
@@ -291,7 +298,7 @@ export class ApplyLoop {
     else this.#deps.proposals.settle(id, response, error, endMs);
   }
 
-  /** The client learns that the space is used up only when the alarm keeps the next one out. */
+  /** Delays the NoSpace response until the alarm is raised, so that the client's next write is rejected too. */
   #settleAfterAlarm(id: bigint, response: AnyResponse | undefined, error: EtcdError | undefined): void {
     const { proposals } = this.#deps;
     void this.#running()
@@ -306,7 +313,7 @@ function readEntry(data: Uint8Array): ReadEntry {
   return { id: entryId(entry), command: commandOf(entry), header: entry.header };
 }
 
-/** undefined for the bare requests of etcd's first API, which members up to 3.5 still put into the log. */
+/** Returns undefined for etcd v2 requests, which etcd members up to 3.5 still append to the log. */
 function decodeRequest(data: Uint8Array): ReturnType<typeof decodeInternalRaftRequest> | undefined {
   try {
     return decodeInternalRaftRequest(data);
@@ -316,7 +323,7 @@ function decodeRequest(data: Uint8Array): ReturnType<typeof decodeInternalRaftRe
   }
 }
 
-/** A compaction that came too late has nothing left to do: that is no failure to apply. */
+/** A compaction at an already compacted revision has nothing to do, and does not count as a failure. */
 function isApplied(error: EtcdError | undefined): boolean {
   return error === undefined || error.reason === 'Compacted';
 }

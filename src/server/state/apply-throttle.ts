@@ -1,26 +1,26 @@
 /**
- * Slows applying down while a flush takes long, so that nobody waits for its end: what a write waits is then seconds at most, whatever
- * the disk does, and not the rest of a flush that a large write has made long.
+ * Backpressure for the apply loop: slows applying gradually while a flush is slow, so that the write buffer does not
+ * fill. A write then waits for seconds at most, however slow the disk is, instead of for the rest of a long flush.
  */
 
 export interface ApplyThrottleOptions {
-  /** Pending bytes up to which nothing is slowed down. */
+  /** No throttling up to this many pending bytes. */
   readonly freeBytes: number;
-  /** Never reached by small writes: each takes its time by how much room is left. */
+  /** The buffer's capacity. Small writes never reach it, because the pause grows as the free capacity shrinks. */
   readonly bytesMax: number;
 }
 
-/** In so long applying uses up about two thirds of the room that is left. */
+/** Time constant: in this time, applying uses about two thirds of the remaining capacity. */
 const SPREAD_MS = 5000;
-/** Shorter rests are put together: a timer takes no less. */
+/** Shorter pauses accumulate, because a timer cannot wait less. */
 const REST_MS_MIN = 1;
-/** Applying adds less between two looks, but for large writes: those that follow one do not have to pay for it. */
+/** The most that one pause accounts for. Only a large write adds more, and the writes after it must not pay for it. */
 const PAID_BYTES_MAX = 1024 ** 2;
 
 export class ApplyThrottle {
   readonly #options: ApplyThrottleOptions;
   readonly #pendingBytes: () => number;
-  /** What was pending when it last rested, or less since. */
+  /** Pending bytes that earlier pauses have accounted for. Drops when the buffer shrinks. */
   #paidBytes = 0;
 
   /** `pendingBytes`: what waits for the next flush. */
@@ -29,7 +29,7 @@ export class ApplyThrottle {
     this.#pendingBytes = pendingBytes;
   }
 
-  /** How long applying has to rest for what it has added since the last time; 0 for not at all. */
+  /** Returns how long to pause for the bytes added since the last pause. 0: no pause. */
   takeRestMs(): number {
     const { freeBytes, bytesMax } = this.#options;
     const bytes = this.#pendingBytes();

@@ -8,15 +8,15 @@ import type { JobRunner } from '../job-runner.ts';
 export interface CompactorDeps {
   readonly jobs: JobRunner;
   readonly logger: Logger;
-  /** The work that the newest accepted compaction leaves; undefined when there is none. */
+  /** Returns the remaining work of the latest accepted compaction, or undefined if there is none. */
   readonly nextJob: () => Job<unknown> | undefined;
-  /** What the compaction deletes gathers in the write buffer, which this empties. */
+  /** Flushes the compaction's deletions, which accumulate in the write buffer. */
   readonly flusher: Flusher;
   /** Bytes in the write buffer. */
   readonly pendingBytes: () => number;
   readonly monotonicMs: () => number;
   readonly metrics?: CompactionMetrics | undefined;
-  /** Besides giving way to requests, as it always does. */
+  /** Configured pauses. A compaction yields to requests with or without them. */
   readonly pauses?: CompactionPauses | undefined;
 }
 
@@ -27,15 +27,15 @@ export interface CompactionPauses {
 }
 
 export interface CompactionMetrics {
-  /** Milliseconds that one slice held up everything else. */
+  /** How long one step blocked the event loop. */
   readonly pauseMs: Histogram;
   readonly totalMs: Histogram;
   readonly finished: () => void;
 }
 
 /**
- * What a compaction gathers for one commit. Small commits: while a large one is synced, the log's
- * writes wait for the same disk, and the puts with them.
+ * The batch size of a compaction's commits. It is small because syncing a large commit delays WAL writes on the same
+ * disk, and so delays puts.
  */
 const UNFLUSHED_BYTES_MAX = 1024 * 1024;
 
@@ -50,7 +50,7 @@ export class Compactor {
     this.#deps = deps;
   }
 
-  /** After a compaction was accepted, and at the start, when one may be unfinished. */
+  /** Starts any pending compaction. Call after one is accepted, and at start-up to resume an unfinished one. */
   kick(): void {
     if (this.#running || this.#onSuspended !== undefined) return;
     const job = this.#deps.nextJob();
@@ -62,7 +62,7 @@ export class Compactor {
     void this.#run(job);
   }
 
-  /** Resolves when no compaction is unfinished and that is on disk. */
+  /** Resolves once all accepted compactions are finished and flushed. */
   whenDone(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
@@ -70,7 +70,7 @@ export class Compactor {
     });
   }
 
-  /** Cuts the compaction under way short, and begins none until resume(). Resolves when none writes any more. */
+  /** Interrupts the running compaction and starts none until resume(). Resolves once it has stopped writing. */
   suspend(): Promise<void> {
     return new Promise((resolve) => {
       this.#onSuspended = resolve;
@@ -78,7 +78,7 @@ export class Compactor {
     });
   }
 
-  /** Goes on with what is left to do. */
+  /** Continues any unfinished compaction. */
   resume(): void {
     this.#onSuspended = undefined;
     this.kick();
@@ -96,7 +96,7 @@ export class Compactor {
       metrics?.finished();
       logger.info('finished scheduled compaction', { took: `${Math.round(tookMs)}ms` });
     } catch (error) {
-      // The next start goes on with it.
+      // The member is stopping. The next start resumes the compaction.
       if (jobs.isStopped) return;
       logger.error('compaction failed', { error: String(error) });
       throw error;
@@ -117,23 +117,23 @@ export class Compactor {
   }
 }
 
-/** Has what it adds to the write buffer flushed, so much at a time. */
+/** Wraps a compaction job and flushes its changes in batches of UNFLUSHED_BYTES_MAX. */
 class FlushedJob implements Job<undefined> {
   #isFlushing = false;
-  /** Until when it pauses, and how many revisions may be looked at before the next pause. */
+  /** The end of the current pause, and the revisions left to scan before the next one. */
   #pausedUntilMs = 0;
   #batchLeft: number;
   readonly #job: Job<unknown>;
   readonly #deps: CompactorDeps;
   readonly #isCutShort: () => boolean;
-  /** Added since the last flush that this asked for. */
+  /** Bytes added since this job last requested a flush. */
   #addedBytes = 0;
-  /** What the write buffer held after the last step. If it holds more before the next, somebody else has written. */
+  /** The write buffer's size after the last step. If it is larger before the next step, a client has written. */
   #leftBytes = 0;
   #haveOthersWritten = false;
   /**
-   * Nobody else wrote while the last batch gathered. Only then does the next one gather during its commit: that keeps two processors busy,
-   * and makes writes wait half as long again.
+   * No client wrote while the last batch accumulated. Only then is the next batch prepared during the commit: that
+   * overlap uses two cores, but raises write latency by half.
    */
   #isAlone = true;
 
@@ -144,7 +144,7 @@ class FlushedJob implements Job<undefined> {
     this.#batchLeft = deps.pauses?.batchRevisions ?? Infinity;
   }
 
-  /** No step should be made just now. */
+  /** Whether the job must wait, for a flush or for a configured pause. */
   get mustWait(): boolean {
     if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= UNFLUSHED_BYTES_MAX)) return true;
     return this.#pausedUntilMs > 0 && this.#deps.monotonicMs() < this.#pausedUntilMs;
@@ -177,7 +177,10 @@ class FlushedJob implements Job<undefined> {
     this.#pausedUntilMs = monotonicMs() + pauses.sleepMs;
   }
 
-  /** Only a step asks for the next flush. If the end of the last one did, a defragmentation would never find a gap between two. */
+  /**
+   * Only a step requests a flush. If flushes were chained directly, a defragmentation would never find a gap between
+   * two.
+   */
   #flush(): void {
     this.#addedBytes = 0;
     this.#isAlone = !this.#haveOthersWritten;

@@ -1,6 +1,6 @@
 /**
- * Moves what was applied from the write buffer to the backend: once a second (ADR 5), or earlier when much has gathered. The
- * applied index goes into the same commit, so that a restart knows from where to replay the log.
+ * Flushes applied changes from the write buffer to the backend: once a second (ADR 5), or earlier if the buffer is
+ * large. The applied index is part of the same commit, so that a restart knows where to begin replaying the log.
  */
 import { assert } from '../../base/assert.ts';
 import { NoSpaceError, type Backend, type Batch } from '../../mvcc/backend.ts';
@@ -9,20 +9,28 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Histogram } from '../../ports/metrics.ts';
 import type { WriteProgress } from '../disk/write-progress.ts';
 
-/** Between two looks whether the disk has room again. */
-const ROOM_LOOK_MS = 500;
-/** Whether a commit fits is only estimated, and it may be what gives room back: so often it is tried all the same. */
+/** How often a full disk is checked for free space. */
+const SPACE_POLL_MS = 500;
+/**
+ * A commit is attempted this often even if it seems not to fit: that is only an estimate, and the commit may free
+ * space.
+ */
 const TRY_ANYWAY_MS = 15_000;
-/** When so much of what may wait does, whoever holds commits back is asked to let them go: before applying gets much slower. */
+/**
+ * At this share of pendingBytesMax, the holder (see hold()) is asked to allow commits, before applying slows down much.
+ */
 const HELD_SHARE = 1 / 2;
-/** A disk that goes on refusing may be broken, not full. Its system's error does not tell, so somebody has to hear of it until they act. */
+/**
+ * How often failing commits are reported again. The error does not distinguish a full disk from a broken one, so an
+ * operator may have to act.
+ */
 const REMIND_MS = 60_000;
 
 export interface FlusherOptions {
   readonly intervalMs: number;
-  /** Pending bytes from which a flush does not wait for the interval. */
+  /** With this many pending bytes, a flush starts before the interval is over. */
   readonly flushBytes: number;
-  /** Pending bytes from which applying has to wait until a flush has ended: what bounds the buffer. */
+  /** With this many pending bytes, applying waits for a flush to end. This bounds the buffer. */
   readonly pendingBytesMax: number;
 }
 
@@ -39,23 +47,23 @@ export interface FlusherDeps {
   readonly metrics: CommitMetrics;
   /** Where commits are reported, for the stall detector. */
   readonly progress?: WriteProgress | undefined;
-  /** Whether a commit probably fits on the disk: if not, it waits, but not for ever. */
+  /** Whether a commit probably fits on the disk. If not, the commit waits for up to TRY_ANYWAY_MS. */
   readonly hasRoom?: (() => boolean) | undefined;
   /**
-   * The disk did not take a commit, whatever it said before. It is tried again until it does, which `undefined` tells; until then this
-   * is called once a minute, with how long it has lasted: 0 the first time.
+   * Reports that a commit failed for lack of space, whatever hasRoom said. The commit is retried until it succeeds.
+   * Called at the first failure (`lastedMs` is 0), then once a minute, and with `undefined` on success.
    */
   readonly onNoSpace?: ((error: Error | undefined, lastedMs: number) => void) | undefined;
 }
 
-/** What a commit under way brings to disk. */
+/** A commit in progress, and the callbacks that wait for it. */
 interface Flush {
   readonly batch: Batch;
   readonly appliedIndex: number;
   readonly waiting: readonly (() => void)[];
 }
 
-/** Seconds of each commit: the whole, and etcd's parts of it. LMDB writes; it has nothing to rebalance or spill first. */
+/** etcd's commit histograms, in seconds. LMDB has no rebalance or spill phase, so those two record 0. */
 export interface CommitMetrics {
   readonly backendCommitDuration: Histogram;
   readonly backendCommitWriteDuration: Histogram;
@@ -70,24 +78,24 @@ export class Flusher {
   #flushing = false;
   /** The database file is being rewritten or replaced: commits wait until that is over. */
   #held = false;
-  /** Asks who holds commits back whether they may go on before it is done. */
+  /** Asks the current holder whether commits may continue before it calls release(). */
   #letGo: (() => boolean) | undefined;
   #isLetGo = false;
-  /** The end, which waits for whoever let commits go on but is not done. */
+  /** Completes finish() once the holder has called release(), even if the holder has allowed commits. */
   #whenReleased: (() => void) | undefined;
-  /** Those who wait to hold commits back: until the one under way has ended, and until others who hold them let go. */
+  /** Callers of hold() that wait for the running commit, or for an earlier holder. */
   readonly #holders: { readonly ready: () => void; readonly letGo: (() => boolean) | undefined }[] = [];
   #again = false;
   /** The backend failed, or the member stops: nothing is stored any more. */
-  #isOver = false;
-  /** The disk did not take it: it is tried again. */
+  #isStopped = false;
+  /** The commit that failed for lack of space and is being retried. */
   #refused: Flush | undefined;
-  /** When it first did not, and when that was last told. */
+  /** When that commit first failed, and when the failure was last reported. */
   #refusedMs = 0;
-  #toldMs = 0;
-  /** Since when there has been no room for a commit, or when one was last tried without. */
+  #reportedMs = 0;
+  /** When space for a commit ran short, or when a commit was last attempted despite that. */
   #shortMs: number | undefined;
-  /** Nothing comes after the next flush: it is not tried again. */
+  /** The next flush is the last one, and is not retried. */
   #isLast = false;
   #cancelTimer: (() => void) | undefined;
 
@@ -96,12 +104,12 @@ export class Flusher {
     this.#deps = deps;
   }
 
-  /** Whether applying has to pause until a flush has made room; onFlushed tells when it may go on. */
+  /** Whether applying must pause until a flush has freed capacity. onFlushed signals when it may continue. */
   get isFull(): boolean {
     return this.#deps.buffer.bytes >= this.#options.pendingBytesMax;
   }
 
-  /** After something was applied. */
+  /** Call after applying entries. Starts or schedules a flush. */
   noteApplied(): void {
     if (this.#deps.buffer.bytes >= this.#options.flushBytes) this.#start();
     else this.#arm();
@@ -113,7 +121,10 @@ export class Flusher {
     this.#start();
   }
 
-  /** Flushes for the last time. Calls `done` when no commit is under way; what the disk does not take is in the log. */
+  /**
+   * Flushes for the last time, and calls `done` once no commit is running. Changes that do not fit on the disk remain
+   * in the WAL.
+   */
   finish(done: () => void): void {
     this.#isLast = true;
     const isBetweenTries = this.#refused !== undefined && this.#cancelTimer !== undefined;
@@ -122,15 +133,15 @@ export class Flusher {
   }
 
   /**
-   * Keeps commits back until release; calls `ready` when none is under way. When much waits, `letGo` is called, and commits go on if it
-   * returns true. Others who want to hold them, and the end of the flusher, wait for release all the same.
+   * Suspends commits until release(), and calls `ready` once no commit is running. If the buffer grows large, `letGo`
+   * is called, and commits continue if it returns true. Other holders and finish() wait for release() in either case.
    */
   hold(ready: () => void, letGo?: () => boolean): void {
     this.#holders.push({ ready, letGo });
     this.#beginHold();
   }
 
-  /** False when nobody waits for it, or it has to wait: for a commit, or for who holds commits back already. */
+  /** Grants the next hold. Returns false if none is requested, or if a commit or another hold is in progress. */
   #beginHold(): boolean {
     if (this.#flushing || this.#held) return false;
     const holder = this.#holders.shift();
@@ -158,7 +169,7 @@ export class Flusher {
   stop(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    this.#isOver = true;
+    this.#isStopped = true;
   }
 
   #observe(seconds: number): void {
@@ -169,7 +180,7 @@ export class Flusher {
     metrics.backendCommitSpillDuration.observe(0);
   }
 
-  /** Whether somebody holds commits back who does not let them go either. */
+  /** Whether commits are suspended by a holder that does not allow them to continue. */
   #mustWaitForHolder(): boolean {
     if (!this.#held) return false;
     if (this.#isLast) return true;
@@ -191,16 +202,16 @@ export class Flusher {
     return true;
   }
 
-  /** What waits for a flush goes on waiting. */
-  #waitForRoom(): void {
-    this.#cancelTimer ??= this.#deps.clock.after(ROOM_LOOK_MS, () => {
+  /** Polls for free space. Callers of flush() keep waiting. */
+  #waitForSpace(): void {
+    this.#cancelTimer ??= this.#deps.clock.after(SPACE_POLL_MS, () => {
       this.#cancelTimer = undefined;
       this.#start();
     });
   }
 
   #arm(): void {
-    if (this.#cancelTimer !== undefined || this.#flushing || this.#isOver || this.#mustWaitForHolder()) return;
+    if (this.#cancelTimer !== undefined || this.#flushing || this.#isStopped || this.#mustWaitForHolder()) return;
     this.#cancelTimer = this.#deps.clock.after(this.#options.intervalMs, () => {
       this.#cancelTimer = undefined;
       this.#start();
@@ -208,13 +219,13 @@ export class Flusher {
   }
 
   #start(): void {
-    if (this.#flushing || this.#isOver || this.#mustWaitForHolder()) {
+    if (this.#flushing || this.#isStopped || this.#mustWaitForHolder()) {
       this.#again = true;
       return;
     }
     if (!this.#mayTry()) {
       if (this.#isLast) this.#giveUp();
-      else this.#waitForRoom();
+      else this.#waitForSpace();
       return;
     }
     this.#cancelTimer?.();
@@ -231,7 +242,7 @@ export class Flusher {
     this.#commit({ batch, appliedIndex, waiting });
   }
 
-  /** Whether somebody wants the commit under way to end. */
+  /** Whether a caller, a holder or a filling buffer is waiting for the running commit. */
   #isAwaited(): boolean {
     const { buffer } = this.#deps;
     return this.#waiting.length > 0 || this.#holders.length > 0 || buffer.bytes >= this.#options.flushBytes;
@@ -247,7 +258,7 @@ export class Flusher {
         this.#tryAgain(flush, error);
       } else if (error !== undefined) {
         this.#flushing = false;
-        this.#isOver = true;
+        this.#isStopped = true;
         onError(error);
       } else {
         this.#observe((clock.monotonicMs() - startMs) / 1000);
@@ -263,14 +274,14 @@ export class Flusher {
     this.#deps.buffer.endFlush();
     this.#deps.onFlushed(appliedIndex);
     for (const done of waiting) done();
-    // Whoever was told of the end may have begun the next commit, or hold it back.
+    // The callbacks above may have started the next commit, or taken a hold.
     this.#beginHold();
     if (this.#again) this.#start();
     else if (this.#deps.buffer.bytes > 0) this.#arm();
   }
 
   #tryAgain(flush: Flush, error: Error): void {
-    this.#tellOfRefusal(error);
+    this.#reportNoSpace(error);
     this.#refused = flush;
     if (this.#isLast) {
       this.#giveUp(flush);
@@ -280,18 +291,18 @@ export class Flusher {
   }
 
   #commitLater(flush: Flush): void {
-    this.#cancelTimer = this.#deps.clock.after(ROOM_LOOK_MS, () => {
+    this.#cancelTimer = this.#deps.clock.after(SPACE_POLL_MS, () => {
       this.#cancelTimer = undefined;
       if (this.#mayTry()) this.#commit(flush);
       else this.#commitLater(flush);
     });
   }
 
-  #tellOfRefusal(error: Error): void {
+  #reportNoSpace(error: Error): void {
     const nowMs = this.#deps.clock.monotonicMs();
     if (this.#refused === undefined) this.#refusedMs = nowMs;
-    else if (nowMs - this.#toldMs < REMIND_MS) return;
-    this.#toldMs = nowMs;
+    else if (nowMs - this.#reportedMs < REMIND_MS) return;
+    this.#reportedMs = nowMs;
     this.#deps.onNoSpace?.(error, nowMs - this.#refusedMs);
   }
 

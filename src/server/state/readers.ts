@@ -1,4 +1,4 @@
-/** Who reads the database off this thread: long ranges, and all of it. */
+/** The interface to the reader threads, which handle long ranges, watch history and scans of the whole database. */
 import type { RangeTask } from '../../mvcc/range-task.ts';
 import type { HashKv } from '../../mvcc/hash-kv.ts';
 import type { PackedLayer } from '../../mvcc/packed-layer.ts';
@@ -7,18 +7,18 @@ import type { EncodedHistory, HistoryQuery } from '../../watch/encoded-history.t
 import type { WorkerRead } from '../api/large-reads.ts';
 
 export interface WorkerResponse {
-  /** Field `kvs` of a RangeResponse, in pieces end to end. */
+  /** The encoded field `kvs` of a RangeResponse, in segments. */
   readonly pieces: readonly Uint8Array[];
   readonly count: number;
   readonly more: boolean;
-  /** Of a chunk that others follow. */
+  /** Where this chunk was cut, if more chunks follow. */
   readonly cut: ChunkCut | undefined;
 }
 
-/** What takes all of the database; its answer has the type of the same name in TaskResults. */
+/** A task that scans the whole database. TaskResults has the result type of each kind. */
 export type WorkerTask =
   | { readonly kind: 'hashKv'; readonly revision: number; readonly currentRev: number; readonly compactRev: number }
-  /** Writes etcd's database file, with these rows in bucket `meta`; answers with its size. */
+  /** Writes a bbolt file with these rows in bucket `meta`. The result is the file's size. */
   | { readonly kind: 'snapshot'; readonly path: string; readonly meta: ReadonlyMap<string, Uint8Array> };
 
 export interface TaskResults {
@@ -26,7 +26,7 @@ export interface TaskResults {
   readonly snapshot: number;
 }
 
-/** Asks for etcd's database file in pieces of this size, with these rows in bucket `meta`. */
+/** Requests a bbolt file in segments of `pieceBytes`, with these rows in bucket `meta`. */
 export interface SnapshotOrder {
   readonly meta: ReadonlyMap<string, Uint8Array>;
   readonly pieceBytes: number;
@@ -38,51 +38,58 @@ export interface SnapshotChunk {
   readonly sizeBytes: number;
 }
 
-/** A snapshot as a thread hands it over. The thread goes on only as fast as portions are taken. */
+/** A snapshot that a reader thread produces in chunks, only as fast as the caller takes them. */
 export interface SnapshotChunks {
-  /** undefined after the last one, and after close(). One call at a time. Rejects where the thread fails. */
+  /** Resolves to undefined after the last chunk and after close(). Rejects if the thread fails. One call at a time. */
   next(): Promise<SnapshotChunk | undefined>;
-  /** May be called again. */
+  /** Idempotent. */
   close(): void;
 }
 
-/** A snapshot from its start, as far as a thread gets with it. If the thread fails, the stream just ends early, and the caller gets the rest from a file. */
+/**
+ * A snapshot streamed by a reader thread. If the thread fails, the stream ends early and the caller reads the rest from
+ * a file.
+ */
 export interface SnapshotStream {
-  /** It is undefined if no piece will come. */
+  /** Resolves to undefined if no segment will follow. */
   readonly sizeBytes: Promise<number | undefined>;
-  /** May be called once sizeBytes has resolved. Resolves with undefined when no more pieces will come. */
+  /** Call only after sizeBytes has resolved. Resolves to undefined when no more segments will follow. */
   next(): Promise<readonly Uint8Array[] | undefined>;
-  /** May be called again. */
+  /** Idempotent. */
   close(): void;
 }
 
-/** The backend as it was when it was held. It serves one call of run() or snapshot(). */
+/** The backend's state at the time of hold(). It serves one call of run() or snapshot(). */
 export interface PinnedBackend {
-  /** `layers`: what the backend lacked then, newest first. */
+  /** `layers`: the changes that were not yet flushed at that time, newest first. */
   run<T extends WorkerTask>(layers: readonly PackedLayer[], task: T): Promise<TaskResults[T['kind']]>;
-  /** `layers` as for run(). It is released when the portions end or are closed. undefined: nobody can just now. */
+  /**
+   * `layers` as for run(). The pin is released when the chunks end or are closed. undefined: no thread is available.
+   */
   snapshot(layers: readonly PackedLayer[], order: SnapshotOrder): SnapshotChunks | undefined;
-  /** May be called again. */
+  /** Idempotent. */
   release(): void;
 }
 
-/** A range of more keys takes so long that handing it over, or looking whether somebody reads the same, takes less. */
+/** Above this many keys, a range costs more than offloading it or checking for an identical read in progress. */
 export const LONG_RANGE_KEYS = 1000;
 
 export interface Readers {
-  /** What concerns no more keys takes less than handing it over. */
+  /** Work on at most this many keys is cheaper on the main thread. */
   readonly keysMin: number;
   /**
-   * Reads `range` from the backend as it is now. undefined: nobody can just now. A read that rejects says nothing of the range: it is to be
-   * read here.
+   * Reads `range` from the backend's current state. undefined: no thread is available. If the read rejects, the request
+   * may still be valid, and the caller must read the range on the main thread.
    */
   begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined;
-  /** There is something to read: what takes a while to begin may begin now. May be called again. */
+  /** Starts the threads ahead of their first use, because starting is slow. Idempotent. */
   prepare(): void;
-  /** Of revisions that the backend has whole. undefined: nobody can just now. Rejects as begin's reads do. */
+  /**
+   * Reads revisions that are completely flushed. undefined: no thread is available. Rejects like a read from begin().
+   */
   readHistory(query: HistoryQuery): Promise<EncodedHistory> | undefined;
-  /** For a task. undefined: nobody can just now. */
+  /** Pins the backend's current state for a task. undefined: no thread is available. */
   hold(): PinnedBackend | undefined;
-  /** Resolves when nobody reads the backend any more. */
+  /** Resolves once no thread reads the backend. */
   stop(): Promise<void>;
 }

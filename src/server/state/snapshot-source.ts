@@ -2,7 +2,10 @@ import type { SnapshotMetadata } from '../../gen/raftpb.ts';
 
 /** Where Maintenance.Snapshot gets a consistent copy of the database from. */
 export interface SnapshotSource {
-  /** A copy of everything applied when it was called. Its pieces have `pieceBytes`: a power of two, so that a turn of the event loop takes whole ones. */
+  /**
+   * Opens a copy of everything applied at the time of the call. `pieceBytes` is the segment size: a power of two, so
+   * that each event-loop iteration handles whole segments.
+   */
   open(pieceBytes?: number): Promise<DatabaseSnapshot>;
 }
 
@@ -11,28 +14,28 @@ export interface DatabaseSnapshot {
   readonly sizeBytes: number;
   /** The version of the storage schema, `3.6.0`. */
   readonly version: string;
-  /** The file from start to end. It can be read only once. Each piece is the caller's, with its whole buffer. */
+  /** The file's content, readable only once. The caller owns each segment and its underlying buffer. */
   pieces(): AsyncIterable<Uint8Array>;
-  /** Lets go of the state, or removes its copy. */
+  /** Unpins the state, or removes the temporary copy. */
   close(): void;
 }
 
-/** The database's own file, for members that keep theirs in the same form. */
+/** Provides the database file itself, for members that use the same storage format. */
 export interface ImageSource {
-  /** Tells whether another member can open them: it must be the same there. */
+  /** Identifies the format. Another member can open an image only if its own value is equal. */
   readonly form: string;
-  /** undefined: an etcd's copy is the better way now. */
+  /** undefined: the caller should send a bbolt snapshot instead. */
   open(): Promise<DatabaseImage | undefined>;
-  /** Closes what is open, and opens no more. */
+  /** Closes the open images and opens no more. */
   stop(): void;
 }
 
 export interface DatabaseImage {
-  /** Up to where it holds the log. */
+  /** The log position that the image covers. */
   readonly metadata: SnapshotMetadata;
   readonly sizeBytes: number;
   /** Rejects when the image is closed meanwhile. */
   pieces(): AsyncIterable<Uint8Array>;
-  /** May be called again. */
+  /** Idempotent. */
   close(): void;
 }

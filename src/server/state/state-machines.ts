@@ -1,4 +1,4 @@
-/** What a member keeps in its database beside the log, read from it. */
+/** Loads the replicated state machines from the database: MVCC store, leases, alarms, membership and auth. */
 import { Alarms } from '../../apply/alarms.ts';
 import { AuthStore } from '../../auth/auth-store.ts';
 import { leaseTableKey } from '../../lease/lease-table.ts';
@@ -25,7 +25,7 @@ export interface StateMachineOptions {
   readonly featureGates: { readonly LeaseCheckpointPersist: boolean };
 }
 
-/** Throws where a row cannot be what it should be. */
+/** Throws if a row is malformed. */
 export function readStateMachines(buffer: WriteBuffer, config: StateMachineOptions): StateMachines {
   const store = new MvccStore(buffer);
   const cluster = new Cluster({
@@ -60,7 +60,9 @@ export function readStateMachines(buffer: WriteBuffer, config: StateMachineOptio
   return { store, lessor, alarms, cluster, auth };
 }
 
-/** The buffer was restarted with another state: all of them read it, and go on as what they were to those who hold them. */
+/**
+ * Reloads every state machine after the buffer's state was replaced. They reload in place, so references stay valid.
+ */
 export function reloadStateMachines(
   { store, lessor, alarms, cluster, auth }: StateMachines,
   buffer: WriteBuffer,

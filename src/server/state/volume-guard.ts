@@ -1,34 +1,34 @@
 /**
- * Keeps a reserve free on the volumes of the data. When writes have used up the rest, NOSPACE is raised as for the quota: then
- * there is still room for what gives space back (deletes, compaction) and for what was accepted before. A deletion takes room before a
- * compaction gives any back, so the reserve grows with the keys: all of them can be deleted at once.
+ * Keeps a reserve free on the data volumes. When writes have used the rest, NOSPACE is raised as for the quota. The
+ * reserve leaves space for writes already accepted, and for the deletes and compactions that free space. A delete
+ * consumes space until it is compacted, so the reserve grows with the keys: all of them can be deleted at once.
  */
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { StatVolume } from '../../ports/volume.ts';
 
-/** A twentieth of the volume, no more than this; and what a deletion of all keys takes. */
+/** The base reserve is 5% of the volume, up to this limit. The space to delete all keys is added to it. */
 const RESERVE_BYTES_MAX = 128 * 1024 ** 2;
 const RESERVE_SHARE = 1 / 20;
-/** In between, what was let through since the last look counts. */
-const LOOK_MS = 100;
-/** What one byte of a request takes on disk, about: in the log, and in the database with the pages it touches. */
+/** How often free space is sampled. Between samples, admitted writes are subtracted from it. */
+const SAMPLE_MS = 100;
+/** Approximate disk bytes per request byte: in the WAL, and in the database with the pages it touches. */
 const WRITE_FACTOR = 3;
-/** The smallest room for a commit of the database; and for each byte that it writes, with the pages it touches. */
+/** The space that a commit needs: a minimum, plus a factor per written byte for the pages it touches. */
 const COMMIT_BYTES_MIN = 256 * 1024;
 const COMMIT_FACTOR = 2;
-/** What a deletion of one key puts into the write buffer: three rows, with the key in each. */
+/** Deleting a key adds three rows to the write buffer: a fixed overhead, plus the key in each row. */
 const DELETION_BYTES = 59;
 const DELETION_ROWS = 3;
 
 export interface VolumeGuardDeps {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** One for each volume, by the directory that lies there. The first is that of the database. */
+  /** One entry per volume, keyed by a directory on it. The first is the database's volume. */
   readonly volumes: ReadonlyMap<string, StatVolume>;
-  /** Accepted, and not in the database yet. */
+  /** Bytes that are accepted but not yet in the database. */
   readonly pendingBytes: () => number;
-  /** How many keys are live, and about how many bytes they have together, without their values. */
+  /** The number of live keys and their approximate total size, excluding values. */
   readonly liveKeys: () => { readonly count: number; readonly bytes: number };
   /** Free pages in the database file, which commits use before the file grows. */
   readonly reusableBytes: () => number;
@@ -36,11 +36,11 @@ export interface VolumeGuardDeps {
 
 export class VolumeGuard {
   readonly #deps: VolumeGuardDeps;
-  #lookedMs = -Infinity;
-  /** Room above the reserve on the fullest volume, at the last look; and bare. */
-  #roomBytes = Infinity;
+  #sampledMs = -Infinity;
+  /** Free bytes on the fullest volume at the last sample: above the reserve, and in total. */
+  #usableBytes = Infinity;
   #freeBytes = Infinity;
-  /** On the volume of the database. */
+  /** Free bytes on the database's volume. */
   #commitBytes = Infinity;
   #grantedBytes = 0;
   #isShort = false;
@@ -51,58 +51,61 @@ export class VolumeGuard {
   }
 
   /**
-   * Whether the volume does not take what is written, whatever it says is free: so do volumes that get their blocks from a pool
-   * when they first use them, and the pool is empty.
+   * Set while the volume rejects writes, whatever free space it reports. A thin-provisioned volume does this when its
+   * pool is exhausted.
    */
   set isRefused(isRefused: boolean) {
     this.#isRefused = isRefused;
   }
 
-  /** Whether a request that costs so much may still be let through. */
+  /** Whether a request of this cost may be admitted. If so, the cost counts as used until the next sample. */
   hasRoom(costBytes: number): boolean {
-    this.#look();
+    this.#sample();
     const cost = costBytes * WRITE_FACTOR;
-    const roomBytes = this.#roomBytes - this.#deps.pendingBytes() * WRITE_FACTOR;
-    const isShort = this.#isRefused || this.#grantedBytes + cost > roomBytes;
+    const usableBytes = this.#usableBytes - this.#deps.pendingBytes() * WRITE_FACTOR;
+    const isShort = this.#isRefused || this.#grantedBytes + cost > usableBytes;
     if (!isShort) this.#grantedBytes += cost;
-    if (isShort !== this.#isShort) this.#tell(isShort);
+    if (isShort !== this.#isShort) this.#reportChange(isShort);
     return !isShort;
   }
 
-  /** Whether what waits probably fits into the database. A commit that does not takes the last room from the log for a moment. */
+  /**
+   * Whether the pending writes probably fit in the database. A commit that does not fit briefly takes the WAL's last
+   * free space.
+   */
   hasSpaceToCommit(): boolean {
-    this.#look();
+    this.#sample();
     const { pendingBytes, reusableBytes } = this.#deps;
     return this.#commitBytes + reusableBytes() >= COMMIT_BYTES_MIN + COMMIT_FACTOR * pendingBytes();
   }
 
-  /** Call every second, also without writes: a volume that is not asked for is no longer polled, and the next look at it blocks. */
+  /** Call every second, even without writes. Otherwise polling of the volume stops, and the next sample blocks. */
   refresh(): void {
-    this.#look();
+    this.#sample();
   }
 
-  #look(): void {
+  #sample(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    if (nowMs - this.#lookedMs < LOOK_MS) return;
-    this.#lookedMs = nowMs;
+    if (nowMs - this.#sampledMs < SAMPLE_MS) return;
+    this.#sampledMs = nowMs;
     this.#grantedBytes = 0;
-    this.#roomBytes = Infinity;
+    this.#usableBytes = Infinity;
     this.#freeBytes = Infinity;
     this.#commitBytes = Infinity;
     const { count, bytes } = this.#deps.liveKeys();
     const deletionBytes = COMMIT_FACTOR * (count * DELETION_BYTES + bytes * DELETION_ROWS);
-    for (const [at, look] of [...this.#deps.volumes.values()].entries()) {
-      const space = look();
+    for (const [at, statVolume] of [...this.#deps.volumes.values()].entries()) {
+      const space = statVolume();
       if (space === undefined) continue;
       if (at === 0) this.#commitBytes = space.freeBytes;
       const ownBytes = Math.min(RESERVE_BYTES_MAX, space.totalBytes * RESERVE_SHARE);
       const reserveBytes = ownBytes + (at === 0 ? deletionBytes : 0);
-      this.#roomBytes = Math.min(this.#roomBytes, space.freeBytes - reserveBytes);
+      this.#usableBytes = Math.min(this.#usableBytes, space.freeBytes - reserveBytes);
       this.#freeBytes = Math.min(this.#freeBytes, space.freeBytes);
     }
   }
 
-  #tell(isShort: boolean): void {
+  #reportChange(isShort: boolean): void {
     this.#isShort = isShort;
     const { logger, volumes } = this.#deps;
     const fields = { 'free-bytes': this.#freeBytes, directories: [...volumes.keys()].join() };

@@ -1,24 +1,26 @@
-/** Gives the watch hub its time: slices of catching up, and the ticks of progress notices. */
+/** Schedules the watch hub's work: catch-up slices for unsynced watchers, and progress notification ticks. */
 import type { Random } from '../../base/random.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { WatchHub } from '../../watch/watch-hub.ts';
 
 /**
- * Units of work in one turn of the event loop: about a millisecond. What was given to the sockets is written after it, and is in the units,
- * but not in what a clock would show.
+ * Work units per event-loop iteration: about 1 ms. Slices are measured in units because their socket writes happen
+ * afterwards, where a clock would miss them.
  */
 const SLICE_UNITS = 512;
 /**
- * While writes wait, a slice is shorter and they have the thread for a moment before it: a put takes several turns until it is answered, and
- * would meet a slice in each.
+ * While writes are pending, slices are shorter and each is preceded by a pause. A put needs several event-loop
+ * iterations, and would otherwise wait for a slice in each.
  */
 const SHARED_SLICE_UNITS = 128;
-const GIVE_WAY_MS = 1;
-/** A slice grows with what was written in that moment, or watchers would fall further and further behind many writers. */
+const YIELD_MS = 1;
+/**
+ * A slice grows with the writes made during that pause. Otherwise watchers would fall ever further behind many writers.
+ */
 const UNITS_PER_WRITE = 8;
 const SLICE_UNITS_MAX = 2048;
 const PROGRESS_INTERVAL_MIN_MS = 100;
-/** Members and streams should not all send at the same moment. */
+/** Jitter, so that members and streams do not all send at once. */
 const PROGRESS_JITTER = 0.1;
 
 export class WatchDriver {
@@ -28,12 +30,12 @@ export class WatchDriver {
   readonly #progressMs: number;
   #hub: WatchHub | undefined;
   #cancelProgress: (() => void) | undefined;
-  #unsynced = false;
-  /** Whether something was written while way was given last. Then the next write is likely to come before a slice would be over. */
-  #wasWayUsed = false;
+  #isSliceScheduled = false;
+  /** Whether a write happened during the last pause. If so, the next write will probably arrive before a slice ends. */
+  #sawWritesInPause = false;
   #stopped = false;
 
-  /** `areOthersWaiting`: as JobRunner's. */
+  /** `areOthersWaiting`: see JobRunner. */
   constructor(clock: Clock, areOthersWaiting: () => boolean, random: Random, progressIntervalMs: number) {
     this.#clock = clock;
     this.#areOthersWaiting = areOthersWaiting;
@@ -43,21 +45,22 @@ export class WatchDriver {
 
   start(hub: WatchHub): void {
     this.#hub = hub;
-    // Watchers that came before the start have woken nobody.
+    // Watchers created before the start have not scheduled a slice.
     if (hub.behind) this.wake();
     this.#armProgress(hub);
   }
 
-  /** The hub has watchers that are behind. */
+  /** Schedules a catch-up slice. Call when the hub has unsynced watchers. */
   wake(): void {
-    if (this.#unsynced || this.#stopped) return;
-    this.#unsynced = true;
-    // Watchers that wait for one large revision have missed nothing, and a compaction may wait for them: they do not rest.
-    const mayRest = this.#hub?.owesHistory !== true;
-    if (mayRest && this.#wasWayUsed) return this.#giveWay();
+    if (this.#isSliceScheduled || this.#stopped) return;
+    this.#isSliceScheduled = true;
+    // No pause for watchers that wait for one large revision: they have missed nothing, and a compaction may be waiting
+    // for them.
+    const mayPause = this.#hub?.owesHistory !== true;
+    if (mayPause && this.#sawWritesInPause) return this.#yieldToWrites();
     this.#clock.soon(() => {
       if (!this.#areOthersWaiting()) this.#slice(SLICE_UNITS);
-      else if (mayRest) this.#giveWay();
+      else if (mayPause) this.#yieldToWrites();
       else this.#slice(SHARED_SLICE_UNITS);
     });
   }
@@ -67,17 +70,17 @@ export class WatchDriver {
     this.#cancelProgress?.();
   }
 
-  #giveWay(): void {
+  #yieldToWrites(): void {
     const revision = this.#hub?.currentRev ?? 0;
-    this.#clock.after(GIVE_WAY_MS, () => {
+    this.#clock.after(YIELD_MS, () => {
       const written = (this.#hub?.currentRev ?? 0) - revision;
-      this.#wasWayUsed = written > 0;
+      this.#sawWritesInPause = written > 0;
       this.#slice(Math.min(Math.max(SHARED_SLICE_UNITS, written * UNITS_PER_WRITE), SLICE_UNITS_MAX));
     });
   }
 
   #slice(units: number): void {
-    this.#unsynced = false;
+    this.#isSliceScheduled = false;
     const hub = this.#hub;
     if (hub === undefined || this.#stopped) return;
     if (hub.behind && hub.catchUp(units)) this.wake();

@@ -1,20 +1,20 @@
-/** The store as the watch hub reads it. */
+/** Adapts the MVCC store to the watch hub's history interface. */
 import type { MvccEvent } from '../../mvcc/event.ts';
 import type { RevisionPart } from '../../mvcc/history.ts';
 import type { MvccStore } from '../../mvcc/store.ts';
 import type { HistoryChunk, WatchHistory } from '../../watch/ports.ts';
 import type { WorkerHistory } from './worker-history.ts';
 
-/** What others read takes this thread less time, and handing it over costs the same for few as for many. */
+/** Rows per batch read by a worker. Batches are large because offloading costs the same for few rows as for many. */
 const WORKER_ROWS = 512;
 
 export class WatchSource implements WatchHistory {
   readonly #store: MvccStore;
-  readonly #distant: WorkerHistory | undefined;
+  readonly #workerHistory: WorkerHistory | undefined;
 
-  constructor(store: MvccStore, distant: WorkerHistory | undefined) {
+  constructor(store: MvccStore, workerHistory: WorkerHistory | undefined) {
     this.#store = store;
-    this.#distant = distant;
+    this.#workerHistory = workerHistory;
   }
 
   get currentRev(): number {
@@ -33,10 +33,10 @@ export class WatchSource implements WatchHistory {
     withPrev: boolean,
   ): HistoryChunk | undefined {
     const limits = { rowsMax: WORKER_ROWS, bytesMax, revisionRowsMax, withPrev };
-    const distant = this.#distant?.take(fromRev, limits);
-    if (distant !== undefined) return distant === 'reading' ? undefined : distant;
+    const batch = this.#workerHistory?.take(fromRev, limits);
+    if (batch !== undefined) return batch === 'reading' ? undefined : batch;
     const { revisions, nextRevision } = this.#store.history(fromRev, rowsMax, bytesMax, revisionRowsMax);
-    if (nextRevision > fromRev) this.#distant?.readOn(nextRevision, limits);
+    if (nextRevision > fromRev) this.#workerHistory?.prefetch(nextRevision, limits);
     return { events: revisions.flatMap(({ events }) => events), nextRev: nextRevision };
   }
 

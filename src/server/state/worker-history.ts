@@ -1,4 +1,4 @@
-/** History that other threads read for watchers that are far behind, one stretch ahead of what the hub asks for. */
+/** Reads history on worker threads for watchers that are far behind, prefetching one batch ahead of the hub. */
 import { messageOf } from '../../base/thrown.ts';
 import type { HistoryLimits } from '../../mvcc/history.ts';
 import { revisionMain } from '../../mvcc/revision.ts';
@@ -9,28 +9,30 @@ import type { HistoryChunk } from '../../watch/ports.ts';
 import type { Server } from '../core.ts';
 import { LimitedLogger } from '../limited-logger.ts';
 
-/** The hub reads on at two places in turn, and each may have what comes after it. */
-const STRETCHES_MAX = 4;
-/** What nobody has asked for so long after it was read is forgotten: its watchers are gone, or wait for their clients. */
+/** The hub alternates between two positions in the history, and each may have its next batch prefetched. */
+const BATCHES_MAX = 4;
+/** A batch that is not taken within this time is dropped: its watchers are gone or are waiting for their clients. */
 const KEPT_MS = 3000;
-/** Threads that take longer are busy with what others want. Until they have answered, history is read here. */
-const AWAITED_MS = 1000;
+/** A slower thread is busy with other work. Until it responds, history is read on the main thread. */
+const WORKER_TIMEOUT_MS = 1000;
 
 export interface WorkerHistoryDeps extends Pick<Server, 'clock' | 'jobs' | 'logger' | 'store'> {
   readonly readers: NonNullable<Server['readers']>;
 }
 
-/** How a stretch is to be read. */
 export interface HistoryBatchLimits extends HistoryLimits {
   readonly withPrev: boolean;
 }
 
 interface HistoryBatch {
-  /** Of the moment in which the reading began. Values before an event are not told once their revision is compacted. */
+  /**
+   * The compact revision when the read began. A later compaction invalidates the batch, because compacted previous
+   * values must not be sent.
+   */
   readonly compactRev: number;
-  /** late: a thread still reads it, but nobody waits for that any more. failed: it is to be read here. */
+  /** late: a thread is still reading, but the hub no longer waits for it. failed: read the batch on the main thread. */
   state: HistoryChunk | 'reading' | 'late' | 'failed';
-  /** Calls off what the passing of time would make of it. */
+  /** Cancels the batch's current timer. */
   cancel: () => void;
 }
 
@@ -38,88 +40,92 @@ export class WorkerHistory {
   readonly #deps: WorkerHistoryDeps;
   readonly #logger: LimitedLogger;
   readonly #onRead: () => void;
-  /** By the revision they begin at. What a thread reads stays until that has ended, so that there are never more of them at a time. */
-  readonly #stretches = new Map<number, HistoryBatch>();
+  /**
+   * By first revision. A batch stays here until its thread has finished, which bounds the number of concurrent reads.
+   */
+  readonly #batches = new Map<number, HistoryBatch>();
 
-  /** `onRead`: there is something new to take. */
+  /** `onRead` is called when take() may have a new result. */
   constructor(deps: WorkerHistoryDeps, onRead: () => void) {
     this.#deps = deps;
     this.#logger = new LimitedLogger(deps.logger, () => deps.clock.monotonicMs());
     this.#onRead = onRead;
   }
 
-  /** The stretch from `fromRev` on. undefined: it is to be read here. */
+  /** Returns the batch that begins at `fromRev`. undefined: the caller must read it on the main thread. */
   take(fromRev: number, limits: HistoryBatchLimits): HistoryChunk | 'reading' | undefined {
     const { readers, store } = this.#deps;
-    const stretch = this.#stretches.get(fromRev);
-    if (stretch?.state === 'reading') return 'reading';
-    if (stretch?.state === 'late') return undefined;
+    const batch = this.#batches.get(fromRev);
+    if (batch?.state === 'reading') return 'reading';
+    if (batch?.state === 'late') return undefined;
     this.#forget(fromRev);
-    if (stretch?.state === 'failed') return undefined;
-    if (stretch === undefined || stretch.compactRev !== store.compactRev) {
+    if (batch?.state === 'failed') return undefined;
+    if (batch === undefined || batch.compactRev !== store.compactRev) {
       const isLong = store.currentRev - fromRev > readers.keysMin;
-      return isLong && this.readOn(fromRev, limits) ? 'reading' : undefined;
+      return isLong && this.prefetch(fromRev, limits) ? 'reading' : undefined;
     }
-    if (stretch.state.nextRev > fromRev) this.readOn(stretch.state.nextRev, limits);
-    return stretch.state;
+    if (batch.state.nextRev > fromRev) this.prefetch(batch.state.nextRev, limits);
+    return batch.state;
   }
 
-  /** Has the stretch from `fromRev` on read, if it is there. Returns whether it is being read. */
-  readOn(fromRev: number, limits: HistoryBatchLimits): boolean {
+  /** Starts reading the batch that begins at `fromRev`, if it is flushed. Returns whether a read was started. */
+  prefetch(fromRev: number, limits: HistoryBatchLimits): boolean {
     const { clock, readers, store } = this.#deps;
     const lastRev = storedRev(store);
-    if (lastRev < fromRev || this.#stretches.has(fromRev) || !this.#makeRoom()) return false;
+    if (lastRev < fromRev || this.#batches.has(fromRev) || !this.#freeSlot()) return false;
     const { compactRev } = store;
     const reading = readers.readHistory({ fromRev, lastRev, compactRev, limits, withPrev: limits.withPrev });
     if (reading === undefined) return false;
-    const cancel = clock.after(AWAITED_MS, () => {
-      stretch.state = 'late';
+    const cancel = clock.after(WORKER_TIMEOUT_MS, () => {
+      batch.state = 'late';
       this.#onRead();
     });
-    const stretch: HistoryBatch = { compactRev, state: 'reading', cancel };
-    this.#stretches.set(fromRev, stretch);
+    const batch: HistoryBatch = { compactRev, state: 'reading', cancel };
+    this.#batches.set(fromRev, batch);
     void reading.then(decodeHistory).then(
-      (chunk) => this.#end(fromRev, stretch, chunk),
+      (chunk) => this.#end(fromRev, batch, chunk),
       (error: unknown) => {
         if (!this.#deps.jobs.isStopped)
-          this.#logger.warn('a thread did not read history; it is read again', { error: messageOf(error) });
-        this.#end(fromRev, stretch, 'failed');
+          this.#logger.warn('a reader thread failed to read watch history; retrying on the main thread', {
+            error: messageOf(error),
+          });
+        this.#end(fromRev, batch, 'failed');
       },
     );
     return true;
   }
 
-  /** Nothing of it goes on. */
+  /** Drops all batches and cancels their timers. */
   stop(): void {
-    for (const fromRev of this.#stretches.keys()) this.#forget(fromRev);
+    for (const fromRev of this.#batches.keys()) this.#forget(fromRev);
   }
 
-  /** The thread has done what it was asked for. */
-  #end(fromRev: number, stretch: HistoryBatch, state: HistoryChunk | 'failed'): void {
-    if (this.#stretches.get(fromRev) !== stretch) return;
-    stretch.cancel();
-    stretch.state = state;
-    stretch.cancel = this.#deps.clock.after(KEPT_MS, () => this.#forget(fromRev));
+  /** Records the outcome of a thread's read. */
+  #end(fromRev: number, batch: HistoryBatch, state: HistoryChunk | 'failed'): void {
+    if (this.#batches.get(fromRev) !== batch) return;
+    batch.cancel();
+    batch.state = state;
+    batch.cancel = this.#deps.clock.after(KEPT_MS, () => this.#forget(fromRev));
     this.#onRead();
   }
 
   #forget(fromRev: number): void {
-    this.#stretches.get(fromRev)?.cancel();
-    this.#stretches.delete(fromRev);
+    this.#batches.get(fromRev)?.cancel();
+    this.#batches.delete(fromRev);
   }
 
-  /** Whether there is room for one more stretch. One that was read may go: whoever still wants it has it read again. */
-  #makeRoom(): boolean {
-    const all = [...this.#stretches];
+  /** Whether another batch may be read. May evict a finished batch, which is read again if it is still needed. */
+  #freeSlot(): boolean {
+    const all = [...this.#batches];
     if (all.some(([, { state }]) => state === 'late')) return false;
-    if (all.length < STRETCHES_MAX) return true;
+    if (all.length < BATCHES_MAX) return true;
     const read = all.find(([, { state }]) => state !== 'reading');
     if (read !== undefined) this.#forget(read[0]);
     return read !== undefined;
   }
 }
 
-/** The last revision that the backend has, with all before it. */
+/** The last revision up to which the backend is complete. */
 function storedRev({ layers, currentRev }: Pick<MvccStore, 'currentRev' | 'layers'>): number {
   let last = currentRev;
   for (const { tables } of layers) {

@@ -1,4 +1,4 @@
-/** A task that another thread does, over the state of the moment in which the job is made. */
+/** Runs a task on a worker thread, against the state at the time the job is created. */
 import { must } from '../../base/assert.ts';
 import { messageOf } from '../../base/thrown.ts';
 import type { HashKv } from '../../mvcc/hash-kv.ts';
@@ -10,29 +10,31 @@ import type { WorkerTask, PinnedBackend, TaskResults } from './readers.ts';
 
 export type WorkerJobDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'store'>;
 
-type Answer<T extends WorkerTask> = TaskResults[T['kind']];
+type TaskResult<T extends WorkerTask> = TaskResults[T['kind']];
 
-export class WorkerJob<T extends WorkerTask> implements Job<Answer<T>> {
+export class WorkerJob<T extends WorkerTask> implements Job<TaskResult<T>> {
   readonly #logger: Server['logger'];
   readonly #task: T;
-  /** Does the same on this thread, where nobody else can. Its pin keeps the layers from being written to until then. */
-  readonly #local: Job<Answer<T>>;
+  /**
+   * The same task on the main thread, as a fallback. Its pin also keeps the layers immutable while this job is open.
+   */
+  readonly #local: Job<TaskResult<T>>;
   #isLocal: boolean;
-  readonly #held: PinnedBackend | undefined;
-  /** undefined: they are packed, and with the other thread. */
+  readonly #pinned: PinnedBackend | undefined;
+  /** undefined once the layers are packed and sent to the worker. */
   #packing: WorkJob<readonly PackedLayer[]> | undefined;
-  #outcome: { readonly answer: Answer<T> } | { readonly error: unknown } | undefined;
+  #outcome: { readonly result: TaskResult<T> } | { readonly error: unknown } | undefined;
 
-  constructor({ logger, readers, store }: Omit<WorkerJobDeps, 'jobs'>, task: T, local: Job<Answer<T>>) {
+  constructor({ logger, readers, store }: Omit<WorkerJobDeps, 'jobs'>, task: T, local: Job<TaskResult<T>>) {
     this.#logger = logger;
     this.#task = task;
     this.#local = local;
-    this.#held = holdIfLarge({ readers, store });
-    this.#isLocal = this.#held === undefined;
+    this.#pinned = holdIfLarge({ readers, store });
+    this.#isLocal = this.#pinned === undefined;
     this.#packing = new WorkJob(packLayers(store.layers));
   }
 
-  /** There is nothing to do here until the other thread has done its part. */
+  /** Whether the job is waiting for the worker. */
   get isBlocked(): boolean {
     return !this.#isLocal && this.#packing === undefined && this.#outcome === undefined;
   }
@@ -44,8 +46,8 @@ export class WorkerJob<T extends WorkerTask> implements Job<Answer<T>> {
       return false;
     }
     if (this.#outcome === undefined) return false;
-    if ('answer' in this.#outcome) return true;
-    this.#logger.error('a thread did not do its task to the end; it is done again', {
+    if ('result' in this.#outcome) return true;
+    this.#logger.error('a reader thread failed to finish its task; retrying on the main thread', {
       task: this.#task.kind,
       error: messageOf(this.#outcome.error),
     });
@@ -53,23 +55,23 @@ export class WorkerJob<T extends WorkerTask> implements Job<Answer<T>> {
     return false;
   }
 
-  result(): Answer<T> {
+  result(): TaskResult<T> {
     if (this.#isLocal) return this.#local.result();
-    return (must(this.#outcome, 'outcome of a task') as { readonly answer: Answer<T> }).answer;
+    return (must(this.#outcome, 'outcome of a task') as { readonly result: TaskResult<T> }).result;
   }
 
   close(): void {
     this.#local.close();
-    this.#held?.release();
+    this.#pinned?.release();
   }
 
   #start(layers: readonly PackedLayer[]): void {
     this.#packing = undefined;
-    must(this.#held, 'held backend')
+    must(this.#pinned, 'held backend')
       .run(layers, this.#task)
       .then(
-        (answer) => {
-          this.#outcome = { answer };
+        (result) => {
+          this.#outcome = { result };
         },
         (error: unknown) => {
           this.#outcome = { error };
@@ -78,7 +80,7 @@ export class WorkerJob<T extends WorkerTask> implements Job<Answer<T>> {
   }
 }
 
-/** undefined: there is too little to be worth a thread, or none can. */
+/** Pins the backend for a worker. undefined: the store is too small to be worth a thread, or none is available. */
 export function holdIfLarge({ readers, store }: Pick<Server, 'readers' | 'store'>): PinnedBackend | undefined {
   return readers !== undefined && store.keyCount > readers.keysMin ? readers.hold() : undefined;
 }
@@ -94,7 +96,7 @@ export async function hashKv(deps: WorkerJobDeps, revision: number): Promise<Has
   const { jobs, store } = deps;
   const local = store.hashKvJob(revision);
   try {
-    // Fixes what is hashed; some hashes are known.
+    // An empty step fixes the state to hash, and finishes at once if the hash is already known.
     if (local.step(0)) return jobs.run(local);
   } catch (error) {
     local.close();

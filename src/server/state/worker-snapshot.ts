@@ -1,55 +1,58 @@
-/** A snapshot that another thread makes piece by piece, of the state of the moment in which it is asked for. */
+/** Streams a snapshot from a worker thread. The snapshot shows the state at the time of the request. */
 import { messageOf } from '../../base/thrown.ts';
 import { WorkJob } from '../../ports/job.ts';
 import { type WorkerJobDeps, holdIfLarge, packLayers } from './worker-job.ts';
 import type { PinnedBackend, SnapshotOrder, SnapshotChunk, SnapshotChunks, SnapshotStream } from './readers.ts';
 
-/** The caller has pinned the state, so that nothing is written into its layers. undefined: no thread can make it, or it is not worth one. */
+/**
+ * The caller must have pinned the state, so that its layers are immutable. undefined: no thread is available, or the
+ * store is too small to be worth one.
+ */
 export function streamSnapshot(deps: WorkerJobDeps, order: SnapshotOrder): SnapshotStream | undefined {
-  const held = holdIfLarge(deps);
-  return held && new WorkerSnapshot(deps, held, order);
+  const pinned = holdIfLarge(deps);
+  return pinned && new WorkerSnapshot(deps, pinned, order);
 }
 
 class WorkerSnapshot implements SnapshotStream {
   readonly sizeBytes: Promise<number | undefined>;
   readonly #deps: WorkerJobDeps;
-  #portions: SnapshotChunks | undefined;
-  /** It came with the size, and next() has not handed it on. */
+  #chunks: SnapshotChunks | undefined;
+  /** The chunk that reported the size, until next() returns it. */
   #first: SnapshotChunk | undefined;
   #isClosed = false;
 
-  constructor(deps: WorkerJobDeps, held: PinnedBackend, order: SnapshotOrder) {
+  constructor(deps: WorkerJobDeps, pinned: PinnedBackend, order: SnapshotOrder) {
     this.#deps = deps;
-    this.sizeBytes = this.#begin(held, order);
+    this.sizeBytes = this.#begin(pinned, order);
   }
 
   async next(): Promise<readonly Uint8Array[] | undefined> {
     const first = this.#first;
     this.#first = undefined;
-    return (first ?? (await this.#portion()))?.pieces;
+    return (first ?? (await this.#nextChunk()))?.pieces;
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#portions?.close();
+    this.#chunks?.close();
   }
 
-  async #begin(held: PinnedBackend, order: SnapshotOrder): Promise<number | undefined> {
+  async #begin(pinned: PinnedBackend, order: SnapshotOrder): Promise<number | undefined> {
     const { jobs, store } = this.#deps;
     try {
       const layers = await jobs.run(new WorkJob(packLayers(store.layers)));
-      if (!this.#isClosed) this.#portions = held.snapshot(layers, order);
+      if (!this.#isClosed) this.#chunks = pinned.snapshot(layers, order);
     } catch (error) {
       this.#failed(error);
     }
-    if (this.#portions === undefined) held.release();
-    this.#first = await this.#portion();
+    if (this.#chunks === undefined) pinned.release();
+    this.#first = await this.#nextChunk();
     return this.#first?.sizeBytes;
   }
 
-  async #portion(): Promise<SnapshotChunk | undefined> {
+  async #nextChunk(): Promise<SnapshotChunk | undefined> {
     try {
-      return await this.#portions?.next();
+      return await this.#chunks?.next();
     } catch (error) {
       this.#failed(error);
       return undefined;

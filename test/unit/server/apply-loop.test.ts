@@ -73,7 +73,7 @@ describe('ApplyLoop', () => {
     expect(() => new World(4).loop.push([alarm(6, 1n)])).toThrow('a gap in the committed log');
   });
 
-  test('answers whoever proposed: with the response, or with why not', async () => {
+  test('settles each proposal with its response or its error', async () => {
     const world = new World();
     const command: Command = { kind: 'none' };
     const answered = world.proposals.add(1n, command, 0, utf8Encode('x'));
@@ -97,7 +97,7 @@ describe('ApplyLoop', () => {
     expect(outcome).toContain('database space exceeded');
   });
 
-  test('gives others a turn, in the middle of many entries', () => {
+  test('yields to the event loop in the middle of many entries', () => {
     const world = new World();
     world.clock.costMs = 3;
     world.loop.push(Array.from({ length: 200 }, (_, at) => alarm(at + 1, 1n)));

@@ -110,7 +110,7 @@ describe('JobRunner', () => {
     expect(await waiting).toBe('waiting done');
   });
 
-  it('does not keep a new job waiting for the next look at a blocked one', () => {
+  it('does not keep a new job waiting for the next poll of a blocked one', () => {
     const clock = new ManualClock();
     const runner = new JobRunner(clock, () => false);
     void runner.run(new CountingJob('waiting', 500), () => true);

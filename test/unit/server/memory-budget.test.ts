@@ -89,7 +89,7 @@ describe('MemoryBudget', () => {
     expect([stalled.isEvicted, held.isFull]).toEqual([false, true]);
   });
 
-  it('stops looking when there is room, and looks again when there is none', () => {
+  it('stops polling below the limit, and polls again above it', () => {
     const { clock, open } = rig(1_000_000);
     const first = open(1_500_000);
     first.release(1_000_000);

@@ -90,7 +90,7 @@ test('one that came with restored data, but none that a person has raised in no 
   expect(await later()).toEqual([0n, STRANGER]);
 });
 
-test('again, where somebody lifted it for a moment just before', async () => {
+test('again, if another request cleared it briefly just before', async () => {
   await core.raiseNoSpace();
   isForestalled = true;
   expect(await later()).toEqual([]);

@@ -51,7 +51,7 @@ test('of a large one, 128 MiB', () => {
   expect(guard.hasRoom(1000)).toBe(false);
 });
 
-test('between two looks, what was let through counts', () => {
+test('admitted writes count as used between two samples', () => {
   const { state, guard } = setUp({ freeBytes: 20 * MIB, totalBytes: 100 * MIB });
   let granted = 0;
   while (guard.hasRoom(MIB / 4)) granted++;

@@ -173,7 +173,7 @@ test('nothing is left to do once it is stopped', async () => {
   expect(threads.wakes).toBe(wakes);
 });
 
-test('values before take no more memory than a stretch may, however many one revision replaced', async () => {
+test('previous values take no more memory than a batch may, however many one revision replaced', async () => {
   const threads = new Threads(new SeededRandom(1));
   const { rig, hub } = threads;
   const keys = Array.from({ length: 4 }, (_, i) => fromBinaryString(`k${i}`));
