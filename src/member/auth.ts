@@ -1,4 +1,4 @@
-/** What auth needs of the machine: bcrypt, tokens that nobody can guess, keys. */
+/** The platform dependencies of auth: bcrypt, random tokens and JWT keys. */
 import { messageOf } from '../base/thrown.ts';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { PasswordHasher } from '../server/callers/password-hasher.ts';
 import type { TokenProvider } from '../server/callers/token-provider.ts';
 
-/** Logged in at once; each is some 200 bytes. */
+/** Limit on valid simple tokens. Each takes about 200 bytes. */
 const SIMPLE_TOKENS_MAX = 250_000;
 const PREFIX_LETTERS = 16;
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
@@ -21,11 +21,11 @@ export interface AuthPlatform {
   readonly hasher: PasswordHasher;
   readonly hashNow: (password: string) => Uint8Array;
   readonly newTokenPrefix: () => string;
-  /** undefined: tokens are simple ones. */
+  /** undefined: simple tokens are used. */
   readonly jwt: TokenProvider | undefined;
 }
 
-/** Rejects with an Error of one clear line when a key cannot be used. */
+/** Rejects with a one-line Error if a JWT key cannot be used. */
 export async function nodeAuthPlatform(config: AuthConfig, clock: Clock): Promise<AuthPlatform> {
   const { token, bcryptCost } = config;
   return {
@@ -36,7 +36,7 @@ export async function nodeAuthPlatform(config: AuthConfig, clock: Clock): Promis
   };
 }
 
-/** For applying entries. */
+/** The auth dependencies of the applier. */
 export function authParts(store: AuthStore, config: AuthConfig, platform: AuthPlatform): AuthDeps {
   const { token } = config;
   return {
@@ -47,7 +47,7 @@ export function authParts(store: AuthStore, config: AuthConfig, platform: AuthPl
   };
 }
 
-/** Loads what it takes only where it is used. */
+/** Loads the JWT library only for a server that uses it. */
 async function openJwt(config: JwtConfig, clock: Clock): Promise<TokenProvider> {
   const { JWT_METHODS, JwtTokens } = await import('../platform/jwt-tokens.ts');
   try {
@@ -72,7 +72,7 @@ function read(file: string | undefined): Uint8Array | undefined {
   return file === undefined ? undefined : readFileSync(file);
 }
 
-/** All letters are equally likely: bytes that would favour some are thrown away. */
+/** Uses rejection sampling, so that all letters are equally likely. */
 function randomLetters(): string {
   let text = '';
   while (text.length < PREFIX_LETTERS) {

@@ -11,11 +11,11 @@ interface Deps {
   readonly snapshots: SnapshotSource;
 }
 
-/** A member as its backup sees it. */
+/** Adapts a member to the interface that the backup writer uses. */
 export function backedUpMember({ state, core, snapshots }: Deps, node: RaftNode, loop: ApplyLoop): BackedUpMember {
   const { log, store } = state;
   return {
-    // With an entry of its own term it has applied all that others have committed before.
+    // A leader that has applied an entry of its own term has applied everything that earlier leaders committed.
     get isLeading() {
       return node.isLeader && loop.appliedTerm === node.term;
     },

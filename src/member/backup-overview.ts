@@ -1,15 +1,15 @@
-/** What the dashboard tells of the backup that the members write. */
+/** The dashboard's summary of the backup. */
 import { latestChain, newestChain, type Generation } from '../backup/catalog.ts';
 import { untilAborted } from '../backup/until-aborted.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { BackupsView } from '../ui/cluster-view.ts';
 
-/** The oldest generation first. */
+/** Lists the backup's generations, oldest first. */
 export type ListBackup = (signal: AbortSignal) => Promise<readonly Generation[]>;
 
-/** Listing may cost money, and days of a backup are thousands of objects. */
-const LISTED_MS = 30_000;
+/** How long a listing is cached. Listing may cost money, and a few days of backup are thousands of objects. */
+const CACHE_MS = 30_000;
 const LIST_TIMEOUT_MS = 20_000;
 const SNAPSHOTS_MAX = 10;
 
@@ -20,7 +20,7 @@ export class BackupOverview {
   readonly #closing = new AbortController();
   #latest: BackupsView = { snapshots: [] };
   #nextMs = 0;
-  /** Until the place has answered, or what asks it has given up: also when nobody waits for it any more. */
+  /** True until the listing call settles, even if it has outlived its timeout here. */
   #isListing = false;
 
   constructor(list: ListBackup, clock: Clock, logger: Logger) {
@@ -30,14 +30,14 @@ export class BackupOverview {
   }
 
   /**
-   * As it was listed last. Nobody waits for the place where the backup is; who asks next finds what it said. However many ask, it is
-   * listed once at a time: what hangs there may keep a thread that the log needs.
+   * Returns the latest listing without waiting, and refreshes it in the background if it is stale. Only one listing
+   * runs at a time, because a hung one may occupy a thread that the WAL needs.
    */
   get view(): BackupsView {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#nextMs && !this.#isListing) {
-      this.#nextMs = nowMs + LISTED_MS;
-      void this.#look();
+      this.#nextMs = nowMs + CACHE_MS;
+      void this.#refresh();
     }
     return this.#latest;
   }
@@ -47,7 +47,7 @@ export class BackupOverview {
     this.#closing.abort();
   }
 
-  async #look(): Promise<void> {
+  async #refresh(): Promise<void> {
     const late = new AbortController();
     const cancel = this.#clock.after(LIST_TIMEOUT_MS, () => {
       late.abort(new Error(`no answer within ${LIST_TIMEOUT_MS / 1000} s`));

@@ -1,4 +1,4 @@
-/** The first step of making a member: Raft over what the log holds, the way to the other members, and who they are. */
+/** Step 1 of building a member: Raft over the recovered log, the peer transport and the membership. */
 import { SeededRandom } from '../base/random.ts';
 import type { Raft } from '../raft/raft.ts';
 import { NONE } from '../raft/types.ts';
@@ -32,7 +32,7 @@ export interface Consensus {
   readonly leaderless: LeaderlessLog;
 }
 
-/** Nothing of it runs yet. */
+/** Builds the components without starting them. */
 export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
   const { config, clock, logger, platform, onFatal, largeWrites, network = NO_PEERS } = deps;
   const { memberId, clusterId, log, applied } = state;
@@ -81,12 +81,12 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
   };
 }
 
-/** Members that start at the same moment must not do the same at the same moments. */
+/** The seed includes the member ID, so that members that start at the same time get different random timeouts. */
 export function newRandom({ clock }: MemberDeps, { memberId }: MemberState): SeededRandom {
   return new SeededRandom(Number(memberId & 0xffff_ffffn) ^ Math.floor(clock.wallMs()));
 }
 
-/** What a database or a snapshot of this moment must say about the log. */
+/** The current applied state, as a database commit or a snapshot must record it. */
 export function appliedNow({ applyLoop, membership }: Consensus): AppliedState {
   const { appliedIndex, appliedTerm } = applyLoop;
   return { index: appliedIndex, term: appliedTerm, confState: membership.confState };

@@ -1,4 +1,4 @@
-/** The third step of making a member: what brings its state to disk, keeps the database small, and copies it. */
+/** Step 3 of building a member: the flusher, the compactor and database snapshots. */
 import { assert } from '../base/assert.ts';
 import { storedStorageVersion } from '../membership/versions.ts';
 import { Compactor } from '../server/state/compactor.ts';
@@ -14,9 +14,9 @@ import type { MemberState } from '../bootstrap/member-state.ts';
 import { compactionMetrics } from './metrics/metrics.ts';
 import type { Services } from './services.ts';
 
-/** What waits in memory decides how long garbage collections take: large enough for efficient commits, no larger. */
+/** Large enough for efficient commits and no larger, because buffered writes lengthen garbage collections. */
 const FLUSH_BYTES = 4 * 1024 ** 2;
-/** More than FLUSH_BYTES wait only while a flush takes long; at so many, applying waits for its end. */
+/** At this size, applying waits for the running flush. The buffer exceeds FLUSH_BYTES only while a flush is slow. */
 export const PENDING_BYTES_MAX = 96 * 1024 ** 2;
 
 export interface Database {
@@ -66,7 +66,7 @@ function makeFlusher(deps: MemberDeps, state: MemberState, consensus: Consensus,
   const { applyLoop, logCompactor } = consensus;
   const { volumes, server } = services;
   const { readers } = server;
-  /** What the flush under way brings to disk. */
+  /** The applied state of the running flush. */
   let flushing = state.applied;
   return new Flusher(
     { intervalMs: config.backendBatchIntervalMs, flushBytes: FLUSH_BYTES, pendingBytesMax: PENDING_BYTES_MAX },
@@ -86,7 +86,7 @@ function makeFlusher(deps: MemberDeps, state: MemberState, consensus: Consensus,
         applyLoop.resume();
       },
       hasRoom: () => volumes?.hasSpaceToCommit() !== false,
-      onNoSpace: (error, lastedMs) => noteRoom(deps, services, error, lastedMs),
+      onNoSpace: (error, lastedMs) => onNoSpaceChange(deps, services, error, lastedMs),
       onError: (error) => onFatal('failed to write the database', error),
       metrics: metrics.disk,
       progress: services.commitProgress,
@@ -94,8 +94,15 @@ function makeFlusher(deps: MemberDeps, state: MemberState, consensus: Consensus,
   );
 }
 
-/** `error`: the disk does not take the database's commit, and has not for so long; undefined: now it does. */
-function noteRoom(deps: MemberDeps, { volumes, server }: Services, error: Error | undefined, lastedMs: number): void {
+/**
+ * Handles FlusherDeps.onNoSpace. With `error`, commits have been failing for `lastedMs`. Without, they succeed again.
+ */
+function onNoSpaceChange(
+  deps: MemberDeps,
+  { volumes, server }: Services,
+  error: Error | undefined,
+  lastedMs: number,
+): void {
   const logger = deps.logger.child('backend');
   const after = `${Math.round(lastedMs / 1000)}s`;
   if (volumes !== undefined) volumes.isRefused = error !== undefined;
@@ -108,6 +115,6 @@ function noteRoom(deps: MemberDeps, { volumes, server }: Services, error: Error 
     return;
   }
   logger.warn('the disk does not take the database; waiting for room', { error: error.message });
-  // This disk is full, so a member that has room should lead.
+  // This disk is full, so a member with free space should lead.
   void handOver(server);
 }

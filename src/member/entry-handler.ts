@@ -1,4 +1,4 @@
-/** The last step of making a member: what happens when an entry of the log is applied. */
+/** Step 5 of building a member: applying log entries. */
 import { Applier } from '../apply/applier.ts';
 import { EntryType, decodeConfChange, type Entry } from '../gen/raftpb.ts';
 import type { ConfChangeOutcome, EntryHandler } from '../server/state/apply-loop.ts';
@@ -8,7 +8,7 @@ import { PENDING_BYTES_MAX } from './database.ts';
 import type { Membership } from '../server/raft/membership.ts';
 import type { PeerExchangeDeps } from './peer-exchange.ts';
 
-/** From so many bytes in the write buffer on, applying goes on more and more slowly. */
+/** Above this many bytes in the write buffer, applying is throttled increasingly. */
 const PENDING_BYTES_FREE = 24 * 1024 ** 2;
 
 export interface EntryHandlerDeps extends PeerExchangeDeps {
@@ -24,7 +24,7 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
   const logger = deps.logger.child('apply');
   const observer = new ApplyObserver(deps.metrics, logger, deps.config.warningApplyMs);
   const applier = makeApplier(made);
-  const pace = new ApplyThrottle(
+  const throttle = new ApplyThrottle(
     { freeBytes: PENDING_BYTES_FREE, bytesMax: PENDING_BYTES_MAX },
     () => state.buffer.bytes,
   );
@@ -32,8 +32,8 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
     apply: (command, nowMs, index, origin) => applier.apply(command, nowMs, index, origin),
     applyConfChange: (entry) => applyConfChange(membership, entry),
     onTermBegun: (term) => {
-      // After a restart entries of earlier terms are applied again. They must not start the leader's duties, because
-      // more of the log may be committed than is known yet.
+      // A restart replays entries of earlier terms. Those must not start the leader's tasks, because more of the log
+      // may be committed than this member knows yet.
       if (node.isLeader && term === node.term) beginToLead(made);
     },
     onApplied: (index) => {
@@ -42,7 +42,7 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
       rejoining.look();
     },
     isBlocked: () => flusher.isFull,
-    takeRestMs: () => pace.takeRestMs(),
+    takeRestMs: () => throttle.takeRestMs(),
     raiseNoSpace: () => core.raiseNoSpace(),
     applySeconds: (command, seconds, success) => observer.applied(command, seconds, success),
   };
@@ -76,11 +76,11 @@ function applyConfChange(membership: Membership, entry: Entry): ConfChangeOutcom
   return { id: change.id, error: membership.apply(change) };
 }
 
-/** This member has applied the first entry of the term it leads. */
+/** Called when this member has applied the first entry of the term it leads. */
 function beginToLead({ deps, state, services, stopping }: EntryHandlerDeps): void {
   const { clock, config } = deps;
   state.lessor.promote(config.electionMs, clock.monotonicMs());
-  // The version is decided once the entry is applied, and not from within that.
+  // Deferred, so that the version is decided after this entry is applied and not while it is.
   clock.soon(() => {
     if (!stopping.aborted) void services.background.version.decide();
   });

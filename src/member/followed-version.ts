@@ -1,4 +1,4 @@
-/** What a member does when the version of its cluster has changed, or was read anew. */
+/** Reacts when the cluster version changes or is reloaded: updates the metric, and stops a member that is too old. */
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import { shortVersion, tooOldFor } from '../membership/versions.ts';
@@ -25,9 +25,9 @@ export class FollowedVersion {
     const { version, downgrade } = this.#cluster;
     this.#show(version === undefined ? undefined : shortVersion(version));
     if (downgrade.isEnabled) this.#logCompactor.forgetCommitted();
-    // A member that is too old may not understand what comes into the log from here on.
+    // A member that is too old may not understand the entries that follow.
     const problem = tooOldFor(version, ETCD_COMPAT_VERSION);
-    if (problem !== undefined) this.#onFatal('the cluster has left this member behind', new Error(problem));
+    if (problem !== undefined) this.#onFatal('this member is too old for the cluster version', new Error(problem));
   }
 
   #show(version: string | undefined): void {

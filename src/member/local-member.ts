@@ -1,7 +1,9 @@
 /**
- * A running member without its clients' listeners: the state on disk, the Raft node over it, and what keeps both going. It is made
- * in steps, each in a file of its own: consensus, services, database, peer-exchange, entry-handler. A step uses what those before it
- * have made. Raft's node and the apply loop come first and are told of the rest when they start.
+ * A running member without its client listeners: its state on disk, its Raft node and its background work.
+ *
+ * It is built in five steps, each in its own file: consensus, services, database, peer-exchange and entry-handler. Each
+ * step uses the results of the earlier ones. The Raft node and the apply loop are built first, and receive their later
+ * dependencies when they start.
  */
 import type { BackupWriter } from '../backup/writer.ts';
 import type { Entry } from '../gen/raftpb.ts';
@@ -33,7 +35,10 @@ import { publish } from './publish.ts';
 import { electionTicks } from './raft-settings.ts';
 import { makeServices, type Services } from './services.ts';
 
-/** Tells that the log waits for room on its disk. Nobody listens while the member is being opened, because it cannot lead yet. */
+/**
+ * Signals that the WAL is waiting for disk space. It has no listener while the member is opening, because the member
+ * cannot lead yet.
+ */
 class FullDisk {
   onFull: (() => void) | undefined;
 }
@@ -67,7 +72,7 @@ export class LocalMember {
       onDiskFull: () => logDisk.onFull?.(),
     });
     const member = new LocalMember(deps, auth, state);
-    // This disk is full, so a member that has room should lead.
+    // This disk is full, so a member with free space should lead.
     logDisk.onFull = () => void member.handOver();
     try {
       await member.#consensus.transport.listen();
@@ -143,12 +148,12 @@ export class LocalMember {
     return this.#database.snapshots;
   }
 
-  /** Changed by this member's own parts alone; others only look. */
+  /** For inspection only. Only the member's own components may change it. */
   get raft(): Raft {
     return this.#consensus.raft;
   }
 
-  /** Replays the log, finds or becomes the leader, publishes itself; resolves when requests can be served. */
+  /** Replays the log, waits for a leader and publishes this member. Resolves when requests can be served. */
   async start(): Promise<void> {
     const { applied, awaited, contacts } = this.state;
     const { config } = this.#deps;
@@ -158,14 +163,15 @@ export class LocalMember {
     applyLoop.start({ ...this.#entryHandler, onEntry: this.#entryObserver() });
     if (awaited !== undefined) membership.meet(contacts);
     transport.start(service);
-    // A new member holds nothing yet that could be compared. Others that start just now are answered meanwhile.
+    // A new member has no data to compare. The transport is already up, so peers that are starting too get their
+    // responses.
     if (config.featureGates.InitialCorruptCheck && applied.index > 0 && awaited === undefined)
       await background.corruption.initialCheck();
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
     this.#consensus.leaderless.start();
     if (awaited !== undefined) installer.begin(awaited);
-    // Committed entries of the last run come first: among them, on the first start, who the voters are.
+    // Apply the committed entries first. On the first start, they define the voters.
     await new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
     this.#beginElection();
     await publish(this.server, config);
@@ -178,8 +184,8 @@ export class LocalMember {
   }
 
   /**
-   * In the place of start(), to look at the data: applies what is committed, and takes part in nothing. The entry that brings
-   * `throughRevision` is the last one.
+   * An alternative to start() for offline inspection: applies the committed entries without joining the cluster. Stops
+   * after the entry that reaches `throughRevision`.
    */
   async replay(throughRevision = Infinity): Promise<void> {
     const { node, applyLoop } = this.#consensus;
@@ -200,18 +206,18 @@ export class LocalMember {
     await Promise.race([isApplied, reached.promise]);
   }
 
-  /** Before stopping: another member leads from here on, where one can. */
+  /** Transfers leadership to another member if possible. Call before stop(). */
   handOver(): Promise<void> {
     return handOver(this.server);
   }
 
-  /** Flushes, and closes what was opened. Requests under way must be over. */
+  /** Flushes and closes everything. All requests must have finished. */
   async stop(): Promise<void> {
     const { transport, calls, membership, node, applyLoop, logCompactor } = this.#consensus;
     const { jobs, background, watchDriver, workerHistory } = this.#services;
     const { snapshotDispatch, logFeed, installer } = this.#exchange;
     this.#stopping.abort();
-    // First: a lease that nobody can renew any more must not expire while the backup is finished.
+    // First, so that leases, which clients can no longer renew, do not expire while the backup finishes.
     background.stop();
     this.server.disk.stop();
     this.#failover.stop();
@@ -250,7 +256,7 @@ export class LocalMember {
     };
   }
 
-  /** The only voter need not wait for anybody. */
+  /** A sole voter campaigns at once. Other members may shorten their first election timeout. */
   #beginElection(): void {
     const { config } = this.#deps;
     const { node } = this.#consensus;
@@ -258,7 +264,10 @@ export class LocalMember {
     else if (config.initialElectionTickAdvance) node.skipTicks(electionTicks(config) - 2);
   }
 
-  /** Before clients ask. Where others have to be asked, it may take longer and goes on by itself. */
+  /**
+   * Decides the cluster version before clients are served, if it is unset or no peer has to be asked. Otherwise the
+   * background task does.
+   */
   async #setFirstVersion(): Promise<void> {
     const { background } = this.#services;
     if (this.state.cluster.version === undefined || this.#consensus.node.isSoleVoter) await background.version.decide();
@@ -267,12 +276,13 @@ export class LocalMember {
   #compareData(): void {
     const { node, raft } = this.#consensus;
     const { config, platform } = this.#deps;
-    const place = { ...config, files: platform.files };
-    if (node.isSoleVoter || comparedBefore(place) !== undefined || !joinedByLog(place, this.state.memberId)) return;
+    const directory = { ...config, files: platform.files };
+    if (node.isSoleVoter || comparedBefore(directory) !== undefined || !joinedByLog(directory, this.state.memberId))
+      return;
     const { signal } = this.#stopping;
     void compareOnce(
       this.server,
-      place,
+      directory,
       () => signal.aborted,
       () => raft.neverLead(),
     );

@@ -1,4 +1,4 @@
-/** What a member is made of, as far as it differs between a server, a command and a test. */
+/** The dependencies of a member that differ between a server, an offline command and a test. */
 import type { BackedUpMember } from '../backup/member-log.ts';
 import type { BackupWriter } from '../backup/writer.ts';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -20,24 +20,29 @@ export interface MemberDeps {
   readonly metrics: EtcdMetrics;
   /** Hashes passwords and makes tokens. Default: made from the configuration. */
   readonly auth?: AuthPlatform | undefined;
-  /** The way to other members. Default: none, for a member that is alone. */
+  /** The connection to peers. Default: none, for a single member. */
   readonly network?: PeerNetwork | undefined;
-  /** Finds the founders of the cluster. Default: those that the configuration lists. */
+  /** Finds the initial members of the cluster. Default: those in the configuration. */
   readonly findInitialCluster?: FindInitialCluster | undefined;
   /** See StateDeps. */
   readonly installAtOnce?: boolean | undefined;
-  /** This member was removed from the cluster: the process has nothing left to do. */
+  /** Called when this member was removed from the cluster, after which the process can exit. */
   readonly onRemoved?: (() => void) | undefined;
-  /** Something failed after which nothing may be acknowledged: the process has to end. */
+  /** Called after a failure that makes it unsafe to acknowledge anything. The process must exit. */
   readonly onFatal: (what: string, error: Error) => void;
-  /** From how many keys on a write is carried out in slices, and in which, where tests want other ones. */
+  /** For tests: overrides the key count above which a write is applied in slices, and the slice size. */
   readonly largeWrites?: (FixedSlices & { readonly keysMax: number }) | undefined;
-  /** See CoreLimits; tests have little data. */
+  /** For tests with little data: overrides CoreLimits.rangeChunkBytes. */
   readonly rangeChunkBytes?: number | undefined;
-  /** Makes what writes the backup, if there is to be one. */
+  /** Creates the backup writer. undefined: no backup. */
   readonly backup?: ((member: BackedUpMember) => BackupWriter) | undefined;
-  /** Sees every entry of the log in the step in which it is applied, before anybody is answered: for tests that follow the log. */
+  /**
+   * For tests that follow the log: called synchronously for every applied entry, before any client receives its
+   * response.
+   */
   readonly onEntry?: ((entry: Entry) => void) | undefined;
-  /** A snapshot from the leader has taken the database's place; the entries up to its index are not applied. For the same tests. */
+  /**
+   * For the same tests: a snapshot from the leader replaced the database, so onEntry skips the entries up to its index.
+   */
   readonly onSnapshotInstalled?: ((index: number) => void) | undefined;
 }

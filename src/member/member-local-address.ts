@@ -1,9 +1,9 @@
-/** From which of its own addresses a member dials others, where feature gate SetMemberLocalAddr asks for one. */
+/** Chooses the source address for connections to peers (feature gate SetMemberLocalAddr). */
 import { BlockList, isIP } from 'node:net';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { Logger } from '../ports/logger.ts';
 
-/** Addresses that other machines do not know this one by. */
+/** Loopback and unspecified addresses, which do not identify this machine to others. */
 const UNSUITABLE = new BlockList();
 UNSUITABLE.addSubnet('127.0.0.0', 8, 'ipv4');
 UNSUITABLE.addAddress('0.0.0.0', 'ipv4');
@@ -12,7 +12,10 @@ UNSUITABLE.addAddress('::', 'ipv6');
 
 type Config = Pick<ServerConfig, 'initialAdvertisePeerUrls' | 'featureGates'>;
 
-/** The first suitable one of --initial-advertise-peer-urls, in the order of their texts, as in etcd; undefined: the system chooses. */
+/**
+ * Returns the first suitable IP address in the sorted --initial-advertise-peer-urls, as etcd does. undefined: the OS
+ * chooses.
+ */
 export function memberLocalAddress(config: Config, logger: Logger): string | undefined {
   if (!config.featureGates.SetMemberLocalAddr) return undefined;
   const urls = config.initialAdvertisePeerUrls.toSorted((a, b) => (a.text < b.text ? -1 : 1));

@@ -1,10 +1,13 @@
-/** Whether a member has to look at the others before it listens to them, and what that takes. */
+/** Decides whether a starting member must check its peers before it accepts their Raft messages (see PeerAdmission). */
 import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
 import { PeerAdmission, type PeerAdmissionDeps } from '../server/peers/peer-admission.ts';
 import { membersIn } from '../server/raft/members-in-log.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
-/** Undefined where this member has gone on from what it began with, or joined a cluster that there was. */
+/**
+ * Only a bootstrapping or freshly restored member with peers needs the check. Returns undefined for a member that has
+ * moved past its initial state, or that joined an existing cluster.
+ */
 export function peerAdmission(
   state: MemberState,
   deps: Omit<PeerAdmissionDeps, 'memberId' | 'others' | 'isRestored' | 'isUnheard' | 'isOver'>,
@@ -26,6 +29,6 @@ function membersInDatabase({ cluster }: MemberState): Map<bigint, readonly strin
 }
 
 function membersInLog({ entries }: MemberState): Map<bigint, readonly string[]> {
-  const founding = membersIn(entries.filter(({ term }) => term === BOOTSTRAP_TERM));
-  return new Map(founding.map(({ id, peerURLs }) => [id, peerURLs]));
+  const initialMembers = membersIn(entries.filter(({ term }) => term === BOOTSTRAP_TERM));
+  return new Map(initialMembers.map(({ id, peerURLs }) => [id, peerURLs]));
 }

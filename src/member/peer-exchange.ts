@@ -1,4 +1,4 @@
-/** The fourth step of making a member: what goes between it and the others, Raft's messages and snapshots of the database. */
+/** Step 4 of building a member: the exchange of Raft messages and snapshots with its peers. */
 import { must } from '../base/assert.ts';
 import { diskStalled } from '../base/etcd-error.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
@@ -23,7 +23,7 @@ import { reloadStateMachines } from '../server/state/state-machines.ts';
 import { SnapshotInstaller } from '../snapshot/install.ts';
 
 export interface PeerExchange {
-  /** What the other members reach. */
+  /** Handles the requests of peers. */
   readonly service: PeerService;
   readonly partners: RaftNodePartners;
   readonly logFeed: LogFeed;
@@ -46,7 +46,7 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
   const { memberId, cluster, log, lessor, store, backend } = state;
   const { transport, calls, raft, node, applyLoop, membership } = consensus;
   const { jobs, server, clusterApi, leaseApi } = services;
-  const contact = peerAdmission(state, {
+  const admission = peerAdmission(state, {
     appliedIndex: () => raft.appliedIndex,
     hash: () => jobs.run(store.hashKvJob(0)),
     calls,
@@ -80,7 +80,7 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
   const nodeLogger = logger.child('raft');
   const partners: RaftNodePartners = {
     applyLoop,
-    send: (messages) => transport.send(contact?.sendable(messages) ?? messages),
+    send: (messages) => transport.send(admission?.sendable(messages) ?? messages),
     sendSnapshot: (message) => snapshotDispatch.send(message),
     onSoftState: ({ leader, role }) => {
       nodeLogger.info('raft state changed', { role, leader: leader.toString(16), term: raft.term });
@@ -95,7 +95,7 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
     server,
     cluster: clusterApi,
     leases: leaseApi,
-    peerAdmission: contact,
+    peerAdmission: admission,
     historyGuard: makeHistoryGuard(made),
     onMessage: (from) => consensus.rejoining.heardFrom(from),
     imageForm: backend.imageForm,
@@ -128,7 +128,7 @@ function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps): History
   });
 }
 
-/** What the peer service does with a snapshot from the leader. */
+/** The peer service's callbacks for storing and installing a snapshot from the leader. */
 function snapshotStore(
   { deps, state, consensus, services }: PeerExchangeDeps,
   installer: SnapshotInstaller,
@@ -173,13 +173,16 @@ function makeSnapshotInstaller(made: PeerExchangeDeps): SnapshotInstaller {
     compactor,
     clock,
     logger: logger.child('snapshot'),
-    onReplaced: (metadata) => readAnew(made, metadata),
+    onReplaced: (metadata) => reloadFromSnapshot(made, metadata),
     onError: (error) => onFatal('failed to take over a snapshot from the leader', error),
   });
 }
 
-/** The backend holds the state of a leader's snapshot now. Nobody sees the old one and the new one mixed: all of this is one step. */
-function readAnew(
+/**
+ * Reloads all in-memory state after a leader's snapshot has replaced the backend. It is synchronous, so that no request
+ * sees a mix of old and new state.
+ */
+function reloadFromSnapshot(
   { deps, state, consensus, services, version }: PeerExchangeDeps,
   { index, term, confState }: SnapshotMetadata,
 ): void {

@@ -1,4 +1,4 @@
-/** The peers of a real server: etcd's protocol over HTTP. */
+/** The production peer network: etcd's peer protocol over HTTP. */
 import type { ServerConfig } from '../config/server-config.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import type { RootLogger } from '../observability/logger.ts';
@@ -11,7 +11,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import { memberLocalAddress } from './member-local-address.ts';
 
-/** A member that does not answer must not hold up a start for long. */
+/** Short, so that an unresponsive peer does not delay start-up for long. */
 const DIAL_MS = 1000;
 
 export interface PeerNetworkDeps {

@@ -1,4 +1,4 @@
-/** Tells the cluster what this member is called and where clients reach it: from then on it counts as started. */
+/** Publishes this member's name and client URLs through the log. From then on, the member counts as started. */
 import { composed } from '../apply/proposal.ts';
 import { EtcdError } from '../base/etcd-error.ts';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -8,7 +8,10 @@ const RETRY_MS = 100;
 
 export type PublishDeps = Pick<Server, 'clock' | 'cluster' | 'core' | 'logger' | 'memberId'>;
 
-/** Resolves once it is in the log, however often it takes: a leader or a disk that is slow just now is no reason to give up. */
+/**
+ * Resolves once the attributes are applied. Retries without limit, because a slow leader or disk is no reason to give
+ * up.
+ */
 export async function publish(server: PublishDeps, config: ServerConfig): Promise<void> {
   const { clock, logger } = server;
   for (;;) {
@@ -24,7 +27,7 @@ export async function publish(server: PublishDeps, config: ServerConfig): Promis
 
 async function publishOnce(server: PublishDeps, { name, advertiseClientUrls }: ServerConfig): Promise<void> {
   const { core, cluster, memberId } = server;
-  // What is known before may be old.
+  // The local membership may be stale until this read completes.
   await core.linearizable();
   core.noteEarlierAlarms();
   const clientUrls = advertiseClientUrls.map(({ text }) => text);

@@ -1,4 +1,4 @@
-/** How the configuration of a member becomes that of its Raft core and of what stands on it. */
+/** Derives the options of Raft and of the components above it from the server configuration. */
 import type { SeededRandom } from '../base/random.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { RootLogger } from '../observability/logger.ts';
@@ -11,19 +11,22 @@ import type { MemberState } from '../bootstrap/member-state.ts';
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 ** 2;
 const MESSAGE_BYTES_MAX = 1024 ** 2;
 const INFLIGHT_MESSAGES_MAX = 512;
-/** With one more KeyValue, which is no larger than a request, this is less than many clients take: 4 MB. */
+/**
+ * A chunk may exceed this by one KeyValue, at most one request in size. The sum is below the 4 MB limit of many
+ * clients.
+ */
 const RANGE_CHUNK_BYTES = 1024 ** 2;
 
 export function electionTicks(config: ServerConfig): number {
   return Math.max(2, Math.round(config.electionMs / config.heartbeatMs));
 }
 
-/** How long a request that needs other members may take, as etcd. */
+/** The timeout of a request that needs other members, as in etcd. */
 export function requestMs(config: ServerConfig): number {
   return 5000 + 2 * config.electionMs;
 }
 
-/** The Raft core over what the log and the database hold. */
+/** Creates the Raft core from the state recovered from the WAL and the database. */
 export function newRaft(
   config: ServerConfig,
   state: MemberState,

@@ -53,7 +53,10 @@ export class RejoiningWatch {
     if (this.#needsRole && this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(id);
   }
 
-  /** Removes the mark once the lost log is back and durable. Call after entries were applied or a snapshot was stored. */
+  /**
+   * Removes the mark once the lost log is recovered and durable. Call after entries were applied or a snapshot was
+   * stored.
+   */
   look(): void {
     const { raft, files, dataDir } = this.#deps;
     if (!this.#isMarked || raft.isRejoining) return;

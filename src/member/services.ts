@@ -1,4 +1,4 @@
-/** The second step of making a member: what answers its clients, and what it does by itself, on top of Raft and the data. */
+/** Step 2 of building a member: the client-facing services and the background tasks. */
 import { join } from 'node:path';
 import type { AuthDeps } from '../apply/auth-command.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
@@ -26,10 +26,10 @@ import type { MemberState } from '../bootstrap/member-state.ts';
 import { coreLimits, backgroundTaskOptions, requestMs } from './raft-settings.ts';
 import { volumeGuard } from './volumes.ts';
 
-/** Twice what the transport calls drained: a stream that was full must be able to notice that it is not any more. */
+/** Twice the transport's drain threshold, so that a stream that was full always gets a drain notification. */
 const STREAM_BACKLOG_BYTES_MIN = 256 * 1024;
-/** Between two looks whether the entry behind a token is applied. */
-const TOKEN_LOOK_MS = 10;
+/** How often a request checks whether its token's log entry is applied. */
+const TOKEN_POLL_MS = 10;
 
 export interface Services {
   readonly jobs: JobRunner;
@@ -58,7 +58,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
   const volumeLogger = logger.child('disk');
   const volumes = volumeGuard(platform, state, config.walDir, { clock, logger: volumeLogger });
   const commitProgress = new WriteProgress();
-  const standing = {
+  const coreDeps = {
     ...state,
     ...consensus,
     serverVersion: ETCD_COMPAT_VERSION,
@@ -78,7 +78,7 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     volumes,
     readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('readers')),
   };
-  const server: Server = { ...standing, core: new ServerCore(standing) };
+  const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
   const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(deps, state), config.watchProgressNotifyMs);
   const { readers } = server;
   const workerHistory = readers && new WorkerHistory({ ...server, readers }, () => watchDriver.wake());
@@ -128,7 +128,7 @@ function simpleTokens(
     monotonicMs: () => clock.monotonicMs(),
     newPrefix: auth.newTokenPrefix,
     appliedIndex: () => applyLoop.appliedIndex,
-    pause: () => new Promise<void>((resolve) => void clock.after(TOKEN_LOOK_MS, resolve)),
+    pause: () => new Promise<void>((resolve) => void clock.after(TOKEN_POLL_MS, resolve)),
     waitMs: requestMs(config),
   });
 }
@@ -155,7 +155,7 @@ function makeHub(
     streamBacklogBytesMin: STREAM_BACKLOG_BYTES_MIN,
   };
   const hub = new WatchHub(new WatchSource(store, workerHistory), headers, options, () => driver.wake());
-  // A compaction may wait until the watchers have got what it removes.
+  // A compaction may be waiting for watchers to receive the history that it removes.
   hub.onDelivered = () => clock.soon(() => applyLoop.resume());
   return hub;
 }

@@ -1,4 +1,4 @@
-/** The volumes that a member looks at before it accepts writes. */
+/** Selects the volumes whose free space a member checks before it accepts writes. */
 import { dirname } from 'node:path';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -6,7 +6,7 @@ import type { StatVolume } from '../ports/volume.ts';
 import { VolumeGuard } from '../server/state/volume-guard.ts';
 import type { MemberState, Platform } from '../bootstrap/member-state.ts';
 
-/** undefined where the platform does not say what is free. */
+/** undefined if the platform does not report free space. */
 export function volumeGuard(
   { volume }: Platform,
   { databaseDir, backend, buffer, store }: MemberState,
@@ -14,7 +14,7 @@ export function volumeGuard(
   parts: { readonly clock: Clock; readonly logger: Logger },
 ): VolumeGuard | undefined {
   if (volume === undefined) return undefined;
-  // Where the log is not elsewhere, one look is enough.
+  // A WAL beside the database is taken to be on the same volume.
   const dirs = dirname(walDir) === dirname(databaseDir) ? [databaseDir] : [databaseDir, walDir];
   return new VolumeGuard({
     ...parts,

@@ -1,4 +1,4 @@
-/** What is measured of applying, and said of it where it takes long. */
+/** Records apply durations, and logs slow applies. */
 import type { Command } from '../../apply/command.ts';
 import { goDuration } from '../../base/go-duration.ts';
 import type { EtcdMetrics } from '../../observability/etcd-metrics.ts';
@@ -12,7 +12,7 @@ export class ApplyObserver {
   readonly #warningMs: number;
   readonly #durations: CellsByKind;
 
-  /** Warns of what takes longer than `warningMs`. */
+  /** Warns of applies that take longer than `warningMs`. */
   constructor(metrics: EtcdMetrics, logger: Logger, warningMs: number) {
     this.#metrics = metrics;
     this.#logger = logger;

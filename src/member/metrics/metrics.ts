@@ -1,4 +1,4 @@
-/** Gives the metrics that follow from the state of the server their values when they are scraped. */
+/** Registers the metrics that are read from the server's state at scrape time. */
 import type { FeatureGates } from '../../config/feature-gates.ts';
 import { GATE_STAGES } from '../../config/feature-gates.ts';
 import { AlarmType } from '../../gen/rpc.ts';
@@ -12,7 +12,7 @@ import { DISK_WRITERS } from '../../server/disk/stall-detector.ts';
 import type { WatchHub } from '../../watch/watch-hub.ts';
 import { CellsByKind, operationName } from './request-durations.ts';
 
-/** The parts of a member that count what happens in them. */
+/** The components of a member that keep their own counters. */
 export interface CountingMember {
   readonly server: Server;
   readonly hub: WatchHub;
@@ -52,7 +52,7 @@ function showFeatureGates({ server }: EtcdMetrics, gates: FeatureGates): void {
     server.featureEnabled.with(name, stage.toUpperCase()).set(gates[name] ? 1 : 0);
 }
 
-/** As etcd: an alarm shows once it was raised, and stays as 0 when it is cleared. */
+/** As in etcd, an alarm's series appears when it is first raised, and stays at 0 once it is cleared. */
 function showAlarms({ server }: EtcdMetrics, { alarms }: Server): void {
   const names = new Map<number, string>(Object.entries(AlarmType).map(([name, value]) => [value, name]));
   server.alarms.each((cell) => cell.set(0));
@@ -120,7 +120,7 @@ function collectDiskStalls(registry: MetricRegistry, { disk }: Server): void {
 function observeRequests({ server }: EtcdMetrics, { proposals, clock }: Server, clusterApi: ClusterApi): void {
   const durations = new CellsByKind((kind, success) => server.requestDuration.with(operationName(kind), success));
   proposals.onEnded = (kind, startMs, isApplied, endMs = clock.monotonicMs()) => {
-    // Changes of the members are no requests in this sense.
+    // Membership changes do not count as requests.
     if (kind !== 'none') durations.cell(kind, isApplied).observe((endMs - startMs) / 1000);
   };
   clusterApi.onPromotion = (failure) => {
@@ -129,7 +129,7 @@ function observeRequests({ server }: EtcdMetrics, { proposals, clock }: Server, 
   };
 }
 
-/** There is no index in memory that would have to be compacted first: no pause for that. */
+/** quorate has no in-memory index to compact, so the index compaction pause is always 0. */
 export function compactionMetrics({ mvcc }: EtcdMetrics, clock: Clock): CompactionMetrics {
   return {
     pauseMs: mvcc.dbCompactionPause,

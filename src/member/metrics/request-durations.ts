@@ -1,4 +1,4 @@
-/** How long requests took, by kind and outcome (etcd-behaviour §7.1). */
+/** Request duration histograms, by kind and outcome (etcd-behaviour §7.1). */
 import type { EtcdMetrics } from '../../observability/etcd-metrics.ts';
 import type { HistogramCell } from '../../observability/instruments.ts';
 import type { ReadDurations as ReadDurationsPort, ReadKind } from '../../server/api/measured-reads.ts';
@@ -12,16 +12,16 @@ export class ReadDurations implements ReadDurationsPort {
     this.#ranges = new CellsByKind((_, success) => server.rangeDuration.with(success));
   }
 
-  request(kind: ReadKind, seconds: number, isAnswered: boolean): void {
-    this.#requests.cell(kind, isAnswered).observe(seconds);
+  request(kind: ReadKind, seconds: number, succeeded: boolean): void {
+    this.#requests.cell(kind, succeeded).observe(seconds);
   }
 
-  reading(kind: ReadKind, seconds: number, isAnswered: boolean): void {
-    if (kind === 'Range') this.#ranges.cell(kind, isAnswered).observe(seconds);
+  reading(kind: ReadKind, seconds: number, succeeded: boolean): void {
+    if (kind === 'Range') this.#ranges.cell(kind, succeeded).observe(seconds);
   }
 }
 
-/** The labels of etcd for what goes through the log: mostly the field of the log entry that holds it. */
+/** etcd's metric label for a kind of log entry. Most labels are the name of the entry's field. */
 export function operationName(kind: string): string {
   if (kind === 'none') return 'unknown';
   if (kind === 'memberAttrSet') return 'ClusterMemberAttrSet';

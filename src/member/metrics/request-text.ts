@@ -1,4 +1,6 @@
-/** A request in a line of the log, in the manner of etcd's: keys and sizes, never values or anything of auth's. */
+/**
+ * Formats a request for the log in etcd's style. It shows keys and sizes, never values or the content of auth requests.
+ */
 import type { Command } from '../../apply/command.ts';
 
 const KEY_BYTES_MAX = 128;

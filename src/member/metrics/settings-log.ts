@@ -1,4 +1,4 @@
-/** The line with which an etcd says how it was configured: operators and tests read the settings in force from it. */
+/** Logs the effective configuration in the same line as etcd, which operators and tests read. */
 import { join } from 'node:path';
 import { goDuration } from '../../base/go-duration.ts';
 import type { ServerConfig } from '../../config/server-config.ts';
