@@ -1,8 +1,8 @@
-/** Who asks, as far as it is known, and as of which state of the auth store. */
+/** A caller's identity, and the auth store revision at which it was established. */
 export interface AuthInfo {
-  /** Empty: nobody, or a certificate without a name. */
+  /** Empty for an anonymous caller, or for a certificate without a common name. */
   readonly username: string;
-  /** The auth store's revision when the name was proved; 0 when nothing was. */
+  /** The auth store's revision when the caller was authenticated; 0 if the caller was not. */
   readonly revision: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Users, roles and their permissions: what etcd keeps in its buckets auth, authUsers and authRoles, in the same bytes. All of it
- * is held in memory too. Changed by log entries only, so that it is the same on every member (etcd-behaviour §2.12).
+ * Users, roles and permissions, encoded exactly as in etcd's buckets auth, authUsers and authRoles, and also held in
+ * memory. Only log entries change the store, so it is identical on every member (etcd-behaviour §2.12).
  */
 import { compareBytes, copyBytes, equalBytes, getUint64BE, putUint64BE, toBinaryString } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
@@ -28,7 +28,7 @@ export interface AuthTables {
   rows(table: AuthTable): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>;
 }
 
-/** What a user proves himself with. */
+/** What a login is checked against. */
 export interface Credentials {
   /** bcrypt. */
   readonly passwordHash: Uint8Array;
@@ -50,7 +50,7 @@ export class AuthStore {
   readonly #roles = new Map<string, Role>();
   #enabled = false;
   #revision = FIRST_REVISION;
-  /** What the users who asked since the last change may do. */
+  /** Cache of each user's merged permissions. Cleared by every change. */
   readonly #ranges = new Map<string, UserRanges>();
 
   constructor(tables: AuthTables) {
@@ -58,7 +58,7 @@ export class AuthStore {
     this.reload();
   }
 
-  /** Reads what the tables hold. The first revision is stored with the first change. */
+  /** Loads the store from its tables. The auth revision is not stored until the first change. */
   reload(): void {
     const tables = this.#tables;
     this.#users.clear();
@@ -78,12 +78,12 @@ export class AuthStore {
     return this.#enabled;
   }
 
-  /** One more with every change of users and roles, and when auth is switched off. */
+  /** Incremented by every change to users or roles, and when auth is disabled. */
   get revision(): number {
     return this.#revision;
   }
 
-  // ---- What somebody may do. Nothing is refused while auth is off. ----
+  // ---- Permission checks. They always pass while auth is off. ----
 
   /** Throws UserEmpty, AuthOldRevision or PermissionDenied. */
   checkRead(who: AuthInfo, key: Uint8Array, rangeEnd: Uint8Array): void {
@@ -91,8 +91,8 @@ export class AuthStore {
   }
 
   /**
-   * What a user may read of a range, in key order; undefined when that is all of it. Throws UserEmpty, AuthOldRevision, and
-   * PermissionDenied where it is nothing.
+   * Returns the parts of a range that the user may read, in key order, or undefined for the whole range. Throws
+   * UserEmpty, AuthOldRevision, or PermissionDenied if no part is readable.
    */
   readableParts(who: AuthInfo, key: Uint8Array, rangeEnd: Uint8Array): readonly KeyInterval[] | undefined {
     const ranges = this.#enabled ? this.#permitted(who, 'read') : undefined;
@@ -107,7 +107,7 @@ export class AuthStore {
     if (this.#enabled) this.#check(who, 'write', key, rangeEnd);
   }
 
-  /** Whether a user has root's role, or `orRole`. Throws UserEmpty, UserNotFound or PermissionDenied. */
+  /** Requires the role root, or `orRole`. Throws UserEmpty, UserNotFound or PermissionDenied. */
   checkAdmin(who: AuthInfo, orRole: string = ROOT): void {
     if (!this.#enabled) return;
     if (who.username === '') throw etcdError('UserEmpty');
@@ -116,7 +116,7 @@ export class AuthStore {
     if (!user.roles.includes(ROOT) && !user.roles.includes(orRole)) throw etcdError('PermissionDenied');
   }
 
-  /** Any user will do. Throws UserEmpty. */
+  /** Requires any authenticated user. Throws UserEmpty. */
   checkUser(who: AuthInfo): void {
     if (this.#enabled && who.revision === 0) throw etcdError('UserEmpty');
   }
@@ -130,7 +130,7 @@ export class AuthStore {
     if (ranges !== undefined && !ranges.covers(key, rangeEnd)) throw etcdError('PermissionDenied');
   }
 
-  /** undefined: everything. */
+  /** The keys that the user may read or write. undefined: all keys. */
   #permitted(who: AuthInfo, kind: keyof UserRanges): KeyRanges | undefined {
     if (who.revision === 0) throw etcdError('UserEmpty');
     if (who.revision < this.#revision) throw etcdError('AuthOldRevision');
@@ -154,7 +154,7 @@ export class AuthStore {
     return { read: without(PermissionType.WRITE), write: without(PermissionType.READ) };
   }
 
-  // ---- Switching ----
+  // ---- Enabling and disabling ----
 
   /** Throws RootUserNotExist or RootRoleNotExist. */
   enable(): void {
@@ -211,7 +211,7 @@ export class AuthStore {
     this.#changed();
   }
 
-  /** A user without a password keeps none. Throws UserNotFound. */
+  /** A user created with `noPassword` stays without a password. Throws UserNotFound. */
   changePassword(username: string, passwordHash: Uint8Array): void {
     const user = this.#user(username);
     const password = user.options?.noPassword === true ? new Uint8Array(0) : passwordHash;
@@ -228,7 +228,7 @@ export class AuthStore {
     this.#changed();
   }
 
-  /** Throws UserNotFound or RoleNotGranted, or InvalidAuthMgmt for root's role root while auth is on. */
+  /** Throws UserNotFound or RoleNotGranted, or InvalidAuthMgmt for the role root of the user root while auth is on. */
   revokeRole(username: string, role: string): void {
     if (this.#enabled && username === ROOT && role === ROOT) throw etcdError('InvalidAuthMgmt');
     const user = this.#user(username);
@@ -244,7 +244,7 @@ export class AuthStore {
     return sortedNames(this.#roles.keys());
   }
 
-  /** The role root may do everything, whatever it was given. Throws RoleNotFound. */
+  /** The role root has all permissions, whatever was granted to it. Throws RoleNotFound. */
   permissionsOf(role: string): readonly Permission[] {
     const { keyPermission } = this.#role(role);
     return role === ROOT ? [EVERYTHING] : keyPermission;
@@ -258,7 +258,7 @@ export class AuthStore {
     this.#changed();
   }
 
-  /** Takes it from its users too. Throws RoleNotFound, or InvalidAuthMgmt for root while auth is on. */
+  /** Also revokes the role from its users. Throws RoleNotFound, or InvalidAuthMgmt for root while auth is on. */
   deleteRole(role: string): void {
     if (this.#enabled && role === ROOT) throw etcdError('InvalidAuthMgmt');
     this.#role(role);

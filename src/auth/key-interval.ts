@@ -1,6 +1,6 @@
 import { compareBytes, successor } from '../base/bytes.ts';
 
-/** Half open; `end` undefined: there is none. */
+/** A half-open interval. `end` undefined: unbounded. */
 export interface KeyInterval {
   readonly begin: Uint8Array;
   readonly end: Uint8Array | undefined;
@@ -12,12 +12,12 @@ export function intervalOf(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval {
   return { begin: key, end: isOpenEnd(rangeEnd) ? undefined : rangeEnd };
 }
 
-/** One zero byte: all keys from the first on. */
+/** Whether the range end is a single zero byte, which means all keys from the range's key onward. */
 export function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
-/** As compareBytes, against an end that may be none. */
+/** Like compareBytes, for an end that may be unbounded. */
 export function compareEnd(key: Uint8Array, end: Uint8Array | undefined): number {
   return end === undefined ? -1 : compareBytes(key, end);
 }

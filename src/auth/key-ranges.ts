@@ -1,16 +1,16 @@
-/** A set of keys as disjoint intervals: what the roles of a user permit, taken together. */
+/** A set of keys as disjoint intervals: the union of what a user's roles permit. */
 import { compareBytes } from '../base/bytes.ts';
 import { compareEnd, isOpenEnd, type KeyInterval } from './key-interval.ts';
 import { RangeTree } from './range-tree.ts';
 
 export class KeyRanges {
-  /** In key order; a gap between any two. */
+  /** In key order. No two overlap or touch. */
   readonly #intervals: readonly KeyInterval[];
-  /** As they were given; and for the rare questions that need it, in a tree. */
+  /** The unmerged intervals, and a tree of them that is built only if an inverted range is checked. */
   readonly #given: readonly KeyInterval[];
   #tree: RangeTree | undefined;
 
-  /** Overlapping and touching intervals become one; empty ones count for nothing. */
+  /** Merges overlapping and adjacent intervals, and ignores empty ones. */
   constructor(intervals: Iterable<KeyInterval>) {
     this.#given = [...intervals];
     const sorted = this.#given
@@ -29,7 +29,7 @@ export class KeyRanges {
     return this.#intervals;
   }
 
-  /** Whether every key of the range is in the set. Of ranges that end before they begin see RangeTree. */
+  /** Whether every key of the range is in the set. For ranges that end before they begin, see RangeTree. */
   covers(key: Uint8Array, rangeEnd: Uint8Array): boolean {
     if (rangeEnd.length > 0 && !isOpenEnd(rangeEnd) && compareBytes(rangeEnd, key) <= 0) {
       this.#tree ??= new RangeTree(this.#given);
@@ -42,7 +42,7 @@ export class KeyRanges {
     return compareEnd(rangeEnd, interval.end) <= 0;
   }
 
-  /** What the set has of an interval, in key order. */
+  /** The intersection of the set with an interval, in key order. */
   within(wanted: KeyInterval): KeyInterval[] {
     const parts: KeyInterval[] = [];
     for (const { begin, end } of this.#intervals) {

@@ -1,7 +1,7 @@
 /**
- * What etcd makes of ranges that end before they begin. They hold no key, so any answer would do, were it not that members of
- * one cluster must give the same one: an entry that one of them refuses and another carries out leaves them with different
- * data. etcd's answer follows from where its search in a red-black tree happens to lead, so the same tree is built here.
+ * Reproduces etcd's permission check for inverted ranges, which end before they begin. They contain no key, but all
+ * members must still decide alike: an entry that one member rejects and another applies makes their data diverge.
+ * etcd's result depends on the search path through its red-black interval tree, so this module builds the same tree.
  */
 import { compareBytes } from '../base/bytes.ts';
 import { compareEnd, type KeyInterval } from './key-interval.ts';
@@ -12,11 +12,11 @@ interface Node {
   left: Node | undefined;
   right: Node | undefined;
   parent: Node | undefined;
-  /** The last end in this subtree. */
+  /** The greatest end in this subtree. undefined: unbounded. */
   lastEnd: Uint8Array | undefined;
 }
 
-/** Ordered by where the intervals begin; its shape depends on the order in which they came. */
+/** An interval tree, ordered by the intervals' beginnings. Its shape depends on the insertion order. */
 export class RangeTree {
   #root: Node | undefined;
 
@@ -25,7 +25,7 @@ export class RangeTree {
     if (this.#root !== undefined) noteEnds(this.#root);
   }
 
-  /** Whether the intervals that the search comes across go on from each other, and reach around the range. */
+  /** Whether the intervals that the search visits, up to the first gap between them, enclose the range. */
   covers(range: KeyInterval): boolean {
     let first: Uint8Array | undefined;
     let end: Uint8Array | undefined;
@@ -83,7 +83,7 @@ export class RangeTree {
     (this.#root as Node).isRed = false;
   }
 
-  /** Brings a child of `node` to its place: the right one when it goes down to the left. */
+  /** Rotates at `node`. A left rotation moves its right child into its position. */
   #rotate(node: Node, toLeft: boolean): void {
     const child = (toLeft ? node.right : node.left) as Node;
     const moved = toLeft ? child.left : child.right;
@@ -111,7 +111,7 @@ function noteEnds(node: Node): Uint8Array | undefined {
   return node.lastEnd;
 }
 
-/** Stops, and returns true, when `found` does. */
+/** Visits the overlapping intervals in order. Stops and returns true as soon as `found` returns true. */
 function visit(node: Node | undefined, range: KeyInterval, found: (interval: KeyInterval) => boolean): boolean {
   if (node === undefined) return false;
   const side = sideOf(range, node.interval);
@@ -124,7 +124,7 @@ function visit(node: Node | undefined, range: KeyInterval, found: (interval: Key
   return visit(node.left, range, found) || found(node.interval) || visit(node.right, range, found);
 }
 
-/** Negative: left of the other; positive: right of it; zero: it meets it. */
+/** Negative if `interval` lies left of `other`, positive if it lies right of it, zero if they overlap. */
 function sideOf(interval: KeyInterval, other: KeyInterval): number {
   const isBefore = compareBytes(interval.begin, other.begin) < 0;
   if (isBefore && interval.end !== undefined && compareBytes(interval.end, other.begin) <= 0) return -1;

@@ -1,11 +1,11 @@
 /**
- * The tokens that logins put into the log: every member knows them, and each lets them end when they were not used there for
- * their time to live. None survives a restart but by its log entry.
+ * Simple tokens. Logins go through the log, so every member knows every token. Each member expires a token that was not
+ * used on that member for its TTL. A token survives a restart only if its log entry is replayed.
  */
 export interface SimpleTokensOptions {
-  /** Since the last use. */
+  /** Measured from the last use. */
   readonly ttlMs: number;
-  /** Beyond, the ones unused for longest end early. */
+  /** Above this count, the least recently used tokens expire early. */
   readonly tokensMax: number;
 }
 
@@ -38,7 +38,7 @@ export class SimpleTokens {
     }
   }
 
-  /** Whose it is; that counts as a use. undefined for one that is not known (any more). */
+  /** Returns the token's user and renews its TTL. undefined for an unknown or expired token. */
   use(token: string, nowMs: number): string | undefined {
     const holder = this.#holders.get(token);
     if (holder === undefined) return undefined;
@@ -65,12 +65,14 @@ export class SimpleTokens {
   }
 }
 
-/** As every member computes it from the log entry: etcd counts the entries before it. */
+/**
+ * The token that every member derives from a login entry. As in etcd, its suffix is the index of the preceding entry.
+ */
 export function simpleToken(prefix: string, entryIndex: number): string {
   return `${prefix}.${entryIndex - 1}`;
 }
 
-/** A member that has applied this much of the log knows the token; undefined for what is no simple token. */
+/** The log index that a member must have applied to know the token. undefined if it is not a simple token. */
 export function indexOfToken(token: string): number | undefined {
   const parts = /^[^.]*\.(\d{1,16})$/.exec(token);
   if (parts === null) return undefined;
