@@ -1,7 +1,7 @@
 /**
- * bcrypt in threads of its own, not in libuv's, which the log's syncs use. What a password was found to be is remembered, so that
- * clients that log in again and again cost one bcrypt; how many may wait is limited, in all and for one name, so that a storm of
- * logins is refused and not gathered.
+ * Runs bcrypt on dedicated threads, because WAL syncs need libuv's pool. Results are cached, so that a client's
+ * repeated logins cost one bcrypt. The queue is limited, in total and per user name, so that a login storm is rejected
+ * instead of accumulating.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { availableParallelism } from 'node:os';
@@ -16,10 +16,10 @@ import { startWorker } from './start-worker.ts';
 import { workerUrl } from './worker-url.ts';
 
 export interface BcryptOptions {
-  /** The logarithm of the rounds, 4 to 31. */
+  /** The base-2 logarithm of the number of rounds, 4 to 31. */
   readonly cost: number;
   readonly threads?: number;
-  /** Tasks that may wait, and of them for one user name. */
+  /** Limits on waiting tasks, in total and per user name. */
   readonly waitingMax?: number;
   readonly waitingPerUserMax?: number;
 }
@@ -30,7 +30,10 @@ const SALT_BYTES = 16;
 const THREADS_MAX = 4;
 const WAITING_MAX = 256;
 const WAITING_PER_USER_MAX = 64;
-/** Outcomes remembered, right passwords and wrong ones apart: guesses must not push out those who may come in. */
+/**
+ * Size of each result cache. Right and wrong passwords are cached separately, so that guesses cannot evict valid
+ * logins.
+ */
 const REMEMBERED_MAX = 4096;
 
 interface Task {
@@ -55,9 +58,9 @@ export class BcryptHasher implements PasswordHasher {
   readonly #waiting: Task[] = [];
   readonly #waitingOf = new Map<string, number>();
   readonly #secret = randomBytes(32);
-  readonly #right = new Remembered(REMEMBERED_MAX);
-  readonly #wrong = new Remembered(REMEMBERED_MAX);
-  /** Checks under way, for others that ask the same meanwhile. */
+  readonly #right = new LruSet(REMEMBERED_MAX);
+  readonly #wrong = new LruSet(REMEMBERED_MAX);
+  /** Checks in progress, which identical concurrent requests share. */
   readonly #checking = new Map<string, Promise<boolean>>();
   #nextId = 1;
   #isStopped = false;
@@ -95,7 +98,7 @@ export class BcryptHasher implements PasswordHasher {
   }
 
   async pretend(username: string, password: string): Promise<void> {
-    await this.matches(username, password, Buffer.from(nobodysHash(this.#cost), 'latin1'));
+    await this.matches(username, password, Buffer.from(dummyHash(this.#cost), 'latin1'));
   }
 
   async stop(): Promise<void> {
@@ -113,14 +116,17 @@ export class BcryptHasher implements PasswordHasher {
     return isRight;
   }
 
-  /** Tells nothing of the password without the secret, which never leaves this process. */
+  /**
+   * The cache key is an HMAC. It reveals nothing about the password without the secret, which never leaves this
+   * process.
+   */
   #keyOf(username: string, password: string, hash: string): string {
     return createHmac('sha256', this.#secret)
       .update(JSON.stringify([username, hash, password]))
       .digest('base64');
   }
 
-  /** Stands for a name of any length: what waits must not be large. */
+  /** Replaces a long name by its hash, to bound the size of waiting tasks. */
   #shortName(username: string): string {
     if (username.length <= SHORT_NAME_CHARS) return username;
     return createHmac('sha256', this.#secret).update(username).digest('base64');
@@ -174,7 +180,7 @@ export class BcryptHasher implements PasswordHasher {
   #startThread(): Thread {
     const thread: Thread = { worker: startWorker(workerUrl(import.meta.url, './bcrypt-worker.ts')), task: undefined };
     this.#threads.add(thread);
-    // A thread that waits for work is no reason for the process to stay.
+    // An idle thread must not keep the process alive.
     thread.worker.unref();
     thread.worker.on('message', ({ hash }: BcryptDone) => {
       thread.task?.resolve(hash);
@@ -202,7 +208,10 @@ function passwordTooLong(): EtcdError {
 
 const BCRYPT_ALPHABET = './ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 
-/** In the version that etcd writes: 2a. Every 16 bytes have 22 characters of which the last has only two bits. */
+/**
+ * Returns a salt of version 2a, which etcd writes. Its 16 bytes take 22 characters, of which the last holds only two
+ * bits.
+ */
 function newSalt(cost: number): string {
   const bytes = randomBytes(SALT_BYTES);
   let bits = 0n;
@@ -213,8 +222,8 @@ function newSalt(cost: number): string {
   return `${prefixOf(cost)}${text}`;
 }
 
-/** A hash of no password at all. */
-function nobodysHash(cost: number): string {
+/** A well-formed hash that matches no password. */
+function dummyHash(cost: number): string {
   return `${prefixOf(cost)}${'.'.repeat(53)}`;
 }
 
@@ -222,22 +231,26 @@ function prefixOf(cost: number): string {
   return `$2a$${String(cost).padStart(2, '0')}$`;
 }
 
-/** No more of it counts; and no part of a long text, which would keep all of it. */
+/**
+ * Truncates the password to about what bcrypt reads. Copies it, because a slice would keep the whole string in memory.
+ */
 function seenByBcrypt(password: string): string {
-  // A few more than the bytes, lest the end be within a pair of surrogates.
+  // Keep a few extra characters, so that the cut cannot split a surrogate pair within those bytes.
   if (password.length <= PASSWORD_BYTES_MAX + 8) return password;
   return Buffer.from(password.slice(0, PASSWORD_BYTES_MAX + 8)).toString();
 }
 
-/** bcryptjs may answer with another of the equal versions. */
+/**
+ * Compares in constant time. Ignores the version prefix, because bcryptjs may return a different but equivalent one.
+ */
 function equalTexts(computed: string, stored: string): boolean {
   const a = Buffer.from(computed.slice(3), 'latin1');
   const b = Buffer.from(stored.slice(3), 'latin1');
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
-/** The last so many keys that were added or asked for. */
-class Remembered {
+/** An LRU set of at most `max` keys. */
+class LruSet {
   readonly #max: number;
   readonly #keys = new Set<string>();
 

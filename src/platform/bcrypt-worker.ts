@@ -1,8 +1,8 @@
-/** A thread that does nothing but bcrypt: one task after the other. Its own file, because threads begin with one. */
+/** The entry point of a bcrypt thread, which runs one task at a time. */
 import { parentPort } from 'node:worker_threads';
 import { hashSync } from 'bcryptjs';
 
-/** `salt` as bcrypt writes it, or a whole hash: what follows the salt in it is ignored. */
+/** `salt` is a bcrypt salt or a complete hash. Anything after the salt is ignored. */
 export interface BcryptTask {
   readonly id: number;
   readonly password: string;
@@ -11,7 +11,7 @@ export interface BcryptTask {
 
 export interface BcryptDone {
   readonly id: number;
-  /** undefined: the salt is none. */
+  /** undefined if the salt is invalid. */
   readonly hash: string | undefined;
 }
 

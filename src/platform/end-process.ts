@@ -1,10 +1,10 @@
 /**
- * Ends this process where a call of the file system may hang: on a mounted folder, for example, whose server is gone. process.exit() waits
- * for the threads that make such calls, and so perhaps for ever.
+ * Ends the process even if a file system call hangs, for example on a network mount whose server is gone.
+ * process.exit() waits for the threads that make such calls, possibly forever.
  */
 import type { Worker } from 'node:worker_threads';
 
-const LOOK_MS = 2;
+const POLL_MS = 2;
 
 const threads = new Set<Worker>();
 process.on('worker', (thread) => {
@@ -12,15 +12,15 @@ process.on('worker', (thread) => {
   thread.once('exit', () => threads.delete(thread));
 });
 
-/** At once, whatever hangs. */
+/** Ends the process at once, even if threads hang. */
 export function endProcess(exitCode: number): never {
   if (isIdle() || process.execve === undefined) process.exit(exitCode);
-  // What listens for the end writes the last lines of the log.
+  // The exit listeners flush the last log lines.
   process.emit('exit', exitCode);
-  // Another program in the place of this one is the only way without those threads that leaves the exit code to us. A signal would not do
-  // either: process 1 of a container cannot kill itself.
+  // execve is the only way to get rid of hung threads and still choose the exit code. A signal would not work either,
+  // because process 1 of a container cannot kill itself.
   const { NODE_OPTIONS: _ours, ...environment } = process.env;
-  // By this name Linux finds it even where its file was removed since.
+  // This path works on Linux even if the executable has been deleted.
   const program = process.platform === 'linux' ? '/proc/self/exe' : process.execPath;
   return process.execve(
     program,
@@ -29,14 +29,14 @@ export function endProcess(exitCode: number): never {
   );
 }
 
-/** When nothing is under way any more. Whoever calls it ends the process some other way if that takes too long. */
+/** Exits once no thread or file operation is running. The caller must set its own deadline. */
 export async function endWhenIdle(exitCode: number): Promise<never> {
   for (const thread of threads) void thread.terminate();
-  while (!isIdle()) await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
+  while (!isIdle()) await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
   process.exit(exitCode);
 }
 
-/** No other thread of ours runs, and this one waits for no file. */
+/** Whether no worker thread is running and no file operation is pending. */
 function isIdle(): boolean {
   return threads.size === 0 && !process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
 }

@@ -1,14 +1,18 @@
 /**
- * Locks on open files, which Node does not have: those that etcd takes (F_OFD_SETLK on Linux, flock on macOS). The kernel drops
- * them with the file's last descriptor, however a process ends, and they hold across containers that share the file.
+ * File locks, which Node lacks. They are the same as etcd's: F_OFD_SETLK on Linux, flock on macOS. The kernel releases
+ * a lock when the file's last descriptor closes, however the process ends. Locks also hold across containers that share
+ * the file.
  *
- * Only the native part of package fs-native-extensions is loaded. The build puts it beside the bundle.
+ * Only the native add-on of the package fs-native-extensions is loaded. The build puts it beside the bundle.
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
 interface Addon {
-  /** Throws an Error with a code: EAGAIN where another has the lock. `length` 0: up to the end, wherever that will be. */
+  /**
+   * Throws an Error with a code, EAGAIN if the lock is held elsewhere. `length` 0 locks to the end of the file, however
+   * it grows.
+   */
   tryLock(fd: number, offset: number, length: number, isExclusive: boolean): void;
 }
 
@@ -19,7 +23,7 @@ export function loadFileLockAddon(): Addon {
   return addon;
 }
 
-/** False: another open file, of this or another process, has the lock. `fd` must be open for writing. */
+/** Returns false if another open file, in this or another process, holds the lock. `fd` must be open for writing. */
 export function tryLockFile(fd: number): boolean {
   const locks = loadFileLockAddon();
   try {

@@ -1,7 +1,10 @@
-/** Who holds an flock on a file: as etcd does on its database. Only Linux tells, and only of processes that it shows to this one. */
+/**
+ * Finds the holder of an flock, such as etcd's lock on its database. Works only on Linux, for processes visible to this
+ * one.
+ */
 import { readFileSync, statSync } from 'node:fs';
 
-/** Process id of a holder of an flock on the file; undefined when there is none, or no way to tell. */
+/** The process ID of a holder of an flock on the file; undefined if there is none or it cannot be determined. */
 export function flockHolder(path: string): number | undefined {
   let locks: string;
   let file: { dev: number; ino: number };

@@ -1,4 +1,7 @@
-/** JSON web tokens as etcd makes and reads them: claims `username`, `revision` and `exp`. Nothing of them goes through the log. */
+/**
+ * JSON Web Tokens in etcd's format, with the claims `username`, `revision` and `exp`. They do not go through the Raft
+ * log.
+ */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import { jwtVerify, SignJWT } from 'jose';
 import type { AuthInfo } from '../auth/auth-info.ts';
@@ -17,14 +20,14 @@ export type JwtMethod = (typeof JWT_METHODS)[number];
 
 export interface JwtOptions {
   readonly method: JwtMethod;
-  /** PEM, or for HS the secret itself; without a private key tokens are verified only. */
+  /** PEM, or the secret itself for HS methods. Without a private key, tokens can be verified but not issued. */
   readonly publicKey: Uint8Array | undefined;
   readonly privateKey: Uint8Array | undefined;
   readonly ttlMs: number;
   readonly wallMs: () => number;
 }
 
-/** Tokens found valid lately, and how long one may be to be remembered. */
+/** The size of the cache of verified tokens, and the longest token that it holds. */
 const REMEMBERED_MAX = 4096;
 const REMEMBERED_CHARS_MAX = 2048;
 const RSA_BITS_MIN = 2048;
@@ -54,7 +57,7 @@ export class JwtTokens implements TokenProvider {
     return '';
   }
 
-  /** Rejects where there is only a key to verify with. */
+  /** Rejects if there is no private key. */
   async issue(username: string, authRevision: number): Promise<string> {
     if (this.#signKey === undefined) {
       throw new EtcdError(Code.Unknown, 'auth: token signing attempted with verify-only key');
@@ -64,7 +67,7 @@ export class JwtTokens implements TokenProvider {
     return claims.setProtectedHeader({ alg: this.#options.method, typ: 'JWT' }).sign(this.#signKey);
   }
 
-  /** The revision is the token's own: what was changed since makes it too old. */
+  /** Returns the auth revision from the token, so a later change to users or roles makes the token outdated. */
   identify(token: string): Identity | Promise<Identity> {
     const known = this.#remembered.get(token);
     if (known === undefined) return this.#verify(token);

@@ -1,7 +1,7 @@
 import { totalmem } from 'node:os';
 
-/** How much memory this process may take: the container's limit, or all that the machine has. */
+/** The memory available to this process: the container's limit, or the machine's total memory. */
 export function memoryLimitBytes(): number {
-  // 0, or more than there is: nobody has set a limit.
+  // Without a limit, constrainedMemory() is 0 or more than the machine has.
   return Math.min(process.constrainedMemory() || Infinity, totalmem());
 }

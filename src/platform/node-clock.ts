@@ -2,7 +2,7 @@ import type { Clock } from '../ports/clock.ts';
 
 /** The machine's clock and Node's timers. */
 export class NodeClock implements Clock {
-  /** The global is a getter, which would run twice for each request. */
+  /** Cached, because the global is a getter that would run twice for each request. */
   readonly #performance = performance;
 
   wallMs(): number {

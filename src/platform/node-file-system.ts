@@ -27,7 +27,7 @@ export class NodeFileSystem implements FileSystem {
   open(path: string, how: OpenMode): File {
     const fd = fs.openSync(path, FLAGS[how], FILE_MODE);
     if (DSYNC === undefined || how === 'read') return new NodeFile(fd, undefined);
-    // Opened now and not when first needed: the file may have another name by then.
+    // Opened eagerly, because the file may have been renamed by the time of the first durable write.
     try {
       return new NodeFile(fd, fs.openSync(path, fs.constants.O_WRONLY | DSYNC));
     } catch (error) {
@@ -110,7 +110,10 @@ class NodeFile implements File {
   readonly #fd: number;
   /** A second descriptor of the same file, opened with O_DSYNC; undefined where that does not exist. */
   readonly #durableFd: number | undefined;
-  /** Operations in the thread pool. The descriptors must outlive them: a number freed too early can mean another file. */
+  /**
+   * Operations pending in the thread pool. The descriptors must outlive them, because a closed one may be reused for
+   * another file.
+   */
   #underWay = 0;
   #closing = false;
 

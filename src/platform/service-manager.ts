@@ -1,9 +1,11 @@
-/** Tells systemd that the server serves: units with Type=notify count as started only then. */
+/** Notifies systemd that the server is ready. A unit with Type=notify counts as started only then. */
 import { EventEmitter } from 'node:events';
 import { createRequire } from 'node:module';
 import { promisify } from 'node:util';
 
-/** The native part of the library node-unix-socket, which is all that is needed of it. Node has no datagram sockets of this kind. */
+/**
+ * The native add-on of node-unix-socket, which is all that is needed of the package. Node has no unix datagram sockets.
+ */
 const LIBRARY = 'node-unix-socket-linux-x64-gnu';
 const READY = 'READY=1';
 const TOOL_TIMEOUT_MS = 10_000;
@@ -19,8 +21,9 @@ interface Library {
 }
 
 /**
- * Returns the function that reports readiness, and rejects if it cannot. The add-on is loaded now, because the installed files may be
- * gone by the time a quorum is there. `address`: NOTIFY_SOCKET, a path or the name of an abstract socket, which begins with @.
+ * Returns a function that reports readiness and rejects on failure. The add-on is loaded now, because the installed
+ * files may be gone by the time there is a quorum. `address` is NOTIFY_SOCKET: a path, or an abstract socket name that
+ * begins with @.
  */
 export function readyNotifier(address: string): () => Promise<void> {
   const library = address.startsWith('@') ? undefined : loadLibrary();
@@ -28,10 +31,10 @@ export function readyNotifier(address: string): () => Promise<void> {
 }
 
 async function notifyReady(library: Library | undefined, address: string): Promise<void> {
-  // systemd listens to the main process only, which therefore says it itself where it can.
+  // By default systemd accepts notifications only from the main process, so send directly if possible.
   if (library !== undefined) return send(library, address);
-  // The library knows no abstract sockets, and is not there for every machine. systemd's own tool is heard when it runs as root,
-  // or with NotifyAccess=all in the unit.
+  // The library does not support abstract sockets or every platform. systemd accepts the message of systemd-notify if
+  // it runs as root, or with NotifyAccess=all in the unit.
   const { execFile } = await import('node:child_process');
   await promisify(execFile)('systemd-notify', [READY], { timeout: TOOL_TIMEOUT_MS });
 }
@@ -46,7 +49,7 @@ function loadLibrary(): Library | undefined {
 
 async function send({ DgramSocketWrap }: Library, path: string): Promise<void> {
   const events = new EventEmitter();
-  // The library calls it by itself.
+  // The library calls emit without a receiver.
   events.emit = events.emit.bind(events);
   const socket = new DgramSocketWrap(events);
   socket.init(socket);

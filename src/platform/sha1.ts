@@ -1,4 +1,4 @@
-/** The hash from which etcd makes the ids of members and clusters. */
+/** SHA-1, from which etcd derives member and cluster IDs. */
 import { createHash } from 'node:crypto';
 
 export function sha1(bytes: Uint8Array): Uint8Array {

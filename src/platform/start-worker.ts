@@ -32,7 +32,7 @@ export function startWorker(url: URL, { headroomBytes = 0, ...options }: StartWo
   });
 }
 
-/** Infinity without a limit, and where /proc does not tell. */
+/** Infinity if there is no limit, or /proc does not report one. */
 function freeAddressSpaceBytes(): number {
   const limitBytes = procNumber('limits', /^Max address space\s+(\d+)/m);
   if (limitBytes === undefined) return Infinity;

@@ -13,7 +13,7 @@ interface Polled {
 
 const volumes = new Map<string, Polled>();
 
-/** How much room the volume that holds `dir` had at the last poll. Only the call that starts the polling blocks. */
+/** The space on the volume that holds `dir`, as of the last poll. Only the call that starts the polling blocks. */
 export function volumeSpace(dir: string): VolumeSpace | undefined {
   let volume = volumes.get(dir);
   if (volume === undefined) {

@@ -1,4 +1,4 @@
-/** Whether a certificate is for the address that its owner connects from, as etcd asks of its peers (etcd-behaviour §5.1). */
+/** Checks that a peer's certificate matches the address it connects from, as etcd does (etcd-behaviour §5.1). */
 import { plainAddress, withoutZone } from '../../base/ip-address.ts';
 import { messageOf } from '../../base/thrown.ts';
 import type { X509Certificate } from 'node:crypto';
@@ -6,14 +6,14 @@ import { Resolver } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { hostMismatch, namesOf } from './certificate-names.ts';
 
-/** A name server that does not answer must not hold up a connection for longer than its dialer waits. */
+/** An unresponsive DNS server must not delay a connection beyond the dialer's timeout. */
 const REVERSE_TIMEOUT_MS = 1000;
 const REVERSE_TRIES = 2;
 
 export interface Names {
   /** Addresses of a name. */
   forward(name: string): Promise<readonly string[]>;
-  /** Names of an address, without the dot at their end. */
+  /** Names of an address, without the trailing dot. */
   reverse(address: string): Promise<readonly string[]>;
 }
 
@@ -32,7 +32,10 @@ export function systemNames(lookup: LookupFunction): Names {
   };
 }
 
-/** Resolves with why the certificate is not for `address`, or undefined. One that names neither hosts nor addresses is for all. */
+/**
+ * Resolves to the reason why the certificate does not match `address`, or undefined. A certificate without DNS or IP
+ * SANs matches every address.
+ */
 export async function whyNotFrom(
   certificate: X509Certificate,
   address: string,
@@ -62,7 +65,7 @@ export async function whyNotFrom(
   return `tls: ${JSON.stringify(plain)} does not match any of DNSNames ${JSON.stringify(subjects.names)}${why}`;
 }
 
-/** As etcd compares what an address resolves to: a star stands for any number of labels. */
+/** Matches a reverse DNS name as etcd does: a wildcard stands for any number of labels. */
 function isOneOf(name: string, subjects: readonly string[]): boolean {
   return subjects.some((subject) => (subject.startsWith('*.') ? name.endsWith(subject.slice(1)) : name === subject));
 }

@@ -1,4 +1,4 @@
-/** The names and addresses that a certificate is for, and what is said when a host is none of them. */
+/** A certificate's subject alternative names (SANs), and the error message for a host that matches none. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP, isIPv6, SocketAddress } from 'node:net';
 
@@ -7,7 +7,7 @@ export interface CertificateNames {
   readonly addresses: readonly string[];
 }
 
-/** `DNS:a, IP Address:127.0.0.1`; a value with anything unusual in it is in quotes, as in JSON. */
+/** Matches one item of `DNS:a, IP Address:127.0.0.1`. Node quotes a value with special characters as a JSON string. */
 const SUBJECT = /(?:^|, )([^:,"]+):("(?:[^"\\]|\\.)*"|[^,]*)/g;
 
 export function namesOf(certificate: X509Certificate): CertificateNames {
@@ -17,7 +17,7 @@ export function namesOf(certificate: X509Certificate): CertificateNames {
   return { names: ofKind('DNS'), addresses: ofKind('IP Address').map(shortAddress) };
 }
 
-/** In the words of Go's x509, which operators of etcd search for. */
+/** Uses the wording of Go's x509 package, which etcd operators search for. */
 export function hostMismatch(certificate: X509Certificate, host: string): string {
   const { addresses, names } = namesOf(certificate);
   const isAddress = isIP(host) !== 0;
@@ -29,7 +29,7 @@ export function hostMismatch(certificate: X509Certificate, host: string): string
   return `x509: certificate is valid for ${valid.join(', ')}, not ${host}`;
 }
 
-/** OpenSSL writes all groups of an IPv6 address. */
+/** Compresses an IPv6 address, which OpenSSL prints with all of its groups. */
 function shortAddress(address: string): string {
   return isIPv6(address) ? new SocketAddress({ address, family: 'ipv6' }).address : address;
 }

@@ -1,11 +1,11 @@
-/** What is asked of the other side's certificate beyond what TLS itself verifies. */
+/** Checks on the remote certificate beyond TLS verification: host name, allowlists and revocation. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { withoutZone } from '../../base/ip-address.ts';
 import type { TlsSettings } from '../../ports/tls-settings.ts';
 import { serialKey } from './revocation-list.ts';
 
-/** DNS names are compared as etcd does: no common name in their place, a star for one whole label only. */
+/** DNS names are matched as in etcd: no fallback to the common name, and a wildcard matches exactly one whole label. */
 const HOST_OPTIONS = { subject: 'never', wildcards: true, partialWildcards: false } as const;
 
 export function isFor(certificate: X509Certificate, host: string): boolean {
@@ -20,7 +20,7 @@ export function commonNameOf(certificate: X509Certificate): string | undefined {
   return typeof last === 'string' ? last : undefined;
 }
 
-/** Why the certificate is not among those that --*-allowed-cn or --*-allowed-hostname let in, or undefined. */
+/** Returns the reason why --*-allowed-cn or --*-allowed-hostname rejects the certificate, or undefined. */
 export function whyNotAllowed(
   { allowedCommonNames, allowedHostnames }: TlsSettings,
   certificate: X509Certificate,
@@ -31,7 +31,7 @@ export function whyNotAllowed(
   return isAllowed ? undefined : 'client certificate authentication failed';
 }
 
-/** Why the certificate, or one that came with it, is revoked, or undefined. */
+/** Returns an error text if the certificate or another in its chain is revoked, otherwise undefined. */
 export function whyRevoked(revoked: ReadonlySet<string>, certificate: X509Certificate): string | undefined {
   for (let at: X509Certificate | undefined = certificate; at !== undefined; at = issuerOf(at)) {
     const serial = serialKey(at.serialNumber);
@@ -40,7 +40,7 @@ export function whyRevoked(revoked: ReadonlySet<string>, certificate: X509Certif
   return undefined;
 }
 
-/** The next one that came along. A certificate can be its own issuer. */
+/** The next certificate in the chain. undefined at its end, or for a certificate that is its own issuer. */
 function issuerOf(certificate: X509Certificate): X509Certificate | undefined {
   const issuer = certificate.issuerCertificate;
   return issuer === undefined || issuer.fingerprint256 === certificate.fingerprint256 ? undefined : issuer;

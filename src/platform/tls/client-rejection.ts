@@ -1,7 +1,11 @@
 /**
- * Tells a client why its certificate was refused. OpenSSL sends alerts for what it finds wrong itself, but Node lets every certificate
- * through the handshake and judges afterwards: the client would read of an EOF where etcd's says `remote error: tls: bad certificate`.
- * So the alert is made here: in TLS 1.3 the first record that the server encrypts after the handshake. In TLS 1.2 there is none.
+ * Sends a TLS alert that tells a client why its certificate was rejected.
+ *
+ * Node checks the certificate only after the handshake, and has no API to send an alert then. The client would see EOF
+ * where an etcd client sees `remote error: tls: bad certificate`. For TLS 1.3, this module therefore builds the alert
+ * itself, as the first record that the server encrypts after the handshake. TLS 1.2 clients get no alert.
+ *
+ * This fails closed: it runs only after the decision to reject, and every path destroys the socket (docs/security.md).
  */
 import { createCipheriv, createHmac } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -14,13 +18,13 @@ const TAG_BYTES = 16;
 const BAD_CERTIFICATE = 42;
 const CERTIFICATE_EXPIRED = 45;
 const UNKNOWN_CA = 48;
-/** As Go chooses them; all else is a bad certificate. */
+/** The alerts that Go sends for these errors. Any other error is bad_certificate. */
 const ALERTS: readonly (readonly [text: string, alert: number])[] = [
   ['signed by unknown authority', UNKNOWN_CA],
   ['has expired', CERTIFICATE_EXPIRED],
 ];
 
-/** From the name of a suite of TLS 1.3 to what it consists of. */
+/** The parameters of each TLS 1.3 cipher suite. */
 const SUITES = {
   TLS_AES_128_GCM_SHA256: { cipher: 'aes-128-gcm', hash: 'sha256', keyBytes: 16 },
   TLS_AES_256_GCM_SHA384: { cipher: 'aes-256-gcm', hash: 'sha384', keyBytes: 32 },
@@ -29,13 +33,18 @@ const SUITES = {
 
 const secrets = new WeakMap<TLSSocket, Buffer>();
 
-/** For each line that the handshakes of a server give to a `keylog` listener. */
+/**
+ * Call for each `keylog` line of a server. Keeps the server traffic secret in memory for as long as the socket exists.
+ */
 export function rememberSecret(line: Buffer, socket: TLSSocket): void {
   const text = line.toString('latin1').trimEnd();
   if (text.startsWith(SECRET)) secrets.set(socket, Buffer.from(text.slice(text.lastIndexOf(' ') + 1), 'hex'));
 }
 
-/** Ends a connection on which nothing was sent yet. `raw` is the one below it, without which there is no alert. */
+/**
+ * Closes a rejected connection, on which nothing may have been sent since the handshake. Without `raw`, the underlying
+ * socket, no alert is sent.
+ */
 export function endRefused(socket: TLSSocket, raw: Socket | undefined, reason: string): void {
   socket.on('error', () => {});
   const secret = secrets.get(socket);
@@ -54,18 +63,18 @@ function encryptedAlert(
   alert: number,
 ): Buffer {
   const key = expandLabel(hash, secret, 'key', keyBytes);
-  // The record's number, which is 0 here, would be added.
+  // The nonce is the IV XORed with the record's sequence number, which is 0 here.
   const iv = expandLabel(hash, secret, 'iv', IV_BYTES);
-  // Fatal, what it is, and the type of the record, which is hidden.
+  // Level (fatal), description, and the inner content type (alert).
   const content = Buffer.of(2, alert, 0x15);
   const header = Buffer.of(0x17, 3, 3, 0, content.length + TAG_BYTES);
-  // The types know one cipher at a time.
+  // The cast only selects one overload of createCipheriv.
   const encryption = createCipheriv(cipher as 'aes-128-gcm', key, iv, { authTagLength: TAG_BYTES });
   encryption.setAAD(header);
   return Buffer.concat([header, encryption.update(content), encryption.final(), encryption.getAuthTag()]);
 }
 
-/** HKDF-Expand-Label of RFC 8446, for what one block holds. */
+/** HKDF-Expand-Label of RFC 8446, for outputs of at most one hash block. */
 function expandLabel(hash: string, secret: Buffer, label: string, bytes: number): Buffer {
   const name = Buffer.from(`tls13 ${label}`);
   const info = Buffer.concat([Buffer.of(0, bytes, name.length), name, Buffer.of(0, 1)]);

@@ -1,20 +1,22 @@
-/** Certificates, keys and authorities as Node's TLS takes them, checked one by one so that an error names the file. */
+/**
+ * Loads certificates, keys and CAs for Node's TLS. Each file is checked separately, so that an error names the file.
+ */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import tls, { type SecureContextOptions } from 'node:tls';
 import { allowingWeakKeys } from '../../base/tls-ciphers.ts';
 import type { KeyPairFiles, NamedFile, TlsSettings } from '../../ports/tls-settings.ts';
 import { FileBacked, FileProblem } from './file-backed.ts';
 
-/** For listeners and for dialers alike. */
+/** Used by both listeners and dialers. */
 export type TlsCredentials = Omit<SecureContextOptions, 'ca'> & {
   readonly cert: Buffer | undefined;
   readonly key: Buffer | undefined;
-  /** Authorities in PEM; undefined: those that come with Node. */
+  /** CA certificates in PEM. undefined: Node's bundled CAs. */
   readonly ca: string[] | undefined;
 };
 
 export interface CredentialEvents {
-  /** For each certificate in the files, whenever they are read. */
+  /** Called for each certificate in the files, whenever they are read. */
   readonly onCertificate: (certificate: X509Certificate, file: NamedFile) => void;
   readonly onReload: () => void;
   readonly onProblem: (problem: FileProblem) => void;
@@ -23,7 +25,7 @@ export interface CredentialEvents {
 const FASTEST = 'TLS_AES_128_GCM_SHA256';
 const PEM_CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]*-----END (?:TRUSTED )?CERTIFICATE-----/g;
 
-/** `pair` undefined: nothing to show. Throws FileProblem. */
+/** With `pair` undefined, no certificate is presented. Throws FileProblem. */
 export function fileBackedCredentials(
   settings: TlsSettings,
   pair: KeyPairFiles | undefined,
@@ -58,12 +60,12 @@ function protocolOptions({ versionMin, versionMax, ciphers }: TlsSettings): Secu
     minVersion: versionMin,
     ...(versionMax !== undefined && { maxVersion: versionMax }),
     ciphers: allowingWeakKeys(ciphers ?? preferred(tls.DEFAULT_CIPHERS)),
-    // An authority need not be one that signed itself.
+    // Trust intermediate CAs in the CA file too, not only self-signed roots.
     allowPartialTrustChain: true,
   };
 }
 
-/** Node puts AES with the longer key first, which takes a processor almost twice as long. As etcd, this prefers the shorter one. */
+/** Moves AES-128 to the front, which etcd prefers too. Node prefers AES-256, which takes almost twice the CPU time. */
 function preferred(ciphers: string): string {
   const names = ciphers.split(':');
   return names.includes(FASTEST) ? [FASTEST, ...names.filter((name) => name !== FASTEST)].join(':') : ciphers;
@@ -92,7 +94,7 @@ function pemCertificates(content: Buffer | undefined): string[] {
   return content?.toString('latin1').match(PEM_CERTIFICATE) ?? [];
 }
 
-/** undefined: those that come with Node. */
+/** The operating system's CAs. undefined if it has none, in which case Node's bundled CAs apply. */
 function systemCas(): string[] | undefined {
   const found = tls.getCACertificates('system');
   return found.length === 0 ? undefined : found;

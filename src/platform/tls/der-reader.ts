@@ -1,6 +1,6 @@
-/** The encoding of certificates and revocation lists (X.690 §10), as far as they are read here. */
+/** A minimal reader for DER (X.690 §10), the encoding of certificates and revocation lists. */
 
-/** Why bytes are not what they should be. */
+/** Malformed DER. */
 export class DerError extends Error {
   override readonly name = 'DerError';
 }
@@ -14,7 +14,7 @@ export const Tag = {
   SEQUENCE: 0x30,
   UTC_TIME: 0x17,
   GENERALIZED_TIME: 0x18,
-  /** Of a revocation list. */
+  /** The extensions of a revocation list. */
   LIST_EXTENSIONS: 0xa0,
   CERTIFICATE_EXTENSIONS: 0xa3,
 } as const;
@@ -31,18 +31,18 @@ export class DerReader {
     this.#end = end;
   }
 
-  /** The type of the next element; undefined: there is none. */
+  /** The tag of the next element; undefined at the end. */
   get tag(): number | undefined {
     return this.#at < this.#end ? this.#bytes[this.#at] : undefined;
   }
 
-  /** Into the next element. */
+  /** Returns a reader for the content of the next element. */
   enter(tag: number): DerReader {
     const [start, end] = this.#next(tag);
     return new DerReader(this.#bytes, start, end);
   }
 
-  /** The bytes of the next element; not none. */
+  /** Returns the content of the next element, which must not be empty. */
   take(tag: number): Uint8Array {
     const [start, end] = this.#next(tag);
     if (start === end) throw new DerError('an empty number');
@@ -53,7 +53,7 @@ export class DerReader {
     this.#next(tag);
   }
 
-  /** Throws if something is left. */
+  /** Throws if unread bytes remain. */
   end(): void {
     if (this.#at !== this.#end) throw new DerError(`something unknown at byte ${this.#at}`);
   }

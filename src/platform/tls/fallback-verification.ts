@@ -1,22 +1,31 @@
 /**
- * Certificates that OpenSSL refuses and Go, and so etcd, takes. Some are named like their authority and have no key identifier to tell
- * the two apart: OpenSSL takes them for signed by themselves and looks no further. Others are for any use, or have a key that may
- * encipher and not sign, neither of which OpenSSL takes for a client's. What else it found wrong with one of them is not known, so all
- * of it is looked at here, and whatever is not understood counts against the certificate.
+ * Verifies certificates that OpenSSL rejects but Go, and therefore etcd, accepts. There are two kinds:
+ *
+ * - The subject equals the CA's and there is no authority key identifier. OpenSSL mistakes the certificate for a
+ *   self-signed one.
+ * - The extended key usage is only `anyExtendedKeyUsage`, or the key usage does not allow signatures. OpenSSL does not
+ *   accept either for a client.
+ *
+ * Node reports only one verification error, which may hide others, so this module verifies the certificate again in
+ * full. It fails closed: acceptance needs a valid signature directly from a configured CA, and an unknown algorithm, an
+ * unknown critical extension or malformed DER causes rejection (docs/security.md).
  */
 import { X509Certificate } from 'node:crypto';
 import { DerError, DerReader, Tag } from './der-reader.ts';
 
-/** What Node says of the first kind, and of those that did sign themselves. */
+/** Node's error for the first kind, and for certificates that really are self-signed. */
 export const SEEMS_SELF_SIGNED = 'DEPTH_ZERO_SELF_SIGNED_CERT';
-/** What it says of the others, and of those that are for servers alone. */
+/** Node's error for the second kind, and for server-only certificates. */
 const SEEMS_MISUSED = 'INVALID_PURPOSE';
 
-/** By their object identifiers. */
+/** OIDs of the extended key usages. */
 const USAGES = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const;
 const ANY_USAGE = '2.5.29.37.0';
 
-/** Identifiers in hexadecimal, as they are encoded: RSA and ECDSA with SHA-256, SHA-384 and SHA-512, and Ed25519. */
+/**
+ * Allowed signature algorithms, as DER-encoded OIDs in hex: RSA and ECDSA with SHA-256, SHA-384 or SHA-512, and
+ * Ed25519.
+ */
 const SAFE_SIGNATURES: ReadonlySet<string> = new Set([
   '2a864886f70d01010b',
   '2a864886f70d01010c',
@@ -26,9 +35,12 @@ const SAFE_SIGNATURES: ReadonlySet<string> = new Set([
   '2a8648ce3d040304',
   '2b6570',
 ]);
-/** Key usage, names, basic constraints and extended key usage: what they say is looked at, or limits nothing here. */
+/**
+ * Extensions that may be critical: key usage, SANs, basic constraints and extended key usage. Each is either checked or
+ * imposes no restriction here.
+ */
 const KNOWN_EXTENSIONS: ReadonlySet<string> = new Set(['551d0f', '551d11', '551d13', '551d25']);
-/** Which names an authority may vouch for. Such authorities are left to OpenSSL. */
+/** Name constraints are not evaluated here, so a certificate or CA that has them is rejected. */
 const NAME_CONSTRAINTS = '551d1e';
 
 /** As OpenSSL's security level 1, which the normal verification uses. */
@@ -38,27 +50,24 @@ export function needsFallbackVerification(reason: unknown): boolean {
   return reason === SEEMS_SELF_SIGNED || reason === SEEMS_MISUSED;
 }
 
-/** Whether one of the authorities, in PEM, signed it for this use, and both are valid now. */
+/** Whether one of the CAs (in PEM) directly issued the certificate, and both are currently valid for this usage. */
 export function isIssuedByCa(
   certificate: X509Certificate,
-  authorities: readonly string[],
+  caPems: readonly string[],
   usage: keyof typeof USAGES,
 ): boolean {
   if (!isGoodFor(certificate, usage) || !isSignedSafely(certificate)) return false;
-  return authorities.some((pem) => {
-    const authority = new X509Certificate(pem);
+  return caPems.some((pem) => {
+    const issuer = new X509Certificate(pem);
     return (
-      authority.ca &&
-      certificate.checkIssued(authority) &&
-      certificate.verify(authority.publicKey) &&
-      isGoodFor(authority, usage)
+      issuer.ca && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey) && isGoodFor(issuer, usage)
     );
   });
 }
 
-/** An authority that is for some uses alone can vouch for no others. */
+/** Applied to the CA too: a CA that is restricted to some usages cannot issue certificates for others. */
 function isGoodFor(certificate: X509Certificate, usage: keyof typeof USAGES): boolean {
-  // undefined, whatever the types say, for a certificate that may be used for everything.
+  // Despite its type, this is undefined for a certificate without an extended key usage, which allows every usage.
   const usages = certificate.keyUsage as readonly string[] | undefined;
   const isForUsage = usages === undefined || usages.includes(USAGES[usage]) || usages.includes(ANY_USAGE);
   const isLongEnough = (certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? Infinity) >= RSA_BITS_MIN;
@@ -70,7 +79,10 @@ function isValidNow({ validFromDate, validToDate }: X509Certificate): boolean {
   return validFromDate <= now && now <= validToDate;
 }
 
-/** Whether it is signed with what is still safe. Of an authority that does not matter: it is trusted because it is in the file. */
+/**
+ * Whether the signature algorithm is allowed. The CA's own signature is not checked: the CA is trusted because it is in
+ * the CA file.
+ */
 function isSignedSafely({ raw }: X509Certificate): boolean {
   return isReadable(() => {
     const certificate = new DerReader(raw, 0, raw.length).enter(Tag.SEQUENCE);
@@ -79,17 +91,17 @@ function isSignedSafely({ raw }: X509Certificate): boolean {
   });
 }
 
-/** Whether it demands nothing that is not looked at here. */
+/** Whether the certificate has neither name constraints nor an unknown critical extension. */
 function isUnderstood({ raw }: X509Certificate): boolean {
   return isReadable(() =>
     hasKnownExtensions(new DerReader(raw, 0, raw.length).enter(Tag.SEQUENCE).enter(Tag.SEQUENCE)),
   );
 }
 
-/** What `look` says; false where the certificate is not encoded as it should be. */
-function isReadable(look: () => boolean): boolean {
+/** Returns the result of `check`, or false if the DER is malformed. */
+function isReadable(check: () => boolean): boolean {
   try {
-    return look();
+    return check();
   } catch (error) {
     if (error instanceof DerError) return false;
     throw error;
@@ -103,7 +115,7 @@ function hasKnownExtensions(signed: DerReader): boolean {
   while (extensions.tag !== undefined) {
     const extension = extensions.enter(Tag.SEQUENCE);
     const identifier = hex(extension.take(Tag.OBJECT_IDENTIFIER));
-    // It is only there where it is true.
+    // DER omits the `critical` field when it is false.
     const isCritical = extension.tag === Tag.BOOLEAN;
     if (identifier === NAME_CONSTRAINTS || (isCritical && !KNOWN_EXTENSIONS.has(identifier))) return false;
   }

@@ -1,9 +1,11 @@
-/** Something made from files, and made again when they change: certificates are renewed while a server runs. */
+/**
+ * A value that is built from files and rebuilt when they change, because certificates are renewed while a server runs.
+ */
 import { messageOf } from '../../base/thrown.ts';
 import { readFileSync, statSync } from 'node:fs';
 import type { NamedFile } from '../../ports/tls-settings.ts';
 
-/** A file that cannot be used. The message is the one line the operator gets: it names the option and the file. */
+/** A file that cannot be used. The message is one line for the operator, and names the flag and the file. */
 export class FileProblem extends Error {
   override readonly name = 'FileProblem';
 
@@ -34,18 +36,18 @@ export class FileBacked<T> {
   /** Throws FileProblem if the files cannot be used. */
   constructor(options: FileBackedOptions<T>) {
     this.#options = options;
-    // Taken before the files are read: a change in between shows in the next comparison.
+    // Taken before the files are read, so that the next comparison detects a change in between.
     this.#fingerprint = fingerprintOf(options.files);
     this.#value = read(options);
   }
 
-  /** From the files as they are, or as they last were usable. The same object as before unless they have changed. */
+  /** The value from the latest usable version of the files. It is the same object until they change. */
   get lastGood(): T {
     this.#refresh();
     return this.#value;
   }
 
-  /** From the files as they are. Throws FileProblem if they cannot be used now. */
+  /** The value from the current files. Throws FileProblem if they are unusable. */
   get latest(): T {
     this.#refresh();
     if (this.#problem !== undefined) throw this.#problem;
@@ -84,7 +86,7 @@ function read<T>({ files, make }: FileBackedOptions<T>): T {
   );
 }
 
-/** Renaming, rewriting, and turning a link elsewhere all change it. */
+/** Changes when a file is replaced or rewritten, and when a symlink is retargeted. */
 function fingerprintOf(files: readonly NamedFile[]): string {
   return files.map(stateOf).join(' ');
 }
@@ -94,7 +96,7 @@ function stateOf({ path }: NamedFile): string {
     const { dev, ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
     return `${dev}:${ino}:${size}:${mtimeNs}:${ctimeNs}`;
   } catch {
-    // Reading it says why.
+    // The read that follows reports the cause.
     return 'unreadable';
   }
 }

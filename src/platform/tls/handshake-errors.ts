@@ -1,7 +1,10 @@
-/** Why a handshake failed, in words that an operator can act on: Go's, where etcd has some. */
+/**
+ * Translates handshake failures into messages that an operator can act on, using Go's wording where etcd has the same
+ * error.
+ */
 import type { TLSSocket } from 'node:tls';
 
-/** What OpenSSL and Node say of a failed verification. */
+/** From OpenSSL's verification error codes to messages. */
 const VERIFY_ERRORS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'certificate has expired',
   CERT_NOT_YET_VALID: 'certificate is not yet valid',
@@ -13,7 +16,7 @@ const VERIFY_ERRORS: Readonly<Record<string, string>> = {
   INVALID_PURPOSE: 'certificate specifies an incompatible key usage',
 };
 
-/** The other side's alerts, as OpenSSL names them, where Go has another name. */
+/** From OpenSSL's names of remote alerts to Go's, where they differ. */
 const ALERTS: Readonly<Record<string, string>> = {
   'certificate expired': 'expired certificate',
   'certificate revoked': 'revoked certificate',
@@ -26,19 +29,19 @@ const ALERTS: Readonly<Record<string, string>> = {
 };
 const ALERT = /^(?:ssl\/tls|sslv3|tlsv1|tlsv13) alert (.+)$/;
 
-/** Refused by the one who dials, for its names. */
+/** The dialer rejected the server's certificate because of its names. */
 export class CertificateRefusal extends Error {
   override readonly name = 'CertificateRefusal';
 }
 
-/** Whether a dial failed because the certificate of the other side was refused. */
+/** Whether a dial failed because the server's certificate was rejected. */
 export function isRefusal(error: Error): boolean {
   const { code } = error as { readonly code?: unknown };
   return error instanceof CertificateRefusal || (typeof code === 'string' && code in VERIFY_ERRORS);
 }
 
 export function handshakeError(error: Error, socket: TLSSocket): string {
-  // A string, whatever the types say.
+  // Despite its type, this is a string.
   const verification: unknown = socket.authorizationError;
   if (typeof verification === 'string') {
     return `tls: failed to verify certificate: x509: ${VERIFY_ERRORS[verification] ?? verification}`;

@@ -1,38 +1,38 @@
 /**
- * Lets handshakes begin one by one, between which everything else gets its turn: a server's part in one takes a millisecond or
- * so of the thread that serves all clients, and is done when the first message of the client has come. So that message is
- * waited for here, where it costs nothing; then those who connect from different addresses take turns.
+ * Paces TLS handshakes so that they do not starve other work. A handshake costs the main thread about 1 ms, which is
+ * spent when the ClientHello arrives. The gate therefore waits for the ClientHello first, which costs nothing. It then
+ * starts a few handshakes per event-loop iteration, round-robin by client address.
  */
 import type { Socket } from 'node:net';
 
-/** Handshakes under way: what is left of them takes little time, but each takes memory. */
+/** Limit on handshakes in progress. They need little further CPU time, but each takes memory. */
 const RUNNING_MAX = 256;
-/** Connections whose first message has come, and those of which it has not. */
+/** Limits on connections whose ClientHello has arrived, and on those that have not sent it yet. */
 const QUEUED_MAX = 2048;
 const SILENT_MAX = 4096;
-/** Handshakes that began and were never heard of again. */
+/** After this time, a handshake whose end was never reported no longer counts as running. */
 const RUN_MS = 20_000;
-/** How long beginning handshakes may hold up others, once in each turn of the event loop. */
-const TURN_MS = 2;
+/** Time budget for starting handshakes in each event-loop iteration. */
+const SLICE_MS = 2;
 
 const RECORD_HEAD_BYTES = 5;
 const RECORD_HANDSHAKE = 0x16;
 const RECORD_BYTES_MAX = 16 * 1024;
 
 export interface HandshakeGateOptions {
-  /** For the first message to come. */
+  /** Timeout for the ClientHello. */
   readonly waitMs: number;
-  /** Begins the handshake; what has come is in the socket again. */
+  /** Starts the handshake. The bytes read so far have been pushed back into the socket. */
   readonly begin: (socket: Socket) => void;
-  /** It was closed without one. */
+  /** The connection was closed before its handshake began. */
   readonly onDropped: (socket: Socket, reason: string) => void;
 }
 
 export class HandshakeGate {
   readonly #options: HandshakeGateOptions;
-  /** In the order in which they came. */
+  /** Connections that have not sent their ClientHello yet, oldest first, each with its cleanup function. */
   readonly #silent = new Map<Socket, () => void>();
-  /** By address; no list is empty. The first address is the next. */
+  /** By address, in the order of service. No list is empty. */
   readonly #queued = new Map<string, Socket[]>();
   #queuedCount = 0;
   readonly #running = new Map<Socket, NodeJS.Timeout>();
@@ -42,7 +42,7 @@ export class HandshakeGate {
     this.#options = options;
   }
 
-  /** Connections here, at whatever stage. */
+  /** Connections in the gate, at any stage. */
   get size(): number {
     return this.#silent.size + this.#queuedCount + this.#running.size;
   }
@@ -54,15 +54,15 @@ export class HandshakeGate {
     const onReadable = (): void => {
       const bytes = socket.read() as Buffer | null;
       if (bytes !== null) head = head.length === 0 ? bytes : Buffer.concat([head, bytes]);
-      if (isComplete(head)) goOn();
+      if (isComplete(head)) proceed();
     };
     const forget = (): void => {
       clearTimeout(timer);
       this.#silent.delete(socket);
-      socket.off('readable', onReadable).off('end', goOn).off('error', onError);
+      socket.off('readable', onReadable).off('end', proceed).off('error', onError);
     };
-    // Also when nothing more will come: the handshake fails then, for the reason that there is.
-    const goOn = (): void => {
+    // Also runs on EOF, so that the handshake fails with the real reason.
+    const proceed = (): void => {
       forget();
       if (socket.destroyed) return;
       if (head.length > 0) socket.unshift(head);
@@ -74,10 +74,10 @@ export class HandshakeGate {
       this.#options.onDropped(socket, error.message);
     };
     this.#silent.set(socket, forget);
-    socket.on('readable', onReadable).on('end', goOn).on('error', onError);
+    socket.on('readable', onReadable).on('end', proceed).on('error', onError);
   }
 
-  /** The handshake of the connection is over, one way or the other. */
+  /** Call when the connection's handshake has succeeded or failed. */
   over(socket: Socket): void {
     const timer = this.#running.get(socket);
     if (timer === undefined) return;
@@ -87,13 +87,13 @@ export class HandshakeGate {
   }
 
   #enqueue(socket: Socket): void {
-    if (this.#queuedCount >= QUEUED_MAX) this.#dropOfMost();
+    if (this.#queuedCount >= QUEUED_MAX) this.#dropFromBusiestAddress();
     const address = socket.remoteAddress ?? '';
     const list = this.#queued.get(address) ?? [];
     list.push(socket);
     this.#queued.set(address, list);
     this.#queuedCount++;
-    // Errors until it begins: it is found destroyed then.
+    // An error while queued destroys the socket, which #beginNext then skips.
     socket.on('error', ignore);
     this.#pumpLater();
   }
@@ -106,7 +106,7 @@ export class HandshakeGate {
       const startMs = performance.now();
       while (this.#running.size < RUNNING_MAX && this.#queuedCount > 0) {
         this.#beginNext();
-        if (performance.now() - startMs > TURN_MS) break;
+        if (performance.now() - startMs > SLICE_MS) break;
       }
       if (this.#running.size < RUNNING_MAX) this.#pumpLater();
     });
@@ -118,7 +118,7 @@ export class HandshakeGate {
     const [address, list] = entry;
     const socket = list.shift();
     this.#queued.delete(address);
-    // Behind the other addresses.
+    // Move this address behind the others.
     if (list.length > 0) this.#queued.set(address, list);
     if (socket === undefined) return;
     this.#queuedCount--;
@@ -141,8 +141,8 @@ export class HandshakeGate {
     if (oldest !== undefined) this.#drop(oldest, 'too many connections that say nothing');
   }
 
-  /** The oldest of the address with the most. */
-  #dropOfMost(): void {
+  /** Drops the oldest queued connection of the address that has the most. */
+  #dropFromBusiestAddress(): void {
     let most: readonly [string, Socket[]] | undefined;
     for (const entry of this.#queued) if (most === undefined || entry[1].length > most[1].length) most = entry;
     const oldest = most?.[1].shift();
@@ -154,7 +154,7 @@ export class HandshakeGate {
   }
 }
 
-/** The first record, or what is none. */
+/** Whether `head` holds the complete first record, or cannot be a handshake record at all. */
 function isComplete(head: Buffer): boolean {
   if (head.length === 0) return false;
   if (head[0] !== RECORD_HANDSHAKE) return true;

@@ -1,7 +1,7 @@
 /**
- * Tells a server that its certificate was refused. Node's TLS closes the connection without a word then, so that the operator of the
- * other member reads of an EOF; a client of etcd's sends an alert. In TLS 1.2 that alert is not encrypted: a handshake that is begun
- * for it alone takes no more than two bytes in the place of the client's keys.
+ * Tells a server that its certificate was rejected. Node closes the connection silently, so the other member would log
+ * only EOF, whereas etcd sends an alert. This module starts a separate TLS 1.2 handshake, in which the alert is not
+ * encrypted, and sends the alert in place of the client's key exchange.
  */
 import net from 'node:net';
 import { Duplex } from 'node:stream';
@@ -9,10 +9,10 @@ import tls from 'node:tls';
 
 const TIMEOUT_MS = 5000;
 const RECORD_HANDSHAKE = 0x16;
-/** A record of type alert, of TLS 1.2: fatal, bad_certificate. */
+/** A TLS 1.2 alert record: fatal, bad_certificate. */
 const BAD_CERTIFICATE = Buffer.of(0x15, 3, 3, 0, 2, 2, 42);
 
-/** Resolves when it was sent, or cannot be: a server may insist on TLS 1.3. */
+/** Resolves once the alert is sent or the attempt has failed. It fails if the server requires TLS 1.3, for example. */
 export async function sendBadCertificate({
   host,
   port,
@@ -33,7 +33,7 @@ export async function sendBadCertificate({
   });
 }
 
-/** The first message of a handshake, as Node's TLS makes it. */
+/** Captures a ClientHello from Node's TLS, without a network connection. */
 async function clientHello(host: string): Promise<Buffer> {
   const { promise, resolve } = Promise.withResolvers<Buffer>();
   const wire = new Duplex({

@@ -1,6 +1,7 @@
 /**
- * The serial numbers of a certificate revocation list (RFC 5280 §5.1). As in etcd, its signature, issuer and dates play no
- * part: the file is the operator's own, and every serial number in it is refused whoever issued the certificate.
+ * Reads the serial numbers of a certificate revocation list (RFC 5280 §5.1). As in etcd, its signature, issuer and
+ * dates are ignored. The operator supplies the file, and every serial number in it is rejected regardless of the
+ * issuer.
  */
 
 import { DerError, DerReader, Tag } from './der-reader.ts';
@@ -10,7 +11,7 @@ const PEM_BLOCK = /-----BEGIN X509 CRL-----([^-]*)-----END X509 CRL-----/g;
 /** Serial numbers as serialKey() writes them. `file`: one list in DER, or any number of them in PEM. */
 export function parseRevocationLists(file: Uint8Array): Set<string> {
   const serials = new Set<string>();
-  // DER begins with the tag of a sequence, which is the digit 0: no PEM file does.
+  // DER begins with the SEQUENCE tag, which is ASCII '0'. No PEM file does.
   if (file[0] === Tag.SEQUENCE) {
     readList(file, serials);
     return serials;
@@ -21,7 +22,7 @@ export function parseRevocationLists(file: Uint8Array): Set<string> {
   return serials;
 }
 
-/** One spelling for each serial number: `hex` may have zeros in front and either case. */
+/** Normalizes a serial number: `hex` may have leading zeros and either case. */
 export function serialKey(hex: string): string {
   return hex.toLowerCase().replace(/^-?0*(?=.)/, '');
 }
@@ -54,7 +55,7 @@ function readRevoked(revoked: DerReader, serials: Set<string>): void {
   }
 }
 
-/** RFC 5280 forbids negative serial numbers, but some authorities issue them: they are written without their sign. */
+/** RFC 5280 forbids negative serial numbers, but some CAs issue them. They are returned without their sign. */
 function serialOf(integer: Uint8Array): string {
   const hex = Buffer.from(integer).toString('hex');
   const isNegative = ((integer[0] ?? 0) & 0x80) !== 0;

@@ -1,4 +1,4 @@
-/** A certificate that nobody vouches for, for --auto-tls and --peer-auto-tls: it encrypts, and proves nothing. */
+/** Self-signed certificates for --auto-tls and --peer-auto-tls. They provide encryption but no authentication. */
 import { X509Certificate, createPrivateKey, webcrypto } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -12,14 +12,14 @@ const KEY_MODE = 0o600;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
 export interface SelfSignedResult {
-  /** False: there was one of an earlier start that is still valid. */
+  /** False if a valid certificate from an earlier start was reused. */
   readonly isNew: boolean;
   readonly validTo: Date;
 }
 
 /**
- * Puts the certificate and its key where `files` says. A pair that has expired, or that a crash left empty, truncated or mismatched, is
- * replaced: peers and clients do not verify it.
+ * Makes sure that `files` holds a certificate and its key. A pair that has expired, or that a crash left empty,
+ * truncated or mismatched, is replaced. That is safe because peers and clients do not verify it.
  */
 export async function ensureSelfSigned(files: KeyPairFiles, wanted: SelfSigned, now: Date): Promise<SelfSignedResult> {
   const { certificate, key } = files;

@@ -1,4 +1,4 @@
-/** TLS towards one side, clients or peers: listeners that admit only whom the settings let in, and what a dialer needs. */
+/** TLS for one side, clients or peers: listeners that enforce the settings, and options for dialing. */
 import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import tls from 'node:tls';
@@ -24,10 +24,10 @@ import { WeakKeyLog } from './weak-key-log.ts';
 /** As in etcd. */
 const HANDSHAKE_TIMEOUT_MS = { client: 10_000, peer: 5_000 } as const;
 
-/** Members whose certificates have to be looked at by us. */
-const VOUCHED_FOR_MAX = 64;
-const MEETING_MS = 5000;
-const TALK_PAUSE_MS = 1000;
+/** Limit on remembered peer certificates that passed only the fallback verification. */
+const FALLBACK_VERIFIED_MAX = 64;
+const FETCH_TIMEOUT_MS = 5000;
+const FOLLOW_UP_PAUSE_MS = 1000;
 
 interface DialTarget {
   readonly host: string;
@@ -51,15 +51,17 @@ export class TlsEndpoint {
   readonly #options: TlsEndpointOptions;
   readonly #names: Names;
   readonly #weakKeys: WeakKeyLog;
-  /** Those of the listeners; undefined: nothing can listen. */
+  /** The listeners' credentials. undefined: there is no certificate to listen with. */
   readonly #listening: FileBacked<TlsCredentials> | undefined;
   readonly #dialing: FileBacked<TlsCredentials>;
   readonly #revoked: FileBacked<ReadonlySet<string>> | undefined;
   #dialingContext: { readonly from: TlsCredentials; readonly context: SecureContext } | undefined;
-  /** Certificates in PEM that the authorities vouch for although OpenSSL does not see it. Of the present authorities. */
-  #vouchedFor: string[] = [];
-  /** With somebody whose certificate was refused. */
-  #isTalking = false;
+  /** Peer certificates in PEM that passed only the fallback verification. Cleared when the TLS files change. */
+  #fallbackVerified: string[] = [];
+  /**
+   * A follow-up connection to a server whose certificate was rejected is in progress. There is at most one at a time.
+   */
+  #isFollowingUp = false;
 
   /** Reads the files. Throws FileProblem if one cannot be used. */
   constructor(options: TlsEndpointOptions) {
@@ -73,7 +75,7 @@ export class TlsEndpoint {
     this.#revoked = this.#revocations();
   }
 
-  /** A server that is still to be told to listen. The settings must name a certificate to show. */
+  /** Returns a server that is not listening yet. The settings must name a server certificate. */
   createServer({ chooseProtocol, onSecure }: TlsListenerOptions): Server {
     const { settings, side, logger } = this.#options;
     const limited = new LimitedLogger(logger);
@@ -96,18 +98,18 @@ export class TlsEndpoint {
     });
   }
 
-  /** For one dial, with the files as they are now. */
+  /** Options for one dial, from the latest usable files. */
   dialOptions(): ConnectionOptions {
     const { settings } = this.#options;
     const from = this.#dialing.lastGood;
     if (this.#dialingContext?.from !== from) {
-      if (this.#dialingContext !== undefined) this.#vouchedFor = [];
+      if (this.#dialingContext !== undefined) this.#fallbackVerified = [];
       this.#dialingContext = { from, context: tls.createSecureContext(from) };
     }
     return {
       secureContext: this.#dialingContext.context,
       ...(settings.dialServerName !== undefined && { servername: settings.dialServerName }),
-      // A certificate that was made at the start is known to nobody.
+      // With auto TLS, certificates are self-signed and cannot be verified.
       rejectUnauthorized: settings.selfSigned === undefined,
       checkServerIdentity: (host, { raw }) => {
         const certificate = new X509Certificate(raw);
@@ -120,59 +122,69 @@ export class TlsEndpoint {
     };
   }
 
-  /** A dial has failed. If that is for the other side's certificate, it is looked at again, or the other side told. */
+  /**
+   * Call when a dial has failed. If the server's certificate was rejected, tries the fallback verification or sends the
+   * server an alert.
+   */
   dialFailed(error: Error, target: DialTarget): void {
-    if (!isRefusal(error) || this.#isTalking) return;
-    this.#isTalking = true;
-    const isDoubtful = 'code' in error && error.code === SEEMS_SELF_SIGNED;
-    const talk = async (): Promise<void> => {
-      if (isDoubtful && (await this.#meet(target))) return;
+    if (!isRefusal(error) || this.#isFollowingUp) return;
+    this.#isFollowingUp = true;
+    const seemsSelfSigned = 'code' in error && error.code === SEEMS_SELF_SIGNED;
+    const followUp = async (): Promise<void> => {
+      if (seemsSelfSigned && (await this.#fetchAndVerify(target))) return;
       await sendBadCertificate(target);
-      // Members dial ten times a second.
-      await sleep(TALK_PAUSE_MS, undefined, { ref: false });
+      // Rate limit: members redial ten times a second.
+      await sleep(FOLLOW_UP_PAUSE_MS, undefined, { ref: false });
     };
-    void talk().finally(() => (this.#isTalking = false));
+    void followUp().finally(() => (this.#isFollowingUp = false));
   }
 
   /**
-   * Looks at a certificate that seems to have signed itself in a connection of its own. If the authorities vouch for it, it counts as
-   * one itself in later dials: what else is asked of a certificate is asked of it all the same. Resolves with whether they do.
+   * Fetches a seemingly self-signed certificate over a separate connection that carries no data, and runs the fallback
+   * verification. A certificate that passes becomes a trust anchor for later dials, which still undergo all other
+   * checks. Resolves to whether it passed.
    */
-  #meet({ host, port }: DialTarget): Promise<boolean> {
+  #fetchAndVerify({ host, port }: DialTarget): Promise<boolean> {
     const from = this.#dialing.lastGood;
-    const socket = tls.connect({ host, port, ...this.dialOptions(), rejectUnauthorized: false, timeout: MEETING_MS });
-    let isVouched = false;
+    const socket = tls.connect({
+      host,
+      port,
+      ...this.dialOptions(),
+      rejectUnauthorized: false,
+      timeout: FETCH_TIMEOUT_MS,
+    });
+    let isVerified = false;
     socket.on('secureConnect', () => {
       const certificate = socket.getPeerX509Certificate();
       socket.destroy();
-      isVouched = certificate !== undefined && isIssuedByCa(certificate, from.ca ?? [], 'server');
-      if (certificate === undefined || !isVouched || this.#vouchedFor.length >= VOUCHED_FOR_MAX) return;
-      this.#vouchedFor.push(certificate.toString());
-      const ca = [...(from.ca ?? []), ...this.#vouchedFor];
+      isVerified = certificate !== undefined && isIssuedByCa(certificate, from.ca ?? [], 'server');
+      if (certificate === undefined || !isVerified || this.#fallbackVerified.length >= FALLBACK_VERIFIED_MAX) return;
+      this.#fallbackVerified.push(certificate.toString());
+      const ca = [...(from.ca ?? []), ...this.#fallbackVerified];
       this.#dialingContext = { from, context: tls.createSecureContext({ ...from, ca }) };
     });
     socket.on('timeout', () => socket.destroy());
     socket.on('error', () => {});
-    return new Promise((resolve) => socket.on('close', () => resolve(isVouched)));
+    return new Promise((resolve) => socket.on('close', () => resolve(isVerified)));
   }
 
   async #whyRefused(socket: TLSSocket): Promise<string | undefined> {
     const { settings } = this.#options;
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) {
-      // TLS made sure of that already; a connection that resumes an earlier one is no exception.
+      // Defence in depth: TLS has already required a certificate, and a resumed session must be no exception.
       return settings.requiresCertificate ? "tls: client didn't provide a certificate" : undefined;
     }
     const reason = whyNotAllowed(settings, certificate) ?? this.#whyRevoked(certificate);
     if (reason !== undefined) return reason;
     this.#weakKeys.check(certificate, remoteOf(socket));
     const address = socket.remoteAddress;
-    // Who comes through a unix socket has no address.
+    // A client on a unix socket has no address.
     if (!settings.checksAddress || address === undefined) return undefined;
     return whyNotFrom(certificate, address, this.#names);
   }
 
-  /** A list that cannot be read lets nobody in: whom it would keep out is not known. */
+  /** Fails closed: an unreadable revocation list rejects every certificate, because any of them may be revoked. */
   #whyRevoked(certificate: X509Certificate): string | undefined {
     if (this.#revoked === undefined) return undefined;
     try {
@@ -209,7 +221,10 @@ export class TlsEndpoint {
       },
       onReload: () => logger.info(`${side} revocation list changed`),
       onProblem: ({ message: error }) => {
-        logger.warn(`${side} revocation list changed and cannot be used: nobody is let in`, { error });
+        logger.warn(
+          `${side} revocation list changed and cannot be used: all client certificates are rejected until the file is fixed`,
+          { error },
+        );
       },
     });
   }
@@ -219,7 +234,7 @@ function isSamePair(a: KeyPairFiles | undefined, b: KeyPairFiles | undefined): b
   return a?.certificate.path === b?.certificate.path && a?.key.path === b?.key.path;
 }
 
-/** As the client named it; empty if it did not. */
+/** The client's SNI name; empty if it sent none. */
 function serverNameOf(socket: TLSSocket | undefined): string {
   const { servername } = (socket ?? {}) as unknown as { readonly servername?: unknown };
   return typeof servername === 'string' ? servername : '';

@@ -1,4 +1,7 @@
-/** Listens, shakes hands, verifies who connects, and hands on the connections that stood all of it. */
+/**
+ * A TLS listener that performs the handshake, verifies the client, and passes on only the connections that pass every
+ * check.
+ */
 import { constants } from 'node:crypto';
 import net, { type Socket } from 'node:net';
 import tls, { type TLSSocket } from 'node:tls';
@@ -13,24 +16,28 @@ import { needsFallbackVerification, isIssuedByCa } from './fallback-verification
 export interface TlsServerOptions {
   readonly credentials: FileBacked<TlsCredentials>;
   readonly requiresCertificate: boolean;
-  /** For the first message of a client to come, and for the handshake from there on. */
+  /** Applies once to the wait for the ClientHello, and again to the rest of the handshake. */
   readonly handshakeTimeoutMs: number;
-  /** Which of the protocols that a client offers is taken; undefined: none, and the handshake fails. Without: none is named. */
+  /**
+   * Selects the ALPN protocol. Returning undefined fails the handshake. Without this callback, no protocol is
+   * negotiated.
+   */
   readonly chooseProtocol?: ((offered: readonly string[]) => string | undefined) | undefined;
-  /** Resolves with why the connection is refused although its handshake succeeded, or undefined. */
+  /** Runs after a successful handshake. Resolves to the reason for rejecting the connection, or undefined. */
   readonly whyRefused: (socket: TLSSocket) => Promise<string | undefined>;
   readonly onSecure: (socket: TLSSocket) => void;
-  /** `socket` undefined: before its handshake began. */
+  /** `socket` is undefined if the handshake had not begun. */
   readonly onRejected: (socket: TLSSocket | undefined, remote: string, error: string) => void;
 }
 
-/** The server is still to be told to listen. */
+/** Returns a server that is not listening yet. */
 export function createTlsServer(options: TlsServerOptions): net.Server {
   const { credentials, requiresCertificate, handshakeTimeoutMs, chooseProtocol, onRejected } = options;
-  // Who resumes a session shows no certificate: one that has expired, or was replaced, would go on letting its owner in.
+  // Disable session tickets. A resumed session presents no certificate, so an expired or replaced one would keep
+  // granting access.
   const secureOptions = requiresCertificate ? constants.SSL_OP_NO_TICKET : 0;
   let inUse = credentials.lastGood;
-  const shaking = tls.createServer({
+  const tlsServer = tls.createServer({
     ...inUse,
     secureOptions,
     ...(chooseProtocol !== undefined && {
@@ -41,17 +48,17 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
     handshakeTimeout: handshakeTimeoutMs,
     noDelay: true,
   });
-  trustEveryCa(shaking);
+  trustEveryCa(tlsServer);
   const gate = new HandshakeGate({
     waitMs: handshakeTimeoutMs,
     begin: (socket) => {
       const current = credentials.lastGood;
       if (current !== inUse) {
         inUse = current;
-        shaking.setSecureContext({ ...current, secureOptions });
-        trustEveryCa(shaking);
+        tlsServer.setSecureContext({ ...current, secureOptions });
+        trustEveryCa(tlsServer);
       }
-      shaking.emit('connection', socket);
+      tlsServer.emit('connection', socket);
     },
     onDropped: (socket, reason) => onRejected(undefined, remoteOf(socket), reason),
   });
@@ -59,8 +66,8 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
     const raw = rawOf(socket);
     if (raw !== undefined) gate.over(raw);
   };
-  if (requiresCertificate) lateVerdict(shaking);
-  shaking.on('secureConnection', (socket) => {
+  if (requiresCertificate) deferRejection(tlsServer);
+  tlsServer.on('secureConnection', (socket) => {
     over(socket);
     if (requiresCertificate && !isVerified(socket, inUse)) {
       const reason = handshakeError(new Error('not verified'), socket);
@@ -70,21 +77,21 @@ export function createTlsServer(options: TlsServerOptions): net.Server {
     }
     void admit(socket, options);
   });
-  shaking.on('tlsClientError', (error, socket) => {
+  tlsServer.on('tlsClientError', (error, socket) => {
     over(socket);
     onRejected(socket, remoteOf(rawOf(socket) ?? socket), handshakeError(error, socket));
   });
   return net.createServer({ noDelay: true }, (socket) => {
-    // A socket remembers who is at its other end once it was asked, even when it is closed.
+    // Reading remoteAddress caches it, so that it is still available after the socket has closed.
     void socket.remoteAddress;
     gate.accept(socket);
   });
 }
 
 /**
- * Has each certificate in the file of authorities count as one, also where another one signed it. A server of Node's leaves out the
- * option `allowPartialTrustChain`, which says so, whenever it makes its context. That is in a private field: without it, only those
- * that signed themselves vouch for anybody.
+ * Makes every certificate in the CA file a trust anchor, including intermediate CAs. Node's server drops the option
+ * `allowPartialTrustChain` whenever it builds its context, so this sets it through a private field. If that field
+ * disappears, only self-signed CAs are trusted, which fails closed.
  */
 function trustEveryCa(server: tls.Server): void {
   const { _sharedCreds: shared } = server as unknown as {
@@ -94,21 +101,28 @@ function trustEveryCa(server: tls.Server): void {
 }
 
 /**
- * Has the server hand on connections whose certificate was refused, for isVerified to decide. Asking for less from the start would
- * let those without a certificate through the handshake, and they would not be told what they lack. The event is the first that has
- * the socket; the field is private, and without it those of isVerified are refused with the others.
+ * Defers the rejection of an unverified certificate to isVerified(), by clearing a private field of the socket.
+ * `keylog` is the first event that exposes the socket. Creating the server with `rejectUnauthorized: false` would
+ * instead let clients without a certificate finish the handshake, and they would get no alert.
+ *
+ * This fails closed (docs/security.md). OpenSSL still verifies in full, and the `secureConnection` handler rejects
+ * everything that isVerified() does not accept. If Node renames the field, its own rejection applies again, and only
+ * the fallback verification and the alerts are lost.
  */
-function lateVerdict(server: tls.Server): void {
+function deferRejection(server: tls.Server): void {
   server.on('keylog', (line, socket) => {
     rememberSecret(line, socket);
     (socket as unknown as { _rejectUnauthorized: boolean })._rejectUnauthorized = false;
   });
 }
 
-/** Marks those as authorized that only OpenSSL refuses. */
+/**
+ * Whether OpenSSL or the fallback verification accepts the client's certificate. In the second case, marks the socket
+ * authorized.
+ */
 function isVerified(socket: TLSSocket, { ca }: TlsCredentials): boolean {
   if (socket.authorized) return true;
-  // A string, whatever the types say.
+  // Despite its type, this is a string.
   const reason: unknown = socket.authorizationError;
   const certificate = needsFallbackVerification(reason) ? socket.getPeerX509Certificate() : undefined;
   if (certificate === undefined || !isIssuedByCa(certificate, ca ?? [], 'client')) return false;
@@ -131,7 +145,10 @@ async function admit(socket: TLSSocket, { whyRefused, onSecure, onRejected }: Tl
   endRefused(socket, rawOf(socket), refusal);
 }
 
-/** `_parent` is private: without it, a handshake counts as one under way for longer than it is, and who is refused is not told why. */
+/**
+ * The underlying socket, from a private field. Without that field, handshakes count as running for longer and rejected
+ * clients get no alert.
+ */
 function rawOf(socket: TLSSocket): Socket | undefined {
   return (socket as unknown as { readonly _parent?: Socket })._parent;
 }

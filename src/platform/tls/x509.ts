@@ -1,4 +1,7 @@
-/** Makes certificates; large, so only who needs it imports it, and when it does. The first is what the second is built on. */
+/**
+ * The library that generates certificates. It is large, so import this module lazily. It requires reflect-metadata to
+ * be loaded first.
+ */
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 
