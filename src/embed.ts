@@ -1,4 +1,4 @@
-/** Starts a whole server within this process: what the command does, and tests. */
+/** Starts a complete server in this process. The command, the package's startServer() and tests use it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from './config/version.ts';
 import type { ServerConfig } from './config/server-config.ts';
@@ -34,7 +34,7 @@ import { openLmdbBackend } from './storage/lmdb/backend.ts';
 
 export type { TransportName } from './frontend/transport-class.ts';
 
-/** How long calls under way get to end when the server stops; the process has to be gone after 1.5 s. */
+/** How long running calls may take to finish when the server stops. The process must exit within 1.5 s. */
 const STOP_GRACE_MS = 800;
 
 export interface RunningServer {
@@ -46,27 +46,33 @@ export interface RunningServer {
 
 export interface StartParts {
   readonly logger: RootLogger;
-  /** Called at most once; the server can only be ended then. */
+  /** Called at most once, after an unrecoverable failure. The caller must then end the server. */
   readonly onFatal: (what: string, error: Error) => void;
   /** @deprecated Accepted and never called: a member installs a snapshot from the leader without a restart. */
   readonly onSnapshotStored?: (() => void) | undefined;
-  /** This member was removed from the cluster, and the others know: the server has nothing left to do. */
+  /** Called once this member was removed from the cluster and its peers know it. The server can then be stopped. */
   readonly onRemoved?: (() => void) | undefined;
-  /** Both speak the same gRPC; our own framing (`h2`, the default) takes a fraction of the time per call. */
+  /**
+   * Both transports speak the same gRPC. quorate's own framing (`h2`, the default) takes a fraction of the time per
+   * call.
+   */
   readonly transport?: TransportName | undefined;
 }
 
-/** What a start has opened so far, by how it is closed. */
+/** The close functions of everything that the start has opened so far. */
 type Opened = (() => unknown)[];
 
-/** Resolves when client requests can succeed. Rejects with an Error of one clear line when it cannot start, and leaves nothing open. */
+/**
+ * Resolves when client requests can succeed. If the server cannot start, rejects with a one-line Error and leaves
+ * nothing open.
+ */
 export async function runServer(config: ServerConfig, deps: StartParts): Promise<RunningServer> {
   const opened: Opened = [];
   try {
     return await openServer(config, deps, opened);
   } catch (error) {
     for (const close of opened.reverse()) {
-      // Whatever hangs then must not keep the reason from being told.
+      // A close that hangs must not keep the error from being reported.
       await Promise.race([Promise.resolve().then(close), sleep(STOP_GRACE_MS, undefined, { ref: false })]).catch(
         ignore,
       );
@@ -75,11 +81,11 @@ export async function runServer(config: ServerConfig, deps: StartParts): Promise
   }
 }
 
-/** The name under which releases export it. The package's `startServer` is the one in public-api.ts. */
+/** The released name of runServer. The package's `startServer` is the one in public-api.ts. */
 export { runServer as startServer };
 
-/** Of the memory that there is, this much may wait for slow clients and long answers. */
-const HELD_SHARE = 0.25;
+/** The share of available memory that slow clients and large responses may occupy. */
+const MEMORY_BUDGET_SHARE = 0.25;
 
 function ignore(): void {}
 
@@ -97,7 +103,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   const listeners = await Listeners.bind(config, tls.client, listenerLogger);
   opened.push(() => listeners.close());
   const transport = await transportClass(deps.transport ?? 'h2');
-  const held = new MemoryBudget(clock, Math.min(MEMORY_BUDGET_BYTES_MAX, memoryLimitBytes() * HELD_SHARE));
+  const held = new MemoryBudget(clock, Math.min(MEMORY_BUDGET_BYTES_MAX, memoryLimitBytes() * MEMORY_BUDGET_SHARE));
   const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, held });
   opened.push(() => monitoring.stop(0));
   listeners.openToProbes(monitoring.sinks);
@@ -170,7 +176,7 @@ async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promis
   return new loaded.CallTracer(tracing, logger.child('tracing'));
 }
 
-/** Files and database of this machine. */
+/** The platform of a real server: Node's file system, LMDB and worker threads. */
 function nodePlatform(): Platform {
   return {
     files: new NodeFileSystem(),

@@ -1,4 +1,6 @@
-/** The command: reads its configuration, runs a server until it is told to stop. */
+/**
+ * The `quorate` command: runs a subcommand, or reads the configuration and runs a server until it receives a signal.
+ */
 import './platform/debug-signal.ts';
 import { asError, messageOf } from './base/thrown.ts';
 import { endProcess, endWhenIdle } from './platform/end-process.ts';
@@ -16,18 +18,18 @@ import { createLogger, type RootLogger } from './observability/logger.ts';
 import { readyNotifier } from './platform/service-manager.ts';
 
 const EXIT_FATAL = 2;
-/** After a signal the process is gone within 1.5 s, whatever still hangs; later only where a backup has to be finished. */
+/** The process exits within 1.5 s of a signal, even if something hangs. Only finishing a backup extends that. */
 const STOP_DEADLINE_MS = 1400;
 
 /** The server of this process, once it serves. */
 let server: RunningServer | undefined;
 export const isServing = (): boolean => server !== undefined;
-/** The process is told to end, and does so. */
+/** Shutdown has begun. */
 let isEnding = false;
 
 type OnFatal = (what: string, error: Error) => never;
 
-// Writing to a terminal or pipe that is gone is no reason to end.
+// A closed terminal or pipe must not end the process.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {});
 
 const args = withoutProgram(process.argv.slice(2));
@@ -68,12 +70,12 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   });
   onEndSignal((signal) => {
     logger.info('received signal; shutting down', { signal });
-    endInOrder(config, onFatal);
+    shutDown(config, onFatal);
   });
-  // Not a failure: whoever watches over the process need not start it again.
+  // Exit with status 0, so that a supervisor need not restart the process.
   const onRemoved = (): void => {
     logger.warn('the member has been permanently removed from the cluster; its data directory is of no use any more');
-    endInOrder(config, onFatal);
+    shutDown(config, onFatal);
   };
   const { NOTIFY_SOCKET: address = '' } = process.env;
   const notifyReady = address === '' ? undefined : readyNotifier(address);
@@ -89,8 +91,11 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   });
 }
 
-/** With status 0. A server that does not serve yet has promised nothing to anybody: the process ends at once. */
-function endInOrder(config: ServerConfig, onFatal: OnFatal): void {
+/**
+ * Shuts down gracefully and exits with status 0. A server that is not serving yet has acknowledged nothing, so it exits
+ * at once.
+ */
+function shutDown(config: ServerConfig, onFatal: OnFatal): void {
   if (isEnding) return;
   isEnding = true;
   if (server === undefined) endProcess(0);
@@ -103,13 +108,16 @@ function endInOrder(config: ServerConfig, onFatal: OnFatal): void {
   );
 }
 
-/** So that `pgrep quorate` and `ps` find it; `etcd` where it is called by that name. Node calls it MainThread. */
+/**
+ * Names the process for `pgrep` and `ps`: `quorate`, or `etcd` if it was invoked by that name. Node's default is
+ * MainThread.
+ */
 function nameProcess(): void {
   const name = basename(process.argv[1] ?? '') === 'etcd' ? 'etcd' : 'quorate';
   try {
     writeFileSync('/proc/self/comm', name);
   } catch {
-    // Not on this system, or not allowed: it runs all the same.
+    // Unsupported or not permitted on this system. The name is only cosmetic.
   }
 }
 
@@ -122,12 +130,15 @@ function openLog({ log }: ServerConfig): RootLogger {
   }
 }
 
-/** QUORATE_TRANSPORT=grpc-js: the slower transport, should the other one give trouble. */
-/** The command of a container that was made for etcd's image begins with its program, which this image runs anyway. */
+/**
+ * Drops a leading `etcd` or `quorate`. A container command written for etcd's image begins with the program, which this
+ * image already runs.
+ */
 function withoutProgram(argv: readonly string[]): readonly string[] {
   return /^(?:.*\/)?(?:etcd|quorate)$/.test(argv[0] ?? '') ? argv.slice(1) : argv;
 }
 
+/** QUORATE_TRANSPORT=grpc-js selects the slower transport, as a fallback for the default one. */
 function transportName(): TransportName | undefined {
   const name = process.env['QUORATE_TRANSPORT'];
   if (name === undefined || name === 'h2' || name === 'grpc-js') return name;

@@ -1,4 +1,7 @@
-/** What `import 'quorate'` and `require('quorate')` load. Nothing of the server is read before one is started. */
+/**
+ * The entry point of `import 'quorate'` and `require('quorate')`. The server's code is loaded by the first
+ * startServer() call.
+ */
 import { type LoadedProgram, loadProgram } from './entry/load-program.ts';
 import type * as api from './public-api.ts';
 

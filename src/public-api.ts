@@ -1,37 +1,53 @@
-/** A real server inside a program or a test: `import { startServer } from 'quorate'`. The package has this file as its types. */
+/**
+ * Runs a real quorate server inside a program or a test: `import { startServer } from 'quorate'`. This file is the
+ * package's type declaration.
+ */
 
 export interface ServerOptions {
-  /** One if not set. Three or five make a cluster that survives the end of one or two. */
+  /**
+   * The number of members. Default: 1. A cluster of three tolerates the loss of one member, and a cluster of five the
+   * loss of two.
+   */
   readonly members?: number;
-  /** Kept when the server stops, and opened again by the next start; of several members each has a folder in it. Without, the data are temporary. */
+  /**
+   * The data directory. It is kept when the server stops, and a later start reopens it. With several members, each has
+   * a subdirectory. Default: a temporary directory, which is written without fsync and removed by `Server.stop()`.
+   */
   readonly dataDir?: string;
-  /** The first member's port for clients; the next ones have the ports after it. If it is left out, free ports are taken. */
+  /** The first member's client port. Further members use the following ports. Default: free ports. */
   readonly port?: number;
-  /** Any of etcd's flags, by name and without dashes: `{ 'auto-compaction-retention': '1h' }`. */
+  /**
+   * etcd flags for every member, by name without the leading dashes: `{ 'auto-compaction-retention': '1h' }`.
+   * startServer() itself sets `name`, `data-dir`, `initial-cluster` and the client and peer URLs, and rejects those
+   * flags here.
+   */
   readonly flags?: Readonly<Record<string, string | number | boolean>>;
-  /** Takes the server's log, line by line: JSON. Without, there is none. */
+  /** Receives the server's log, one JSON line per call. Default: the log is discarded. */
   readonly onLog?: (line: string) => void;
 }
 
 export interface Member {
   readonly name: string;
-  /** `http://127.0.0.1:<port>`; stays the same when the member is started again. */
+  /** The client URL: `http://127.0.0.1:<port>`, or `https://` with client TLS. It stays the same across restarts. */
   readonly endpoint: string;
-  /** Ends it in order, and leaves its data. Rejects with the reason if it could not go on by itself before. */
+  /** Stops the member gracefully and keeps its data. If the member had already failed, rejects with that error. */
   stop(): Promise<void>;
-  /** Again, after stop(). */
+  /** Restarts the member after stop(). Resolves when it can serve requests; rejects if it is already running. */
   start(): Promise<void>;
 }
 
 export interface Server {
-  /** For clients: `http://127.0.0.1:<port>`, of the first member. */
+  /** The first member's client URL, such as `http://127.0.0.1:<port>`. */
   readonly endpoint: string;
   /** The client URLs of all members. */
   readonly endpoints: readonly string[];
   readonly members: readonly Member[];
-  /** Ends all members. Nothing is left: no timer, no socket, no thread, and of temporary data no file. */
+  /** Stops all members and removes temporary data. No timer, socket or thread is left behind. */
   stop(): Promise<void>;
 }
 
-/** Resolves when requests succeed. Rejects with an Error of one line when the server cannot start. */
+/**
+ * Starts a member or a cluster on 127.0.0.1. Resolves when client requests can succeed. Rejects with a one-line Error
+ * if the server cannot start.
+ */
 export declare function startServer(options?: ServerOptions): Promise<Server>;

@@ -1,4 +1,7 @@
-/** Servers inside somebody else's process: nothing here ends it, listens to its signals or reads its environment. */
+/**
+ * Implements the package's startServer(). It runs in the host's process, so it never exits, handles signals or reads
+ * the environment.
+ */
 import { asError } from '../base/thrown.ts';
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -11,7 +14,7 @@ import { createLogger } from '../observability/logger.ts';
 import type * as api from '../public-api.ts';
 
 const HOST = '127.0.0.1';
-/** A free port may be somebody else's by the time it is used. */
+/** Another process may take a free port before a member binds it. */
 const PORT_TRIES = 5;
 
 type FlagValues = Readonly<Record<string, string | number | boolean>>;
@@ -27,7 +30,7 @@ const OPTION_NAMES = Object.keys({
 export const startServer: typeof api.startServer = async (options = {}) => {
   warnOfUnknownOptions(options);
   const { members: count = 1, dataDir } = options;
-  if (!Number.isInteger(count) || count < 1) throw new Error(`members: ${count} is no number of members`);
+  if (!Number.isInteger(count) || count < 1) throw new Error(`members: ${count} is not a positive integer`);
   const dir = dataDir ?? mkdtempSync(join(tmpdir(), 'quorate-'));
   const removeTemporary = async (): Promise<void> => {
     if (dataDir === undefined) await rm(dir, { recursive: true, force: true });
@@ -87,13 +90,13 @@ function makeMembers(options: api.ServerOptions, dir: string, free: readonly num
   const { members: count = 1, dataDir, port, flags = {} } = options;
   const scheme = 'cert-file' in flags || flags['auto-tls'] === true ? 'https' : 'http';
   const peerScheme = 'peer-cert-file' in flags || flags['peer-auto-tls'] === true ? 'https' : 'http';
-  const places = Array.from({ length: count }, (_, at) => ({
+  const addresses = Array.from({ length: count }, (_, at) => ({
     name: count === 1 ? 'default' : `member${at + 1}`,
     client: `${scheme}://${HOST}:${port === undefined ? free[at] : port + at}`,
     peer: `${peerScheme}://${HOST}:${free[count + at]}`,
   }));
-  const cluster = places.map(({ name, peer }) => `${name}=${peer}`).join(',');
-  return places.map(({ name, client, peer }) => {
+  const cluster = addresses.map(({ name, peer }) => `${name}=${peer}`).join(',');
+  return addresses.map(({ name, client, peer }) => {
     const own: FlagValues = {
       name,
       'data-dir': count === 1 ? dir : join(dir, name),
@@ -105,7 +108,7 @@ function makeMembers(options: api.ServerOptions, dir: string, free: readonly num
     };
     const taken = Object.keys(flags).find((flag) => flag in own);
     if (taken !== undefined) throw new Error(`flags: startServer itself sets --${taken}`);
-    // What is thrown away need not survive a power failure.
+    // Temporary data need not survive a power failure.
     const defaults: FlagValues = dataDir === undefined ? { 'unsafe-no-fsync': true } : {};
     return new EmbeddedMember(name, client, { ...defaults, ...flags, ...own }, options.onLog);
   });
@@ -116,9 +119,9 @@ class EmbeddedMember implements api.Member {
   readonly endpoint: string;
   readonly #flags: FlagValues;
   readonly #onLog: ((line: string) => void) | undefined;
-  /** While it starts or serves. */
+  /** Set while the member is starting or serving. */
   #running: Promise<RunningServer> | undefined;
-  /** Why it could not go on, until stop() has told. */
+  /** The member's fatal error, until stop() has reported it. */
   #failure: Error | undefined;
 
   constructor(name: string, endpoint: string, flags: FlagValues, onLog: ((line: string) => void) | undefined) {
@@ -129,7 +132,7 @@ class EmbeddedMember implements api.Member {
   }
 
   async start(): Promise<void> {
-    if (this.#running !== undefined) throw new Error(`${this.name} runs already`);
+    if (this.#running !== undefined) throw new Error(`${this.name} is already running`);
     const running = this.#open();
     this.#running = running;
     try {
@@ -174,7 +177,7 @@ class EmbeddedMember implements api.Member {
   }
 }
 
-/** All at once; rejects with the first failure, when each is over. */
+/** Runs `work` on all members concurrently. Waits for all of them, then rejects with the first failure, if any. */
 async function all(members: readonly EmbeddedMember[], work: (member: EmbeddedMember) => Promise<void>): Promise<void> {
   const outcomes = await Promise.allSettled(members.map(work));
   const failed = outcomes.find((outcome) => outcome.status === 'rejected');
@@ -188,7 +191,7 @@ function noFile(path: string): never {
 async function freePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   try {
-    // All are open at the same time, so that no port comes twice.
+    // All sockets are open at the same time, so that the ports are distinct.
     await Promise.all(servers.map((server) => new Promise<void>((resolve) => server.listen(0, HOST, resolve))));
     return servers.map((server) => (server.address() as AddressInfo).port);
   } finally {

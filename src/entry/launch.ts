@@ -1,4 +1,4 @@
-/** The first file of the command: everything that takes time to load comes after it. */
+/** The command's entry point. It checks Node's version and handles --version before the slow load of the program. */
 import '../platform/debug-signal.ts';
 import '../platform/end-signals.ts';
 import { setFlagsFromString } from 'node:v8';
@@ -19,13 +19,13 @@ if (major < oldestMajor || (major === oldestMajor && minor < oldestMinor)) {
   process.stdout.write(`${versionText()}\n`);
 } else {
   const { program, keepCodeIfNew } = loadProgram(import.meta.url, PROGRAM_FILE);
-  // When the program did something other than serve, V8 has made too little code to be worth keeping.
+  // Cache only after a server has started. Other commands compile too little code to be worth caching.
   if (await program.command()) {
     keepCodeIfNew();
-    // Shorter garbage collections (docs/adr/0004-garbage.md). On the command line it would make V8 refuse the code that Node brings
-    // for its own modules: a start would take 55 ms of CPU time more.
+    // Shortens garbage collections (docs/adr/0004-garbage.md). On the command line, the flag would make V8 reject the
+    // code cache of Node's built-in modules, which would add 55 ms of CPU time to each start.
     setFlagsFromString('--page-promotion-threshold=50');
-    // Only this line of V8 needs the option, and later ones complain of it.
+    // Only V8 13 needs this flag, and later versions complain about it.
     if (process.versions.v8.startsWith('13.')) setFlagsFromString('--no-separate-gc-phases');
   }
 }

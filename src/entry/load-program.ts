@@ -1,6 +1,6 @@
 /**
- * Runs the bundled program, with the code that V8 made of it last time: that saves two thirds of the CPU time that reading it
- * takes (docs/adr/0006-start.md).
+ * Runs the bundled program with V8's code cache from an earlier start, which saves two thirds of the CPU time of
+ * loading it (docs/adr/0006-start.md).
  */
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -10,23 +10,29 @@ import { Script } from 'node:vm';
 import type { startServer } from '../public-api.ts';
 
 export interface Program {
-  /** Reads the command line of this process and does what it says. Resolves when that is over, or, to true, when a server serves. */
+  /**
+   * Runs this process's command line. Resolves to true once a server is serving, or to false when another command has
+   * finished.
+   */
   command: () => Promise<boolean>;
   startServer: typeof startServer;
 }
 
 export interface LoadedProgram {
   readonly program: Program;
-  /** Keeps the code that V8 has by now for later starts, where there is none yet and this process may write. */
+  /** Writes the code cache for later starts, if there is none yet and the directory is writable. */
   readonly keepCodeIfNew: () => void;
 }
 
 type Run = (require: NodeJS.Require, quorateUrl: string, quorateProgram: Program) => void;
 
-/** `file`: a name beside `url`, the file of the bundle that asks. Its name changes with its content, and the cache's with it. */
+/**
+ * Loads `file` from the directory of `url`, the calling module. The names of the file and its cache change with its
+ * content.
+ */
 export function loadProgram(url: string, file: string): LoadedProgram {
   const path = join(dirname(fileURLToPath(url)), file);
-  // V8 itself refuses code of another version of it, but not that of another processor.
+  // V8 rejects a cache from another V8 version, but not one from another CPU architecture.
   const cache = `${path}.${process.version}-${process.arch}.cache`;
   const cachedData = readIfThere(cache);
   // The bundle is ASCII.
@@ -49,7 +55,7 @@ function readIfThere(path: string): Buffer | undefined {
   }
 }
 
-/** A part of it, after a power failure, would pass for the whole. */
+/** Atomic, because a cache truncated by a power failure would be taken for a complete one. */
 function writeFileAtomic(path: string, content: Uint8Array): void {
   const unfinished = `${path}.${process.pid}`;
   try {
@@ -62,7 +68,7 @@ function writeFileAtomic(path: string, content: Uint8Array): void {
     }
     renameSync(unfinished, path);
   } catch {
-    // Installed by another user, or on a disk that is read-only or full: each start reads the text then.
+    // The directory belongs to another user, or is read-only or full. Each start then compiles the source.
     rmSync(unfinished, { force: true });
   }
 }

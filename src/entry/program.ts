@@ -1,6 +1,7 @@
 /**
- * What the bundle is made from: one script with two doors, of which nothing runs before one is opened. The script is no module,
- * because only scripts can be read with a code cache; load-program.ts runs it and hands it `quorateProgram`.
+ * The root of the bundle: one script with two entry points, the command and startServer(). Neither runs any code until
+ * it is called. The bundle is a script because modules cannot be loaded with a code cache. load-program.ts runs it and
+ * passes in `quorateProgram`.
  */
 import type { Program } from './load-program.ts';
 import { openParts } from '../platform/bundle-parts.ts';
