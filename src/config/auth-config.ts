@@ -1,4 +1,4 @@
-/** The options of auth: how tokens are made, and what a password's hash costs. */
+/** Authentication options: the token provider and the bcrypt cost. */
 import { invalidValue } from './config-error.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import { parseGoDurationMs } from './go-values.ts';
@@ -8,7 +8,7 @@ export interface JwtConfig {
   readonly kind: 'jwt';
   /** HS, RS, PS or ES with 256, 384 or 512; or EdDSA. */
   readonly method: string;
-  /** Without it, tokens are verified only. */
+  /** Without a private key, the member verifies tokens but cannot issue them. */
   readonly privateKeyFile: string | undefined;
   readonly publicKeyFile: string | undefined;
   readonly ttlMs: number;
@@ -16,7 +16,7 @@ export interface JwtConfig {
 
 export interface SimpleTokenConfig {
   readonly kind: 'simple';
-  /** Since the last use. */
+  /** Counted from the token's last use. */
   readonly ttlMs: number;
 }
 
@@ -25,9 +25,9 @@ export interface AuthConfig {
   readonly bcryptCost: number;
   /** Whether the common name of a client's verified certificate is a user's name (client-cert-auth). */
   readonly certificateNames: boolean;
-  /** Its users may make snapshots, as root may; undefined: nobody else. */
+  /** Users with this role may take snapshots. If undefined, only root may. */
   readonly snapshotRole: string | undefined;
-  /** Whether a range over more than a user may read is answered with what he may read. */
+  /** Whether a range that exceeds the user's permissions returns the readable keys instead of an error. */
   readonly partialRanges: boolean;
 }
 
@@ -51,7 +51,7 @@ export function readAuthConfig(values: OptionValues): AuthConfig {
   };
 }
 
-/** As etcd, a cost that cannot be is no reason not to start. */
+/** As in etcd, an invalid bcrypt cost is a warning, not an error. */
 export function authWarnings(values: OptionValues): ConfigWarning[] {
   const cost = values.get('bcrypt-cost');
   const warnings: ConfigWarning[] = [];
@@ -89,7 +89,7 @@ function readToken(values: OptionValues): AuthConfig['token'] {
   return { kind: 'jwt', method, publicKeyFile: fileOf('pub-key'), privateKeyFile: fileOf('priv-key'), ttlMs };
 }
 
-/** Each option once, in the form name=value. */
+/** Parses the name=value options of --auth-token. Throws ConfigError for a malformed or repeated option. */
 function jwtOptions(values: OptionValues): [string, string][] {
   const text = values.get('auth-token');
   const [, ...parts] = text.split(',');

@@ -27,7 +27,7 @@ function bareNumber(mode: AutoCompaction['mode'], text: string): number {
   return mode === 'periodic' ? number * HOUR_MS : number;
 }
 
-/** In revision mode, etcd takes a duration for its number of nanoseconds. */
+/** In revision mode, etcd reads a duration's nanoseconds as a number of revisions. */
 function duration(mode: AutoCompaction['mode'], text: string): number {
   const ms = text === '' ? 0 : parseGoDurationMs(text);
   if (ms === undefined) throw invalid(text, 'it must be a whole number or a duration like 30m');

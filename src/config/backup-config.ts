@@ -1,25 +1,25 @@
-/** The backup that a server writes itself. */
+/** Settings of the continuous backup. */
 import { redactUrl } from '../base/redact-url.ts';
 import { invalidValue } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
 import type { OptionName } from './options.ts';
 
 export interface BackupConfig {
-  /** The URL of the place. */
+  /** URL of the backup destination. */
   readonly to: string;
-  /** Empty: it is not encrypted. */
+  /** Empty if the backup is not encrypted. */
   readonly keyFile: string;
   readonly intervalMs: number;
   readonly snapshotMs: number;
   readonly keepMs: number;
-  /** 0: any number. */
+  /** 0 means no limit. */
   readonly keepSnapshots: number;
 }
 
-/** What a member that is alone and has no data begins with. */
+/** The backup that a sole member restores when it starts without data. */
 export interface RestoreFromConfig {
   readonly url: string;
-  /** Empty: it is not encrypted. */
+  /** Empty if the backup is not encrypted. */
   readonly keyFile: string;
   /** Keys that older generations may be encrypted with; `none` stands for no encryption. */
   readonly earlierKeyFiles?: readonly string[];
@@ -34,7 +34,7 @@ export interface RestoreFromConfig {
 const INTERVAL_MS_MIN = 100;
 const SNAPSHOT_MS_MIN = 60_000;
 
-/** undefined: none is written. */
+/** Returns undefined if --backup-to is not set. */
 export function readBackupConfig(values: OptionValues): BackupConfig | undefined {
   const to = values.get('backup-to');
   if (to === '') return undefined;
@@ -49,7 +49,7 @@ export function readBackupConfig(values: OptionValues): BackupConfig | undefined
   };
 }
 
-/** undefined: nothing is restored. */
+/** Returns undefined if --restore-from is not set. */
 export function readRestoreFromConfig(values: OptionValues): RestoreFromConfig | undefined {
   const url = values.get('restore-from');
   if (url === '') return undefined;

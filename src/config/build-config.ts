@@ -1,4 +1,4 @@
-/** From the options that are set to the configuration of the server. */
+/** Builds the ServerConfig from the parsed options. */
 import { join } from 'node:path';
 import { readAutoCompaction } from './auto-compaction.ts';
 import { authWarnings, readAuthConfig } from './auth-config.ts';
@@ -17,7 +17,7 @@ import { differsFromDefault, validate } from './validate.ts';
 export interface BuildContext {
   /** The options come from a configuration file. */
   readonly fromFile: boolean;
-  /** Whether the directory of the log holds one: then the options for founding a cluster mean nothing. */
+  /** Whether the directory holds a WAL. If it does, the bootstrap options are ignored. */
   readonly memberExists: (walDir: string) => boolean;
 }
 
@@ -34,16 +34,16 @@ const CATCHUP_ENTRIES_DEFAULT = 5_000;
 const BACKEND_BATCH_INTERVAL_MS_DEFAULT = 1000;
 const COMPACTION_BATCH_LIMIT_DEFAULT = 1_000;
 const COMPACTION_SLEEP_MS_DEFAULT = 10;
-/** As etcd: shorter ones would not stand the pauses between two heartbeats of a connection. */
+/** As in etcd: a shorter timeout would expire between two heartbeats on a peer connection. */
 const RAFT_TIMEOUT_MS_MIN = 5_000;
 const CONCURRENT_STREAMS_MAX = 2 ** 32 - 1;
 const PROGRESS_NOTIFY_MS_DEFAULT = 600_000;
-/** As etcd: there is no option for it. */
+/** Fixed, as in etcd. */
 const LEASE_CHECKPOINT_MS = 300_000;
 /** A shorter interval would flood every watch. */
 const PROGRESS_NOTIFY_MS_MIN = 100;
 
-/** In etcd's words, which tools wait for. */
+/** Deprecation warnings use etcd's wording, because tools match it. */
 const DEPRECATED: Readonly<Partial<Record<OptionName, string>>> = {
   'max-snapshots': 'is deprecated in 3.6 and will be decommissioned in 3.8.',
   'v2-deprecation':
@@ -186,7 +186,7 @@ function limits(values: OptionValues): Pick<ServerConfig, LimitField> {
   };
 }
 
-/** Compaction gives way to requests by itself: it pauses only for who asks for it. */
+/** Compaction already yields to requests, so it sleeps between batches only if one of these flags is changed. */
 function compactionPauses(values: OptionValues): ServerConfig['compactionPauses'] {
   const names = ['compaction-batch-limit', 'compaction-sleep-interval'] as const;
   if (!names.some((name) => differsFromDefault(values, name))) return undefined;
@@ -270,7 +270,7 @@ function limitWarnings(values: OptionValues, config: ServerConfig): ConfigWarnin
   return warnings;
 }
 
-/** Nobody may change the configuration of a running server by accident. */
+/** Guards the configuration of a running server against accidental changes. */
 function deepFreeze<T>(value: T): T {
   if (typeof value === 'object' && value !== null && !Object.isFrozen(value)) {
     Object.freeze(value);

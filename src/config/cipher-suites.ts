@@ -1,4 +1,4 @@
-/** --cipher-suites: the names that the IANA gave them, as etcd takes them, and what OpenSSL calls them. */
+/** --cipher-suites: maps the IANA names that etcd accepts to OpenSSL's names. */
 
 const TLS13_SUITES = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
@@ -24,15 +24,15 @@ const TLS12_SUITES: ReadonlyMap<string, string> = new Map([
   ['TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305', 'ECDHE-RSA-CHACHA20-POLY1305'],
 ]);
 
-/** Known to etcd; this OpenSSL has them no more. */
+/** Suites that etcd accepts but Node's OpenSSL no longer offers. */
 const GONE = /^TLS_(?:RSA|ECDHE_RSA|ECDHE_ECDSA)_WITH_(?:RC4_128|3DES_EDE_CBC)_SHA$/;
 
-/** Every name that is taken. */
+/** Every accepted name. */
 export const CIPHER_SUITE_NAMES: readonly string[] = [...TLS13_SUITES, ...TLS12_SUITES.keys()];
 
 /**
- * OpenSSL's names, separated by colons. As in etcd the suites of TLS 1.3 are always on, so a list of nothing else leaves TLS 1.2
- * without any. undefined: one of the names is unknown; `unknown` gets it.
+ * Returns OpenSSL's names, separated by colons. As in etcd, the TLS 1.3 suites are always enabled, so a list of only
+ * those leaves TLS 1.2 without a suite. Calls `unknown`, which must throw, for a name that is not accepted.
  */
 export function opensslCiphers(names: readonly string[], unknown: (name: string, isGone: boolean) => never): string {
   const suites = names.flatMap((name) => {

@@ -1,4 +1,4 @@
-/** What the process was told to do: the one way from flags, environment and configuration file to a ServerConfig. */
+/** Turns flags, environment variables and the configuration file into a ServerConfig, help text or an error. */
 import { messageOf } from '../base/thrown.ts';
 import { buildConfig } from './build-config.ts';
 import { ConfigError } from './config-error.ts';
@@ -17,7 +17,7 @@ export type CommandLine =
   | { readonly kind: 'run'; readonly config: ServerConfig; readonly warnings: readonly ConfigWarning[] }
   /** For stdout; exit code 0. */
   | { readonly kind: 'print'; readonly text: string }
-  /** For stderr: what is wrong, in one line. */
+  /** A one-line message for stderr. */
   | { readonly kind: 'error'; readonly line: string; readonly exitCode: number };
 
 type ReadFile = (path: string) => string | Uint8Array;
@@ -29,12 +29,12 @@ interface Source {
 }
 
 /**
- * Rules and order of precedence are etcd's (etcd-behaviour §6): a configuration file alone, else flags and environment, of which one may set
- * an option. Touches nothing but what `readFile` reads.
+ * Follows etcd's precedence (etcd-behaviour §6): a configuration file overrides everything else. Without one, each
+ * option comes from a flag or a variable, never both. Does no I/O except through the callbacks.
  *
- * @param argv without the program
- * @param readFile what is in a file, or its text; may throw
- * @param memberExists whether a directory holds the log of a member: the options for founding a cluster are then not checked
+ * @param argv the arguments, without the program name
+ * @param readFile returns a file's bytes or text; may throw
+ * @param memberExists whether a directory holds a WAL; if so, the bootstrap options are not validated
  */
 export function parseCommandLine(
   argv: readonly string[],
@@ -64,7 +64,7 @@ function readSource(flags: Flags, env: Environment, readFile: ReadFile): Source 
   return { values, fromFile: false, warnings };
 }
 
-/** Whoever says where to listen for clients has to say what they are told, too. */
+/** An explicit --listen-client-urls still requires --advertise-client-urls, so the latter gets no default then. */
 function applyContainerDefaults(values: OptionValues): void {
   const setDefault = (name: OptionName, text: string): void => {
     if (!values.isSet(name)) values.set(parseSetting(name, text, '--container-defaults'));

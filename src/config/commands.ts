@@ -27,7 +27,7 @@ export const COMMANDS = {
   help: { usage: '[command]', description: "show this text (also -h and --help), or a command's options" },
 } as const satisfies Readonly<Record<string, Command>>;
 
-/** The error for a word that stands in the position of a command and is none. Begins as etcd's does. */
+/** The error message for an unknown command. It begins like etcd's. */
 export function unknownCommand(word: string): string {
   const nearest = nearestCommand(word.toLowerCase());
   const hint = nearest === undefined ? '' : `did you mean 'quorate ${nearest}'? Otherwise `;

@@ -1,9 +1,9 @@
 import { redactUrlsIn } from '../base/redact-url.ts';
 
-/** A configuration that cannot be used. The message is the one line the operator gets: it names the option and its value. */
+/** An invalid configuration. The message is one line that names the option and its value. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
-  /** 2 for what the command line itself gets wrong, as etcd; 1 for everything else. */
+  /** 2 for command-line usage errors, as in etcd; otherwise 1. */
   readonly exitCode: number;
 
   constructor(line: string, exitCode = 1) {
@@ -12,7 +12,7 @@ export class ConfigError extends Error {
   }
 }
 
-/** The line for an option whose value is wrong. `source`: `flag --name`, or what else set it. */
+/** The error for an invalid option value. `source` names where it was set, such as `flag --name`. */
 export function invalidValue(source: string, value: string, problem: string, exitCode = 1): ConfigError {
   return new ConfigError(`invalid value ${JSON.stringify(value)} for ${source}: ${problem}`, exitCode);
 }

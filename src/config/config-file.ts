@@ -1,4 +1,4 @@
-/** Options from a YAML or JSON file. Its keys are the flags' names, but for a few that sit in objects (fileKey in the table). */
+/** Reads options from a YAML or JSON file. Keys are the flag names, except where the option table sets `fileKey`. */
 import { parseAllDocuments } from 'yaml';
 import { ConfigError, invalidValue } from './config-error.ts';
 import type { ConfigWarning } from './config-warning.ts';
@@ -12,7 +12,7 @@ export interface FileResult {
   readonly warnings: ConfigWarning[];
 }
 
-/** Nested aliases cannot blow a small file up into a large one. */
+/** Limits alias expansion, so that a small file cannot expand to a huge document. */
 const ALIASES_MAX = 100;
 
 const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new Map(
@@ -21,10 +21,10 @@ const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new M
     return key === undefined ? [] : [[key, [name, option]]];
   }),
 );
-/** The objects that hold options: client-transport-security and so on, with those inside them. */
+/** Paths of the objects that contain options, such as client-transport-security, including nested ones. */
 const OBJECT_KEYS: ReadonlySet<string> = new Set([...OPTION_BY_KEY.keys()].flatMap(enclosing));
 
-/** Where a file holds the option under that name of it, `/` between the objects; undefined: nowhere. */
+/** The `/`-separated path of an option name in the file, or undefined if a file cannot set it under that name. */
 export function fileKeyOf(name: string, { spec: { fileKey }, current }: NamedOption): string | undefined {
   if (fileKey === undefined) return name;
   return current ? (fileKey ?? undefined) : undefined;

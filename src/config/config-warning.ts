@@ -1,6 +1,6 @@
 import type { LogFields } from '../ports/logger.ts';
 
-/** Something the operator should know, for the logger once there is one: logger.warn(message, fields). */
+/** A warning collected before the logger exists, and logged later with logger.warn(message, fields). */
 export interface ConfigWarning {
   readonly message: string;
   readonly fields: LogFields;

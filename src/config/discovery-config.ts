@@ -1,8 +1,8 @@
-/** --discovery-*: other ways than --initial-cluster to tell who founds the cluster (etcd-behaviour §6.2). */
+/** --discovery-*: alternatives to --initial-cluster for finding the initial members (etcd-behaviour §6.2). */
 import { ConfigError } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
 
-/** By the SRV records of a domain. */
+/** Discovery through the SRV records of a domain. */
 export interface SrvDiscovery {
   readonly kind: 'srv';
   readonly domain: string;
@@ -10,7 +10,7 @@ export interface SrvDiscovery {
   readonly serviceName: string;
 }
 
-/** By registering with another etcd. */
+/** Discovery by registering with another etcd cluster. */
 export interface RegistryDiscovery {
   readonly kind: 'registry';
   /** At least one. */
@@ -35,7 +35,7 @@ export interface RegistryDiscovery {
 
 export type DiscoveryConfig = SrvDiscovery | RegistryDiscovery;
 
-/** undefined: --initial-cluster tells. Throws ConfigError. */
+/** Returns undefined if discovery is not configured. Throws ConfigError. */
 export function readDiscoveryConfig(values: OptionValues): DiscoveryConfig | undefined {
   const endpoints = values.get('discovery-endpoints');
   const token = values.get('discovery-token');

@@ -8,7 +8,7 @@ import { parseSetting } from './option-values.ts';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = 'ETCD_';
-/** Would read as the flag --version. */
+/** Ignored, because it would otherwise set --version. */
 const VERSION_VARIABLE = 'ETCD_VERSION';
 
 export function variableOf(flag: string): string {
@@ -16,8 +16,8 @@ export function variableOf(flag: string): string {
 }
 
 /**
- * Adds to the flags' values what variables set. An empty variable counts as unset, except that it too may not stand beside its
- * flag. Values of unknown variables are kept out of the warnings: they may be secrets. Throws ConfigError.
+ * Adds the options set by variables to the flags' values. An empty variable counts as unset, but still conflicts with
+ * its flag. Warnings omit the values of unknown variables, which may be secrets. Throws ConfigError.
  */
 export function applyEnvironment(environment: Environment, { values, names }: Flags): ConfigWarning[] {
   const optionByVariable = new Map(Array.from(optionNames(), ([name]) => [variableOf(name), name]));
@@ -42,8 +42,8 @@ export function applyEnvironment(environment: Environment, { values, names }: Fl
 }
 
 /**
- * An environment file outlives the releases that know its variables, and etcd only warns of those that are unknown by now. Not where a
- * member would found a cluster of its own instead of finding the others.
+ * Whether the variable of a removed option only causes a warning, as in etcd: environment files outlive releases.
+ * Discovery variables are excluded, because ignoring one would bootstrap a new cluster instead of finding the peers.
  */
 function isLeftOver(name: string): boolean {
   return findOption(name)?.spec.support === 'removed' && !name.startsWith('discovery');

@@ -1,4 +1,4 @@
-/** Named features that --feature-gates, or a switch of old, turns on and off. */
+/** Feature gates, set by --feature-gates or by the deprecated flags that preceded them. */
 import { ConfigError, invalidValue } from './config-error.ts';
 import { parseGoBool } from './go-values.ts';
 import type { Support } from './option-spec.ts';
@@ -8,7 +8,7 @@ interface GateSpec {
   readonly default: boolean;
   readonly stage: 'alpha' | 'beta';
   readonly support: Support;
-  /** The option of old that says the same. */
+  /** The deprecated flag that sets this gate. */
   readonly former?: FormerSwitch;
 }
 
@@ -63,7 +63,7 @@ export const FEATURE_GATES = {
 } as const satisfies Record<string, GateSpec>;
 
 export type FeatureGate = keyof typeof FEATURE_GATES;
-/** Each for all gates of a stage that are not named themselves. */
+/** Each sets all gates of its stage that are not set individually. */
 const GROUPS = { AllAlpha: 'alpha', AllBeta: 'beta' } as const;
 export type FeatureGates = Readonly<Record<FeatureGate | keyof typeof GROUPS, boolean>>;
 
@@ -76,7 +76,7 @@ export const GATE_STAGES: ReadonlyMap<keyof FeatureGates, GateSpec['stage']> = n
 const SPECS: Readonly<Record<FeatureGate, GateSpec>> = FEATURE_GATES;
 const GATES = Object.keys(FEATURE_GATES) as FeatureGate[];
 
-/** Throws ConfigError for an unknown gate, a value that is no boolean, and a combination that cannot be. */
+/** Throws ConfigError for an unknown gate, a non-boolean value or an invalid combination. */
 export function readFeatureGates(values: OptionValues): FeatureGates {
   const given = parseGates(values.get('feature-gates'));
   const gates = Object.fromEntries(GATES.map((gate) => [gate, gateValue(gate, given, values)])) as Record<
@@ -89,7 +89,7 @@ export function readFeatureGates(values: OptionValues): FeatureGates {
   return { ...gates, AllAlpha: given.get('AllAlpha') ?? false, AllBeta: given.get('AllBeta') ?? false };
 }
 
-/** The gate that a switch of old stands for. */
+/** The gate that a deprecated flag sets. */
 export function gateOf(option: string): FeatureGate | undefined {
   return GATES.find((gate) => SPECS[gate].former === option);
 }

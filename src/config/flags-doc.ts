@@ -29,9 +29,9 @@ quorate takes etcd's flags under etcd's names, with etcd's defaults and rules. T
 - Durations on the command line are written as in Go: \`300ms\`, \`1h30m\`, \`2.5s\`; days (\`7d\`) are accepted too. Whole numbers may be written with 0x, 0o, 0b
   and underscores.
 
-The column *here*: **yes** does what etcd does. **no effect** is accepted, and another value than the default is logged once as
-without effect. **not yet**: another value than the default ends the start with one line that names the flag; **removed**: likewise, for
-what etcd 3.7 has no more.
+The column *here*: **yes** does what etcd does. **no effect** is accepted, and a non-default value is logged once as
+without effect. **not yet**: a non-default value fails startup with an error that names the flag; **removed**: likewise, for
+flags that etcd 3.7 has removed.
 `;
 
 export function flagsDoc(): string {

@@ -1,9 +1,10 @@
 /**
- * The command line of the server, by the rules of Go's flag package: --f=v, --f v, -f v; a boolean bare or with =; the last
- * one wins; flags end at the first argument that is none, or after --.
+ * Parses the server's command line like Go's flag package: --f=v, --f v or -f v. A boolean is bare or uses =. The last
+ * occurrence wins. Flags end at the first non-flag argument, or after --.
  *
- * yargs cannot be set up for these rules (it takes `false` in `--pre-vote false` for the value, strips quotes off values, reads
- * on after a positional argument or stops without telling an unknown flag from one), so it only serves the subcommands (src/cli).
+ * Only the subcommands (src/cli) use yargs, because it cannot follow these rules. It takes `false` in `--pre-vote
+ * false` as the value and strips quotes from values. It also either continues after a positional argument, or stops
+ * there but cannot distinguish it from an unknown flag.
  */
 import { unknownCommand } from './commands.ts';
 import { ConfigError } from './config-error.ts';
@@ -17,7 +18,7 @@ export type FlagsResult = { readonly kind: 'help' } | { readonly kind: 'flags'; 
 
 export interface Flags {
   readonly values: OptionValues;
-  /** The names that occurred, former ones as such. */
+  /** The flag names as given, including former names. */
   readonly names: ReadonlySet<string>;
 }
 

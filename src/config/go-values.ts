@@ -1,4 +1,6 @@
-/** Booleans, integers and durations as Go's flag package reads them. Each returns undefined for text that is none. */
+/**
+ * Booleans, integers and durations as Go's flag package parses them. Each parser returns undefined for invalid text.
+ */
 
 const TRUE = new Set(['1', 't', 'T', 'true', 'TRUE', 'True']);
 const FALSE = new Set(['0', 'f', 'F', 'false', 'FALSE', 'False']);

@@ -11,7 +11,7 @@ const REMARK: Readonly<Record<Support, string>> = {
   unsupported: ' (not supported yet)',
   removed: ' (no longer there)',
 };
-/** Not worth the room in --help; docs/flags.md has them. */
+/** Groups that --help omits. docs/flags.md lists them. */
 const HIDDEN_TITLES = new Set(['Ignored', 'Removed from etcd', 'Former switches of feature gates']);
 
 const USAGE = `Usage:

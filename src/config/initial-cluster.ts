@@ -1,4 +1,4 @@
-/** --initial-cluster: who founds the cluster. */
+/** --initial-cluster: the members that bootstrap the cluster. */
 import { isIP } from 'node:net';
 import type { InitialMember } from '../server/raft/bootstrap.ts';
 import { ConfigError, invalidValue } from './config-error.ts';
@@ -10,8 +10,8 @@ const DEFAULT_NAME = specOf('name').default;
 const DEFAULT_CLUSTER = specOf('initial-cluster').default;
 
 /**
- * The founding members; with discovery, only this one is known yet. With a member that exists already, the options say nothing and are not checked: then it is this member
- * alone if they do not parse. Throws ConfigError.
+ * Returns the initial members. With discovery, only this member is known so far. A member that already has data does
+ * not use these options, so invalid ones yield this member alone. Otherwise they throw ConfigError.
  */
 export function readInitialCluster(values: OptionValues, memberExists: boolean): InitialMember[] {
   const name = values.get('name');
@@ -21,7 +21,7 @@ export function readInitialCluster(values: OptionValues, memberExists: boolean):
   const text = clusterText(name, advertised, values.get('initial-cluster'));
   try {
     const members = parseInitialCluster(text);
-    checkFounders(members, name, advertised, text);
+    checkInitialMembers(members, name, advertised, text);
     return members;
   } catch (error) {
     if (memberExists && error instanceof ConfigError) return own;
@@ -29,7 +29,7 @@ export function readInitialCluster(values: OptionValues, memberExists: boolean):
   }
 }
 
-/** The default follows the name; whether it was spelled out makes no difference. */
+/** The default value follows --name, even if it was passed explicitly. */
 function clusterText(name: string, advertised: readonly UrlAddress[], given: string): string {
   if (name === DEFAULT_NAME || given !== DEFAULT_CLUSTER) return given;
   return advertised.map((url) => `${name}=${url.text}`).join(',');
@@ -55,7 +55,7 @@ function peerUrl(url: string, item: string, text: string): string {
   }
 }
 
-function checkFounders(
+function checkInitialMembers(
   members: readonly InitialMember[],
   name: string,
   advertised: readonly UrlAddress[],
@@ -72,7 +72,7 @@ function checkFounders(
   if (repeated !== undefined) throw invalid(text, `${repeated} occurs twice`);
 }
 
-/** Once their names are looked up, which is done when the cluster is founded. */
+/** Whether the URLs could match after DNS resolution, which happens at bootstrap. */
 function mayBeSame(listed: readonly string[], advertised: readonly UrlAddress[]): boolean {
   if (listed.length !== advertised.length) return false;
   return [...listed.map(parseUrlAddress), ...advertised].some(

@@ -1,4 +1,4 @@
-/** Where the log goes and what it holds. */
+/** Log outputs, level and format. */
 import { type ConfigError, invalidValue } from './config-error.ts';
 import { readLogRotation } from './log-rotation.ts';
 import type { OptionValues } from './option-values.ts';
@@ -22,11 +22,11 @@ const FORMATS: ReadonlyMap<string, LogFormat> = new Map([
 /** Stands for stderr, which systemd passes on to its journal. */
 const DEFAULT_OUTPUT = 'default';
 const JOURNAL_OUTPUT = 'systemd/journal';
-/** Other URLs name nothing that one could write to. */
+/** file:// is the only URL scheme accepted as a log output. */
 const FILE_URL = /^file:\/\/(?:localhost)?(?=\/)/i;
 const URL = /^[a-z][a-z0-9+.-]*:\/\//i;
 
-/** The level of a name as zap has it, in any case; undefined where there is none. */
+/** Parses one of zap's level names, in any case. Returns undefined for an unknown name. */
 export function logLevelOf(name: string): LogLevel | undefined {
   return LEVELS.get(name.toLowerCase());
 }

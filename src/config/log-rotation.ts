@@ -1,4 +1,4 @@
-/** --log-rotation-config-json, which counts where --enable-log-rotation is on. */
+/** --log-rotation-config-json, which applies only with --enable-log-rotation. */
 import { messageOf } from '../base/thrown.ts';
 import { type ConfigError, invalidValue } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
@@ -9,7 +9,7 @@ const DAY_MS = 86_400_000;
 const MEGABYTES_DEFAULT = 100;
 const STREAMS = new Set(['stderr', 'stdout']);
 
-/** undefined when it is off. `outputs`: where the log goes; one file at most can be rotated. Throws ConfigError. */
+/** Returns undefined if rotation is off. At most one of the log `outputs` may be a file. Throws ConfigError. */
 export function readLogRotation(values: OptionValues, outputs: readonly string[]): LogRotation | undefined {
   if (!values.get('enable-log-rotation')) return undefined;
   const files = outputs.filter((output) => !STREAMS.has(output)).length;
@@ -26,7 +26,7 @@ export function readLogRotation(values: OptionValues, outputs: readonly string[]
   };
 }
 
-/** As Go reads JSON into a structure: keys in any case, unknown ones ignored, null as if it were not there. */
+/** Reads JSON as Go unmarshals a struct: keys match in any case, and unknown keys and nulls are ignored. */
 class RotationJson {
   readonly #text: string;
   readonly #fields: ReadonlyMap<string, unknown>;

@@ -1,10 +1,10 @@
-/** What the option table says about one option. The table itself: options.ts. */
+/** The type of a row in the option table (options.ts). */
 
 /**
  * supported: does what etcd's option does.
  * noEffect: accepted; a value other than the default is reported once as without effect.
- * unsupported: recognised; a value other than the default ends the start with one clear line.
- * removed: likewise, as etcd itself has it no more.
+ * unsupported: recognised; a value other than the default fails startup with a one-line error.
+ * removed: like unsupported, for an option that etcd has removed.
  */
 export type Support = 'supported' | 'noEffect' | 'unsupported' | 'removed';
 
@@ -16,7 +16,7 @@ export type Support = 'supported' | 'noEffect' | 'unsupported' | 'removed';
  * urls     comma-separated URLs of the form scheme://host:port, or of unix sockets
  * origins  likewise, or *
  * list     comma-separated text; a list in a file
- * ignored  a flag of old that takes anything and does nothing
+ * ignored  an obsolete flag that accepts any value and does nothing
  */
 export type OptionType =
   'string' | 'bool' | 'int' | 'uint' | 'uint32' | 'duration' | 'urls' | 'origins' | 'list' | 'ignored';
@@ -31,7 +31,7 @@ export interface OptionSpec {
   readonly choices?: readonly string[];
   /** Earlier names, still accepted on the command line, in the environment and in a file. */
   readonly former?: readonly string[];
-  /** Where a configuration file holds it, when not under its own name; null: nowhere. */
+  /** Path in a configuration file, if it differs from the name. null if a file cannot set the option. */
   readonly fileKey?: string | null;
   /** Its value is never shown. */
   readonly secret?: true;

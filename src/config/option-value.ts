@@ -5,7 +5,7 @@ import type { OptionSpec } from './option-spec.ts';
 import type { AnyOptionValue } from './options.ts';
 import { parseUrlList, UrlProblem } from './url-address.ts';
 
-/** What is wrong with a value: the rest of a line that already names the option and the value. */
+/** An invalid value. The caller prefixes the message with the option and the value. */
 export class ValueProblem extends Error {
   override readonly name = 'ValueProblem';
 }
@@ -62,7 +62,7 @@ function fileText(value: unknown): string {
   throw new ValueProblem('it must be text (quote it)');
 }
 
-/** YAML's integers are exact. A float such as 1e3 counts as one too: with the digits that JSON would give it, as in etcd. */
+/** YAML integers are exact. As in etcd, a float such as 1e3 is accepted if JSON would print it as an integer. */
 function integer(value: unknown, what: string): bigint {
   if (typeof value === 'bigint') return value;
   if (typeof value === 'number' && /^-?\d+$/.test(String(value))) return BigInt(String(value));
@@ -87,7 +87,7 @@ const INTEGER_BOUNDS = {
   uint32: [0n, 2n ** 32n - 1n],
 } as const;
 
-/** Beyond 2^53 a limit is as good as none, so such values are cut to what a number holds exactly. */
+/** Clamps to the safe integer range: a limit above 2^53 is effectively unlimited. */
 function inRange(type: IntegerType, given: bigint): number {
   const value = bounded(type, given);
   const limit = BigInt(Number.MAX_SAFE_INTEGER);

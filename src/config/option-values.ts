@@ -1,12 +1,12 @@
-/** The options that one source sets; the table's defaults for all others. */
+/** The options set by one source, with the table's defaults for the rest. */
 import { must } from '../base/assert.ts';
 import { invalidValue } from './config-error.ts';
 import { valueFromText, ValueProblem } from './option-value.ts';
 import { type AnyOptionValue, findOption, type OptionName, type OptionValue, specOf } from './options.ts';
 
-/** A value as someone set it. */
+/** An explicitly set value. */
 export interface Setting {
-  /** The name it was set under: a former one perhaps. */
+  /** The name it was set under, which may be a former name. */
   readonly alias: string;
   readonly value: AnyOptionValue;
   /** As it was written, for messages. */
@@ -38,11 +38,11 @@ export class OptionValues {
   }
 
   get<N extends OptionName>(name: N): OptionValue<N> {
-    // The table's types and valueFromText() agree; option-value.test.ts holds them to it.
+    // The table's types match valueFromText(); option-value.test.ts checks this.
     return (this.#settings.get(name)?.value ?? defaultOf(name)) as OptionValue<N>;
   }
 
-  /** As set, or as the table has it. */
+  /** The value as it was written, or the default. */
   text(name: OptionName): string {
     return this.#settings.get(name)?.text ?? specOf(name).default;
   }
@@ -56,7 +56,7 @@ export function defaultOf(name: OptionName): AnyOptionValue {
   return valueFromText(specOf(name), specOf(name).default);
 }
 
-/** Reads `text` as the value of the option `alias`; `source` says in an error where it stood. Throws ConfigError. */
+/** Parses `text` as the value of the option `alias`. `source` names its origin in errors. Throws ConfigError. */
 export function parseSetting(alias: string, text: string, source: string, exitCode = 1): Setting {
   const { spec } = must(findOption(alias), `option ${alias}`);
   try {

@@ -55,7 +55,7 @@ type ValueOf<R extends Row> = R extends { readonly choices: readonly (infer C)[]
 
 /** The type that the option of this name has in the program. */
 export type OptionValue<N extends OptionName> = ValueOf<Extract<Row, { readonly name: N }>>;
-/** The type of some option. */
+/** The value of any option. */
 export type AnyOptionValue = ValueByType[keyof ValueByType];
 
 /** An option as found under one of its names. */

@@ -12,12 +12,12 @@ import type { UrlAddress } from './url-address.ts';
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'panic' | 'fatal';
 export type LogFormat = 'json' | 'console';
 
-/** How the one log file among the outputs makes way for a new one. */
+/** Rotation settings for the single log file among the outputs. */
 export interface LogRotation {
   readonly sizeBytesMax: number;
-  /** 0: no backup is deleted for its age. */
+  /** Maximum age of a rotated file. 0 means no limit. */
   readonly ageMsMax: number;
-  /** 0: any number is kept. */
+  /** Maximum number of rotated files. 0 means no limit. */
   readonly backupsMax: number;
   readonly localTime: boolean;
   readonly compress: boolean;
@@ -36,7 +36,7 @@ export interface GrpcKeepaliveConfig {
   readonly minTimeMs: number;
   /** 0: idle connections are not pinged. */
   readonly intervalMs: number;
-  /** How long a ping may stay without an answer before the connection is closed; 0: idle connections are not pinged. */
+  /** How long to wait for a ping's acknowledgement before closing the connection. 0 disables pings. */
   readonly timeoutMs: number;
 }
 
@@ -79,23 +79,23 @@ export interface ServerConfig {
 
   /** For the client and metrics URLs; undefined: none of them is secure. */
   readonly clientTls: TlsSettings | undefined;
-  /** For the peer URLs, own and others'; undefined: nothing is said about it. */
+  /** For listening to and dialing peers. undefined if no peer option involves TLS. */
   readonly peerTls: TlsSettings | undefined;
 
-  /** Who founds the cluster, this member among them; with discovery, this one alone. Means nothing once there are data. */
+  /** The initial members, including this one; with discovery, only this one. Ignored once the member has data. */
   readonly initialCluster: readonly InitialMember[];
-  /** Where the others are to be learnt from when there are no data yet. */
+  /** How a member without data discovers the other initial members. */
   readonly discovery: DiscoveryConfig | undefined;
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
-  /** The data of this member become a cluster of its own: its other members are lost. */
+  /** Start a one-member cluster from this member's data, because the other members are lost. */
   readonly forceNewCluster: boolean;
 
   /** Applied entries between two snapshots; at least 1. */
   readonly snapshotCount: number;
   /** Entries kept behind a snapshot; at least 1. */
   readonly snapshotCatchupEntries: number;
-  /** 0: all. */
+  /** WAL segments to keep. 0 keeps all. */
   readonly walFilesMax: number;
   readonly unsafeNoFsync: boolean;
 
@@ -113,24 +113,24 @@ export interface ServerConfig {
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
   readonly maxConcurrentStreams: number;
-  /** undefined: compaction gives way to requests, and does not pause otherwise. */
+  /** If undefined, compaction yields to requests but does not sleep between batches. */
   readonly compactionPauses: CompactionPauses | undefined;
-  /** Megabytes that defragmenting at the start has to free; 0: never. */
+  /** Defragment at startup if that frees at least this many megabytes. 0 disables it. */
   readonly startDefragMegabytes: number;
-  /** On every listener. */
+  /** Set SO_REUSEPORT on every listener. */
   readonly reusePort: boolean;
   readonly raftReadTimeoutMs: number;
   readonly raftWriteTimeoutMs: number;
   /** undefined: only clients compact. */
   readonly autoCompaction: AutoCompaction | undefined;
   readonly watchProgressNotifyMs: number;
-  /** Between two checkpoints of what is left of a lease; 0: none. */
+  /** Interval between checkpoints of a lease's remaining TTL. 0 disables them. */
   readonly leaseCheckpointMs: number;
-  /** Between two looks whether a downgrade is done; 0: never. */
+  /** Interval between checks whether a downgrade has finished. 0 disables them. */
   readonly downgradeCheckMs: number;
-  /** Between two comparisons of the members' data; 0: never. */
+  /** Interval between corruption checks, which compare the members' data. 0 disables them. */
   readonly corruptCheckMs: number;
-  /** Between two comparisons of what compactions hashed, with the feature gate CompactHashCheck. */
+  /** Interval between comparisons of compaction hashes, if the CompactHashCheck gate is on. */
   readonly compactHashCheckMs: number;
   readonly warningApplyMs: number;
   readonly warningUnaryRequestMs: number;
@@ -147,15 +147,15 @@ export interface ServerConfig {
   readonly httpAccess: HttpAccess;
   /** Serve the dashboard. */
   readonly enableUi: boolean;
-  /** Whether the NOSPACE alarm is lifted without a person. */
+  /** Whether the NOSPACE alarm is disarmed automatically. */
   readonly autoDisarm: boolean;
-  /** How many threads may read long ranges; undefined: as the machine has processors. */
+  /** Number of threads for large ranges. If undefined, it is derived from the CPU count and memory. */
   readonly readerThreads: number | undefined;
-  /** Whether anybody may change the log level while authentication is off. */
+  /** Whether any client may change the log level while authentication is off. */
   readonly openLogLevel: boolean;
-  /** undefined: none is written. */
+  /** undefined unless --backup-to is set. */
   readonly backup: BackupConfig | undefined;
-  /** undefined: nothing is restored. */
+  /** undefined unless --restore-from is set. */
   readonly restoreFrom: RestoreFromConfig | undefined;
   readonly featureGates: FeatureGates;
 }

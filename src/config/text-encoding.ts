@@ -1,6 +1,6 @@
-/** The text of a file that a person has saved, with whatever editor. */
+/** Decodes a hand-edited text file, whichever editor saved it. */
 
-/** Its message says why the bytes are no text that can be read for certain. */
+/** The bytes cannot be decoded unambiguously. The message says why. */
 export class EncodingProblem extends Error {
   override readonly name = 'EncodingProblem';
 }
@@ -8,8 +8,8 @@ export class EncodingProblem extends Error {
 const LINE_END = /\r\n?|\n/g;
 
 /**
- * UTF-8, or UTF-16 with a byte-order mark or without; line ends of Unix, Windows and the old Mac become those of Unix. Throws
- * EncodingProblem for anything else: which code page it is cannot be told, and a wrong guess would change names silently.
+ * Decodes UTF-8, or UTF-16 with or without a byte-order mark, and converts CRLF and CR to LF. Throws EncodingProblem
+ * for anything else: a code page cannot be detected, and a wrong guess would silently change names.
  */
 export function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
@@ -29,7 +29,7 @@ function isText(bytes: Uint8Array, encoding: string): boolean {
 function encodingOf([first, second]: Uint8Array): string {
   if (first === 0xff && second === 0xfe) return 'utf-16le';
   if (first === 0xfe && second === 0xff) return 'utf-16be';
-  // A file begins with a letter, a quote or a comment: in UTF-16 one half of that is zero.
+  // A file begins with an ASCII character, and in UTF-16 one of its two bytes is zero.
   if (first !== 0 && second === 0) return 'utf-16le';
   if (first === 0 && second !== undefined && second !== 0) return 'utf-16be';
   return 'utf-8';

@@ -1,4 +1,4 @@
-/** The options about TLS, for clients and for peers: their rules (etcd-behaviour §5.1, §6.3), and the settings they make. */
+/** Validates the client and peer TLS options (etcd-behaviour §5.1, §6.3) and builds their settings. */
 import { join } from 'node:path';
 import type { KeyPairFiles, NamedFile, SelfSigned, TlsSettings, TlsVersion } from '../ports/tls-settings.ts';
 import { opensslCiphers } from './cipher-suites.ts';
@@ -7,7 +7,7 @@ import type { ConfigWarning } from './config-warning.ts';
 import type { OptionValues } from './option-values.ts';
 import type { UrlAddress } from './url-address.ts';
 
-/** undefined: nothing on that side has to do with TLS. */
+/** A side is undefined if it does not use TLS. */
 export interface TlsConfig {
   readonly clientTls: TlsSettings | undefined;
   readonly peerTls: TlsSettings | undefined;
@@ -15,7 +15,7 @@ export interface TlsConfig {
 
 const VERSIONS: Readonly<Record<string, TlsVersion>> = { 'TLS1.2': 'TLSv1.2', 'TLS1.3': 'TLSv1.3' };
 
-/** Which option holds what, by side. */
+/** Option names for the client side; PEER has those for the peer side. */
 const CLIENT = {
   name: 'client',
   cert: 'cert-file',
@@ -60,7 +60,7 @@ export function readTlsConfig(values: OptionValues, dataDir: string): TlsConfig 
   return { clientTls, peerTls };
 }
 
-/** What is set and means nothing. */
+/** Warns about TLS options that are set but ignored. */
 export function tlsWarnings(values: OptionValues): ConfigWarning[] {
   return [
     ...sideWarnings(values, CLIENT, clientUrls(values)),
@@ -136,12 +136,12 @@ function checkAllowed(values: OptionValues): void {
 function usesPeerTls(values: OptionValues): boolean {
   const isGiven = (name: FileOption): boolean => values.get(name) !== '';
   const isAdvertised = values.get('initial-advertise-peer-urls').some(({ secure }) => secure);
-  const isFounded = /=(?:https|unixs):/.test(values.get('initial-cluster'));
+  const hasSecureInitialPeer = /=(?:https|unixs):/.test(values.get('initial-cluster'));
   const { cert, key, ca, auto } = PEER;
-  return [cert, key, ca].some(isGiven) || values.get(auto) || isAdvertised || isFounded;
+  return [cert, key, ca].some(isGiven) || values.get(auto) || isAdvertised || hasSecureInitialPeer;
 }
 
-/** `secureUrl`: one that is to be listened on with TLS. */
+/** `secureUrl` is a listen URL that requires TLS, if there is one. */
 function settingsOf(
   values: OptionValues,
   side: Side,
@@ -153,7 +153,7 @@ function settingsOf(
   const given = pairOf(values, side.cert, side.key);
   const selfSigned = given === undefined && values.get(side.auto) ? selfSignedOf(values, side, urls) : undefined;
   if (selfSigned !== undefined) {
-    const made = madePair(side, dataDir);
+    const made = autoTlsPair(side, dataDir);
     return { ...protocol, ...OPEN, own: made, dialing: made, selfSigned };
   }
   if (given === undefined && secureUrl !== undefined) {
@@ -179,7 +179,7 @@ function settingsOf(
   };
 }
 
-/** A certificate that is made at the start comes alone, as in etcd: nobody's is verified. */
+/** As in etcd, auto TLS disables all certificate verification. */
 const OPEN = {
   authorities: undefined,
   revoked: undefined,
@@ -190,7 +190,10 @@ const OPEN = {
   checksAddress: false,
 } as const;
 
-/** Who founds the cluster comes from the domain's name servers: without an authority of its own, its members prove the domain. */
+/**
+ * With SRV discovery, the peer addresses come from DNS. Unless a CA file is given, peers must therefore present a
+ * certificate for the discovery domain.
+ */
 function serverNameOf(values: OptionValues, authorities: NamedFile | undefined): string | undefined {
   const domain = values.get('discovery-srv');
   return domain === '' || authorities !== undefined ? undefined : domain;
@@ -203,7 +206,7 @@ function selfSignedOf(values: OptionValues, side: Side, urls: readonly UrlAddres
   return { hosts: hosts.length === 0 ? ['localhost'] : hosts, validityYears, isForDialing: side === PEER };
 }
 
-function madePair(side: Side, dataDir: string): KeyPairFiles {
+function autoTlsPair(side: Side, dataDir: string): KeyPairFiles {
   const flag = `--${side.auto}`;
   const dir = join(dataDir, 'fixtures', side.name);
   return { certificate: { flag, path: join(dir, 'cert.pem') }, key: { flag, path: join(dir, 'key.pem') } };

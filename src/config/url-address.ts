@@ -24,13 +24,13 @@ export interface UnixAddress extends AddressBase {
   readonly path: string;
 }
 
-/** Why a text is not such a URL, without the text itself. */
+/** An invalid URL. The message gives the reason, and the caller adds the URL. */
 export class UrlProblem extends Error {
   override readonly name = 'UrlProblem';
 }
 
 const SCHEME = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\//;
-/** The path of a socket may also follow the scheme at once. */
+/** The form unix:path, without slashes after the scheme. */
 const SHORT_UNIX = /^(unixs?):([^/].*)$/is;
 const HOST_PORT = /^(?:\[([^[\]]*)\]|([^:[\]]*)):(\d*)$/;
 const PORT_MAX = 65535;
@@ -97,7 +97,7 @@ export function parseUrlList(text: string): UrlAddress[] {
   return [...byText.values()].sort((a, b) => (a.text < b.text ? -1 : 1));
 }
 
-/** An error says which one of several it is. */
+/** Parses one URL of a list, and names it in the error. */
 function parseItem(item: string): UrlAddress {
   try {
     return parseUrlAddress(item);
@@ -107,12 +107,12 @@ function parseItem(item: string): UrlAddress {
   }
 }
 
-/** The same for URLs that cannot both be listened on by different servers. */
+/** A key that is equal for URLs with the same listen address, whatever their scheme. */
 export function placeOf(address: UrlAddress): string {
   return address.kind === 'unix' ? `unix ${address.path}` : `tcp ${address.host} ${address.port}`;
 }
 
-/** Whether one can listen there without a name lookup. */
+/** Whether the address can be bound without a DNS lookup. */
 export function isBindable(address: UrlAddress): boolean {
   return address.kind === 'unix' || address.host === 'localhost' || isIP(address.host) !== 0;
 }

@@ -18,9 +18,9 @@ const HEARTBEATS_PER_ELECTION = 5;
 const SAMPLES_PER_MILLION_MAX = 1_000_000;
 const READER_THREADS_MAX = 64;
 
-/** `fromFile`: there, listen-client-urls does not ask for advertise-client-urls. */
+/** In a configuration file (`fromFile`), listen-client-urls does not require advertise-client-urls. */
 export function validate(values: OptionValues, fromFile: boolean): void {
-  // First what is wrong for etcd too, so that an operator is not sent after a missing feature by a mistyped value.
+  // checkSupport comes last, so that a mistyped value is reported as such and not as a missing feature.
   checkUrls(values);
   checkHttpUrls(values);
   checkTicks(values);
@@ -52,8 +52,8 @@ function checkUrls(values: OptionValues): void {
 
 /** Two listeners for different things cannot share an address, whatever the scheme. */
 function checkHttpUrls(values: OptionValues): void {
-  const places = new Set(values.get('listen-client-urls').map(placeOf));
-  const shared = values.get('listen-client-http-urls').find((url) => places.has(placeOf(url)));
+  const listenKeys = new Set(values.get('listen-client-urls').map(placeOf));
+  const shared = values.get('listen-client-http-urls').find((url) => listenKeys.has(placeOf(url)));
   if (shared) throw invalid('listen-client-http-urls', shared.text, 'it is among --listen-client-urls, too');
 }
 
@@ -107,7 +107,7 @@ function checkCompaction(values: OptionValues): void {
   }
 }
 
-/** Only where it is on, as in etcd. */
+/** As in etcd, the rate is validated only if tracing is enabled. */
 function checkTracing(values: OptionValues): void {
   if (!values.get('enable-distributed-tracing')) return;
   const rate = values.get('distributed-tracing-sampling-rate');
@@ -117,7 +117,7 @@ function checkTracing(values: OptionValues): void {
   throw invalid('distributed-tracing-sampling-rate', String(rate), problem);
 }
 
-/** Left in the unit file of many a cluster that was founded by it. */
+/** Hint for --discovery, which often remains in the unit files of clusters that were bootstrapped with it. */
 const DISCOVERY_NOW = '; a member that has its data needs none, a new one --discovery-endpoints or --discovery-srv';
 
 function checkSupport(values: OptionValues): void {

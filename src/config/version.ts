@@ -1,7 +1,7 @@
 /** The release of etcd whose API and behaviour clients may count on; what /version and Status report. */
 export const ETCD_COMPAT_VERSION = '3.7.4';
 
-/** quorate's own; equal to package.json's, which a test proves. */
+/** quorate's version. A test checks that it matches package.json. */
 export const QUORATE_VERSION = '0.2.0';
 
 export function versionText(): string {

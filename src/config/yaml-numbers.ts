@@ -19,7 +19,7 @@ export function goYamlNumber(text: string): bigint | number | undefined {
   return Number.isFinite(float) ? float : undefined;
 }
 
-/** What looks like a number at its beginning; the text stays one if it is none. */
+/** Matches scalars that begin like a number. One that does not parse stays a string. */
 const NUMBER: ScalarTag = {
   tag: 'tag:yaml.org,2002:int',
   default: true,

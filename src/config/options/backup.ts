@@ -1,41 +1,41 @@
 import type { OptionSpec } from '../option-spec.ts';
 
-/** Backups that the server writes itself (docs/backup.md). */
+/** Continuous backup and restore at startup (docs/backup.md). */
 export const BACKUP_OPTIONS = [
   {
     name: 'backup-to',
     type: 'string',
     default: '',
     support: 'supported',
-    help: 'Where to write a backup all the time: a folder, as file:///mnt/backup/prod, or a bucket, as s3://bucket/prod. Empty: none is written.',
+    help: 'Destination of the continuous backup: a directory (file:///mnt/backup/prod) or a bucket (s3://bucket/prod). Empty disables backups.',
   },
   {
     name: 'backup-interval',
     type: 'duration',
     default: '1s',
     support: 'supported',
-    help: 'Between two writes of what was committed since.',
+    help: 'Interval between uploads of newly committed log entries.',
   },
   {
     name: 'backup-snapshot-interval',
     type: 'duration',
     default: '24h',
     support: 'supported',
-    help: 'Between two complete snapshots in the backup; earlier when what was written since is larger.',
+    help: 'Interval between full snapshots in the backup. One is taken earlier if the log since the last snapshot outgrows it.',
   },
   {
     name: 'backup-keep',
     type: 'duration',
     default: '168h',
     support: 'supported',
-    help: 'For how long every moment can be restored.',
+    help: 'Retention period: how far back a point-in-time restore can go.',
   },
   {
     name: 'backup-keep-snapshots',
     type: 'uint32',
     default: '0',
     support: 'supported',
-    help: 'How many complete snapshots of this cluster to keep at most, whatever their age. 0: any number.',
+    help: 'Maximum number of full snapshots of this cluster to keep, regardless of their age. 0 means no limit.',
   },
   {
     name: 'backup-key-file',

@@ -13,7 +13,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'string',
     default: 'default=http://localhost:2380',
     support: 'supported',
-    help: 'The first members as name=url, comma-separated; the default follows the name. Ignored once there are data.',
+    help: 'The initial members as name=url, comma-separated; the default follows the name. Ignored once the member has data.',
   },
   {
     name: 'initial-cluster-state',
@@ -21,14 +21,14 @@ export const CLUSTERING_OPTIONS = [
     default: 'new',
     choices: ['new', 'existing'],
     support: 'supported',
-    help: 'new: found the cluster; existing: join it. Ignored once there are data.',
+    help: 'new: bootstrap the cluster; existing: join it. Ignored once the member has data.',
   },
   {
     name: 'initial-cluster-token',
     type: 'string',
     default: 'etcd-cluster',
     support: 'supported',
-    help: 'Goes into the ids of the first members, so that two clusters cannot be mixed up.',
+    help: 'Hashed into the IDs of the initial members, so that two clusters cannot be mixed up.',
   },
   {
     name: 'advertise-client-urls',
@@ -43,7 +43,7 @@ export const CLUSTERING_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'discovery-config/endpoints',
-    help: 'Endpoints of a discovery service to found the cluster with.',
+    help: 'Endpoints of a discovery service to bootstrap the cluster with.',
   },
   {
     name: 'discovery-token',
@@ -107,7 +107,7 @@ export const CLUSTERING_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'discovery-config/secure/cert',
-    help: 'Certificate file to show to the discovery service.',
+    help: 'Certificate file to present to the discovery service.',
   },
   {
     name: 'discovery-key',
@@ -157,7 +157,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'string',
     default: '',
     support: 'supported',
-    help: 'Domain whose SRV records name the first members.',
+    help: 'Domain whose SRV records name the initial members.',
   },
   {
     name: 'discovery-srv-name',
@@ -171,7 +171,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'bool',
     default: 'true',
     support: 'supported',
-    help: 'Refuse a change of the members that would lose the quorum.',
+    help: 'Reject membership changes that would cause quorum loss.',
   },
   {
     name: 'pre-vote',

@@ -1,7 +1,7 @@
-/** Options that some release of etcd had and a later one removed, so that an old command line is answered clearly. */
+/** Options that etcd has removed. They are recognised so that an old command line gets a clear message. */
 import type { OptionSpec } from '../option-spec.ts';
 
-/** Former switches of what are feature gates now (feature-gates.ts). */
+/** Deprecated flags that feature gates have replaced (feature-gates.ts). */
 export const GATE_OPTIONS = [
   {
     name: 'experimental-initial-corrupt-check',
@@ -137,7 +137,7 @@ export const REMOVED_OPTIONS = [
   },
 ] as const satisfies readonly OptionSpec[];
 
-/** Accepted without a word, as etcd does. */
+/** Silently accepted, as in etcd. */
 export const IGNORED_OPTIONS = [
   { name: 'cluster-active-size', type: 'ignored', default: '', support: 'noEffect', fileKey: null, help: 'Ignored.' },
   { name: 'cluster-remove-delay', type: 'ignored', default: '', support: 'noEffect', fileKey: null, help: 'Ignored.' },

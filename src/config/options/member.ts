@@ -13,7 +13,7 @@ export const MEMBER_OPTIONS = [
     type: 'string',
     default: '',
     support: 'supported',
-    help: 'Directory of the data; it gets a folder member/. Empty: ${name}.etcd.',
+    help: 'Data directory; the data is stored in its member/ subdirectory. Empty: ${name}.etcd.',
   },
   {
     name: 'wal-dir',
@@ -27,7 +27,7 @@ export const MEMBER_OPTIONS = [
     type: 'uint',
     default: '10000',
     support: 'supported',
-    help: 'Applied log entries after which the log is cut off behind a snapshot. 0: the default.',
+    help: 'Number of applied entries that triggers a snapshot and Raft log compaction. 0: the default.',
   },
   {
     name: 'snapshot-catchup-entries',
@@ -84,14 +84,14 @@ export const MEMBER_OPTIONS = [
     type: 'urls',
     default: '',
     support: 'supported',
-    help: "URLs to listen on for clients' HTTP alone, which listen-client-urls then no longer serve.",
+    help: 'URLs to listen on for HTTP clients. If set, listen-client-urls serve only gRPC.',
   },
   {
     name: 'quota-backend-bytes',
     type: 'int',
     default: '0',
     support: 'supported',
-    help: 'Database size in bytes from which on writes are refused. 0: 2 GiB; negative: no limit.',
+    help: 'Database size in bytes at which writes are rejected. 0: 2 GiB; negative: no limit.',
   },
   {
     name: 'backend-bbolt-freelist-type',
@@ -119,21 +119,21 @@ export const MEMBER_OPTIONS = [
     type: 'uint',
     default: '128',
     support: 'supported',
-    help: 'Operations in one transaction, at most.',
+    help: 'Maximum number of operations in a transaction.',
   },
   {
     name: 'max-request-bytes',
     type: 'uint',
     default: '1572864',
     support: 'supported',
-    help: 'Size of a request in bytes, at most.',
+    help: 'Maximum request size in bytes.',
   },
   {
     name: 'max-concurrent-streams',
     type: 'uint32',
     default: '4294967295',
     support: 'supported',
-    help: 'Streams that one connection may have open, at most.',
+    help: 'Maximum number of open streams per connection.',
   },
   {
     name: 'enable-grpc-gateway',
@@ -177,7 +177,7 @@ export const MEMBER_OPTIONS = [
     default: 'false',
     support: 'supported',
     fileKey: 'socket-options/reuse-address',
-    help: 'Listen with SO_REUSEADDR, which is always so here.',
+    help: 'Listen with SO_REUSEADDR; quorate always does.',
   },
   {
     name: 'raft-read-timeout',

@@ -46,7 +46,7 @@ export const LOGGING_OPTIONS = [
     type: 'bool',
     default: 'false',
     support: 'noEffect',
-    help: 'Log every line of a burst; here only lines that anybody who can connect may cause are limited, and always.',
+    help: 'Disable log sampling. quorate does not sample, but always rate-limits lines that unauthenticated clients can cause.',
   },
   {
     name: 'enable-log-rotation',

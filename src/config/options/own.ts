@@ -1,6 +1,6 @@
 import type { OptionSpec } from '../option-spec.ts';
 
-/** What etcd has no flag for. */
+/** Flags that etcd does not have. */
 export const OWN_OPTIONS = [
   {
     name: 'enable-ui',
@@ -14,41 +14,41 @@ export const OWN_OPTIONS = [
     type: 'bool',
     default: 'true',
     support: 'supported',
-    help: 'Lift the NOSPACE alarm when there is room again, and for what makes room. Off: a person disarms it, as with etcd.',
+    help: 'Disarm the NOSPACE alarm automatically once there is free space, and for requests that free space. If false, an operator must disarm it, as in etcd.',
   },
   {
     name: 'open-log-level',
     type: 'bool',
     default: 'false',
     support: 'supported',
-    help: 'While authentication is off, let whoever reaches the client URLs change the log level at /log/level. While it is on, root may.',
+    help: 'Let any client change the log level at /log/level while authentication is off. With authentication on, only root can.',
   },
   {
     name: 'snapshot-role',
     type: 'string',
     default: '',
     support: 'supported',
-    help: 'Role whose users may make snapshots (etcdctl snapshot save), which root alone may otherwise. They can read all that is stored.',
+    help: 'Role whose users may take snapshots (etcdctl snapshot save), in addition to root. A snapshot exposes all stored data.',
   },
   {
     name: 'partial-ranges',
     type: 'bool',
     default: 'false',
     support: 'supported',
-    help: 'Answer a range over more than a user may read with the keys that he may read, instead of refusing it (docs/security.md).',
+    help: 'When a range includes keys that the user may not read, return the readable keys instead of an error (docs/security.md).',
   },
   {
     name: 'reader-threads',
     type: 'int',
     default: '-1',
     support: 'supported',
-    help: 'Threads that read long ranges, and history for watches. 0: none, the main thread reads them. -1: one less than there are processors, one for each 256 MB of memory, and 8 at most.',
+    help: 'Threads that read large ranges and watch history. 0 reads on the main thread. -1 uses the CPU count minus one, limited to one per 256 MB of memory and to 8.',
   },
   {
     name: 'container-defaults',
     type: 'bool',
     default: 'false',
     support: 'supported',
-    help: 'Serve clients on port 2379 and metrics on port 2381 of all addresses, where neither a flag nor a variable says otherwise. The image does so when it is run without arguments.',
+    help: 'Serve clients on port 2379 and metrics on port 2381 of all addresses, unless a flag or variable sets those URLs. The container image uses this when run without arguments.',
   },
 ] as const satisfies readonly OptionSpec[];

@@ -31,7 +31,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'client-transport-security/client-cert-file',
-    help: 'Certificate to show as a client, when not cert-file.',
+    help: 'Certificate to present as a client, when not cert-file.',
   },
   {
     name: 'client-key-file',
@@ -55,7 +55,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'client-transport-security/allowed-hostname',
-    help: "Host names of which a client's certificate must have one.",
+    help: "Allowed host names; a client's certificate must match one.",
   },
   {
     name: 'trusted-ca-file',
@@ -63,7 +63,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'client-transport-security/trusted-ca-file',
-    help: "CA file that clients' certificates are verified with. Given, clients must show one, as with client-cert-auth.",
+    help: "CA file that clients' certificates are verified with. If set, clients must present a certificate, as with client-cert-auth.",
   },
   {
     name: 'auto-tls',
@@ -71,7 +71,7 @@ export const SECURITY_OPTIONS = [
     default: 'false',
     support: 'supported',
     fileKey: 'client-transport-security/auto-tls',
-    help: 'Serve clients with a certificate made at start.',
+    help: 'Serve clients with a self-signed certificate generated at startup.',
   },
   {
     name: 'peer-cert-file',
@@ -103,7 +103,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'peer-transport-security/client-cert-file',
-    help: 'Certificate to show to other members, when not peer-cert-file.',
+    help: 'Certificate to present to other members, when not peer-cert-file.',
   },
   {
     name: 'peer-client-key-file',
@@ -119,7 +119,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'peer-transport-security/trusted-ca-file',
-    help: "CA file that other members' certificates are verified with. Given, they must show one, as with peer-client-cert-auth.",
+    help: "CA file that other members' certificates are verified with. If set, peers must present a certificate, as with peer-client-cert-auth.",
   },
   {
     name: 'peer-cert-allowed-cn',
@@ -127,7 +127,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'peer-transport-security/allowed-cn',
-    help: "Common names of which another member's certificate must have one.",
+    help: "Allowed common names; a peer's certificate must match one.",
   },
   {
     name: 'peer-cert-allowed-hostname',
@@ -135,7 +135,7 @@ export const SECURITY_OPTIONS = [
     default: '',
     support: 'supported',
     fileKey: 'peer-transport-security/allowed-hostname',
-    help: "Host names of which another member's certificate must have one.",
+    help: "Allowed host names; a peer's certificate must match one.",
   },
   {
     name: 'peer-auto-tls',
@@ -143,7 +143,7 @@ export const SECURITY_OPTIONS = [
     default: 'false',
     support: 'supported',
     fileKey: 'peer-transport-security/auto-tls',
-    help: 'Serve other members with a certificate made at start.',
+    help: 'Serve other members with a self-signed certificate generated at startup.',
   },
   {
     name: 'peer-crl-file',
@@ -167,7 +167,7 @@ export const SECURITY_OPTIONS = [
     type: 'uint',
     default: '1',
     support: 'supported',
-    help: 'Years that a certificate made at start is valid.',
+    help: 'Validity of generated self-signed certificates, in years.',
   },
   {
     name: 'cipher-suites',

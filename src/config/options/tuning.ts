@@ -31,7 +31,7 @@ export const TUNING_OPTIONS = [
     default: '1000',
     support: 'supported',
     former: ['experimental-compaction-batch-limit'],
-    help: 'Revisions that compaction looks at between two pauses. With this and compaction-sleep-interval at their defaults, it does not pause, it only gives way to requests.',
+    help: 'Revisions per compaction batch. If this and compaction-sleep-interval keep their defaults, compaction yields to requests but does not sleep.',
   },
   {
     name: 'compaction-sleep-interval',
@@ -63,7 +63,7 @@ export const TUNING_OPTIONS = [
     default: '0',
     support: 'supported',
     former: ['experimental-bootstrap-defrag-threshold-megabytes'],
-    help: 'Defragment at start when that frees at least so much. 0: never.',
+    help: 'Defragment at startup if that frees at least this many megabytes. 0: never.',
   },
 ] as const satisfies readonly OptionSpec[];
 
@@ -73,13 +73,13 @@ export const UNSAFE_OPTIONS = [
     type: 'bool',
     default: 'false',
     support: 'supported',
-    help: 'Make the data of this member a cluster of its own: only when all others are lost; refused while one answers. It counts for one start: drop it afterwards.',
+    help: 'Start a one-member cluster from the existing data. Use only if all other members are lost; refused while one responds. Applies to one start: remove it afterwards.',
   },
   {
     name: 'unsafe-no-fsync',
     type: 'bool',
     default: 'false',
     support: 'supported',
-    help: 'Do not wait for the disk: a crash of the machine loses data.',
+    help: 'Disable fsync: a crash of the machine loses data.',
   },
 ] as const satisfies readonly OptionSpec[];
