@@ -1,6 +1,6 @@
 /**
- * What the page asks of the server: reads only. The server's policy for the page (Content-Security-Policy) names these paths
- * and no others. The token of a login is kept here and nowhere else: it is gone with the page.
+ * The dashboard's read-only API client. The page's Content-Security-Policy allows only the paths used here. The auth
+ * token is held only in this object, so it is discarded with the page.
  */
 import { fromBase64, toBase64 } from './bytes.ts';
 import type { ClusterFailure, ClusterView, ObjectView } from './cluster-view.ts';
@@ -14,7 +14,7 @@ const TIMEOUT_MS = 10_000;
 
 export class ApiError extends Error {
   override readonly name = 'ApiError';
-  /** A gRPC status code; 0 where the answer had none. */
+  /** The gRPC status code, or 0 if the response had none. */
   readonly code: number;
   readonly isLoginNeeded: boolean;
 
@@ -29,7 +29,7 @@ export interface RangeRequest {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array;
   readonly limit?: number;
-  /** 0 or none: the current one. */
+  /** 0 or absent means the current revision. */
   readonly revision?: number;
   readonly keysOnly?: boolean;
 }
@@ -45,7 +45,7 @@ export interface RangeResult {
 export interface WatchRequest {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array;
-  /** None: from now on. */
+  /** If absent, only future events are sent. */
   readonly startRevision?: number;
 }
 
@@ -59,7 +59,7 @@ export interface WatchBatch {
   readonly created: boolean;
   /** Why the server ended the watch. */
   readonly ended?: string;
-  /** Ended, as it began before this revision, where history begins. */
+  /** If the start revision has been compacted, the oldest revision that can be watched. Otherwise 0. */
   readonly compactRevision: number;
   readonly events: readonly WatchEvent[];
 }
@@ -85,9 +85,9 @@ export class Api {
 
   async cluster(): Promise<ClusterView> {
     const response = await this.#fetch('api/cluster', {});
-    const answer: unknown = await response.json();
-    if (response.ok) return answer as ClusterView;
-    const { error, gateway } = answer as ClusterFailure;
+    const body: unknown = await response.json();
+    if (response.ok) return body as ClusterView;
+    const { error, gateway } = body as ClusterFailure;
     if (gateway) throw new ApiError(error, CODE_UNAUTHENTICATED);
     throw new ApiError(`${error}; users can log in only where the JSON gateway is served`, 0);
   }
@@ -100,22 +100,22 @@ export class Api {
 
   async range(request: RangeRequest): Promise<RangeResult> {
     const { key, rangeEnd, limit = 0, revision = 0, keysOnly = false } = request;
-    const answer = await this.#post('kv/range', {
+    const body = await this.#post('kv/range', {
       ...interval(key, rangeEnd),
       limit: String(limit),
       revision: String(revision),
-      // What nobody is to see here is not asked for either.
+      // Secret values are never displayed, so do not fetch them.
       keys_only: keysOnly || isSecretKey(key),
     });
     return {
-      revision: revisionOf(answer),
-      kvs: list(answer['kvs']).map(keyValue),
-      more: answer['more'] === true,
-      count: number(answer['count']),
+      revision: revisionOf(body),
+      kvs: list(body['kvs']).map(keyValue),
+      more: body['more'] === true,
+      count: number(body['count']),
     };
   }
 
-  /** What Kubernetes keeps in the range, by key in base64. None where that cannot be told: it is an extra. */
+  /** Metadata of the Kubernetes objects in the range, by base64 key. Empty on an error status: it is optional. */
   async objects({ key, rangeEnd, limit = 1, revision = 0 }: RangeRequest): Promise<ReadonlyMap<string, ObjectView>> {
     const query = new URLSearchParams({
       ...addressOf(key, rangeEnd),
@@ -129,12 +129,12 @@ export class Api {
 
   /** Seconds left; undefined: the lease is gone. */
   async timeToLive(lease: bigint): Promise<number | undefined> {
-    const answer = await this.#post('lease/timetolive', { ID: String(lease) });
-    const ttl = number(answer['TTL']);
+    const body = await this.#post('lease/timetolive', { ID: String(lease) });
+    const ttl = number(body['TTL']);
     return ttl < 0 ? undefined : ttl;
   }
 
-  /** Until `signal`, or the server ends it. */
+  /** Streams until `signal` aborts or the server ends the watch. */
   async *watch(request: WatchRequest, signal: AbortSignal): AsyncGenerator<WatchBatch> {
     const { key, rangeEnd, startRevision = 0 } = request;
     const create = { ...interval(key, rangeEnd), start_revision: String(startRevision) };
@@ -164,7 +164,7 @@ export class Api {
   }
 }
 
-/** An error in the words of whoever is looking at the page. */
+/** Turns an error into a message for the user. */
 export function explain(error: unknown): string {
   if (error instanceof ApiError) return error.message;
   if (error instanceof DOMException && error.name === 'TimeoutError') return 'the server did not answer in time';
@@ -181,8 +181,8 @@ async function failureOf(response: Response): Promise<ApiError> {
   }
 }
 
-function failure(answer: Json): ApiError {
-  const { message, code } = object(answer['error'] ?? answer);
+function failure(body: Json): ApiError {
+  const { message, code } = object(body['error'] ?? body);
   return new ApiError(typeof message === 'string' ? message : 'the server answered with an error', number(code));
 }
 
@@ -222,13 +222,13 @@ function addressOf(key: Uint8Array, rangeEnd: Uint8Array | undefined): Record<st
 }
 
 function interval(key: Uint8Array, rangeEnd: Uint8Array | undefined): Json {
-  // The empty key cannot be asked for: the first key there can be is one zero byte.
+  // The API rejects an empty key. The smallest valid key is one zero byte.
   const first = key.length === 0 ? new Uint8Array(1) : key;
   return { key: toBase64(first), ...(rangeEnd !== undefined && { range_end: toBase64(rangeEnd) }) };
 }
 
-function revisionOf(answer: Json): number {
-  return number(object(answer['header'])['revision']);
+function revisionOf(body: Json): number {
+  return number(object(body['header'])['revision']);
 }
 
 function bytesOf(value: unknown): Uint8Array {

@@ -1,4 +1,4 @@
-/** The backup that the members write: how much would be lost, and the snapshots in it. */
+/** The backup card: the latest restore point and the list of snapshots. */
 import type { ClusterView, RestorePointView } from './cluster-view.ts';
 import { el, setText } from './dom.ts';
 import { bytes, count, duration } from './format.ts';
@@ -38,7 +38,7 @@ export class BackupsCard {
   }
 }
 
-/** While nothing is written, an old state is all there is. */
+/** Omits the age of a restore point that is up to date: on an idle cluster, it is old but lacks nothing. */
 function stateOf(newest: RestorePointView, revision: number, now: number): string {
   if (newest.revision >= revision) return `Latest restore point: revision ${count(newest.revision)} (up to date).`;
   return `Latest restore point: revision ${count(newest.revision)}, ${ageOf(newest, now)} ago.`;

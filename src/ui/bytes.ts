@@ -39,7 +39,7 @@ export function utf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Controls, and what changes the direction or is not to be seen: it could make one key look like another. */
+/** Control, bidirectional and invisible characters, which could make one key look like another. */
 const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;
 
 /** One line that stands for exactly these bytes: printable UTF-8 as it is, a backslash doubled, all else as \xNN. */
@@ -56,7 +56,7 @@ export function escaped(bytes: Uint8Array): string {
     .replaceAll(HIDDEN, (char) => Array.from(new TextEncoder().encode(char), hexEscape).join(''));
 }
 
-/** The bytes that a line as escaped() makes it stands for. An unfinished escape stands for itself. */
+/** The inverse of escaped(). An incomplete escape is taken literally. */
 export function unescaped(line: string): Uint8Array {
   const encoder = new TextEncoder();
   const parts: number[] = [];

@@ -20,12 +20,12 @@ export interface ChartOptions {
   readonly format: (value: number | undefined) => string;
   /** Ticks at powers of two. */
   readonly isBinary?: boolean;
-  /** The vertical axis reaches at least up to here, so that noise does not look like a mountain. */
+  /** Minimum top of the vertical axis, so that noise does not look like a spike. */
   readonly topMin: number;
 }
 
 const HEIGHT_PX = 136;
-/** How far back charts reach when they are full, and at the least. */
+/** Maximum time span of a chart. */
 export const WINDOW_SECONDS = 600;
 const WINDOW_SECONDS_MIN = 60;
 const TIME_WIDTH_PX = 50;
@@ -37,7 +37,7 @@ export class Chart {
   readonly element: HTMLElement;
   readonly #options: ChartOptions;
   readonly #subtitle: HTMLElement;
-  readonly #place: HTMLElement;
+  readonly #container: HTMLElement;
   readonly #values: HTMLElement[];
   readonly #resized: ResizeObserver;
   #plot: uPlot | undefined;
@@ -45,7 +45,7 @@ export class Chart {
 
   constructor(options: ChartOptions) {
     this.#options = options;
-    this.#place = el('div.plot');
+    this.#container = el('div.plot');
     this.#subtitle = el('span.muted', {}, options.subtitle);
     this.#values = options.lines.map(() => el('span.value', {}, NONE));
     const legend = options.lines.map(({ label, colour, isDashed = false }, i) =>
@@ -62,10 +62,10 @@ export class Chart {
       { 'aria-label': options.title },
       el('header', {}, el('h3', {}, options.title), this.#subtitle),
       el('div.legend', {}, ...legend),
-      this.#place,
+      this.#container,
     );
     this.#resized = new ResizeObserver(() => this.#fit());
-    this.#resized.observe(this.#place);
+    this.#resized.observe(this.#container);
   }
 
   set subtitle(text: string) {
@@ -79,7 +79,7 @@ export class Chart {
     if (this.#plot?.cursor.idx === null || this.#plot?.cursor.idx === undefined) this.#legend(null);
   }
 
-  /** With the colours of the page as they are now. */
+  /** Redraws with the page's current colour scheme. */
   redraw(): void {
     this.#plot?.destroy();
     this.#plot = undefined;
@@ -92,9 +92,9 @@ export class Chart {
   }
 
   #fit(): void {
-    const width = this.#place.clientWidth;
+    const width = this.#container.clientWidth;
     if (width === 0) return;
-    if (this.#plot === undefined) this.#plot = new uPlot(this.#uplotOptions(width), this.#data, this.#place);
+    if (this.#plot === undefined) this.#plot = new uPlot(this.#uplotOptions(width), this.#data, this.#container);
     else if (this.#plot.width !== width) this.#plot.setSize({ width, height: HEIGHT_PX });
   }
 
@@ -139,7 +139,7 @@ export class Chart {
           size: 26,
           gap: 8,
           space: 76,
-          values: (plot, ticks) => ticks.map((tick) => (hasRoom(plot, tick) ? clock(tick) : null)),
+          values: (plot, ticks) => ticks.map((tick) => (labelFits(plot, tick) ? clock(tick) : null)),
         },
         {
           ...axis,
@@ -180,8 +180,8 @@ function plain(text: string): string {
   return text.replace(/(\.\d*?)0+(?!\d)/, '$1').replace(/\.(?!\d)/, '');
 }
 
-/** Whether the time below a tick ends before the chart does. */
-function hasRoom(plot: uPlot, tick: number): boolean {
+/** Whether a tick's time label fits before the right edge of the chart. */
+function labelFits(plot: uPlot, tick: number): boolean {
   return plot.over.clientWidth - plot.valToPos(tick, 'x') > TIME_WIDTH_PX / 2 - 8;
 }
 

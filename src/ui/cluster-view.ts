@@ -1,11 +1,11 @@
-/** What GET /ui/api/… answer, as JSON: the one thing that the server and the dashboard have to agree on. */
+/** JSON responses of GET /ui/api/…: the contract between the server and the dashboard. */
 
-/** Ids are hexadecimal, without leading zeros, as members print them; no member: 0. */
+/** IDs are hexadecimal without leading zeros, as in the log. '0' means no member. */
 export interface ClusterView {
   readonly clusterId: string;
   /** The member that serves the dashboard. */
   readonly memberId: string;
-  /** The release of etcd that it behaves like. */
+  /** The etcd release that the member is compatible with. */
   readonly version: string;
   /** undefined until the cluster has decided on one. */
   readonly clusterVersion?: string;
@@ -18,7 +18,7 @@ export interface ClusterView {
   readonly gateway: boolean;
   /** Whether users have to log in. */
   readonly authEnabled: boolean;
-  /** Undefined: the members write none. */
+  /** undefined if backups are not configured. */
   readonly backups?: BackupsView;
 }
 
@@ -27,7 +27,7 @@ export interface BackupsView {
   readonly newest?: RestorePointView;
   /** The newest ones, the latest first. */
   readonly snapshots: readonly (RestorePointView & { readonly bytes: number })[];
-  /** The place where it is could not be read the last time. Why is in the log: it may name places that are nobody's business. */
+  /** The last read of the backup destination failed. The reason is only logged, because it may reveal paths or URLs. */
   readonly isUnreadable?: boolean;
 }
 
@@ -37,14 +37,14 @@ export interface RestorePointView {
   readonly revision: number;
 }
 
-/** An object of Kubernetes, without what is in it: api/objects answers a list of these. */
+/** Metadata of a Kubernetes object, without its contents. api/objects returns a list of these. */
 export interface ObjectView {
   /** In base64. */
   readonly key: string;
   readonly apiVersion: string;
   readonly kind: string;
   readonly name: string;
-  /** Empty: it is in none. */
+  /** Empty for a cluster-scoped object. */
   readonly namespace: string;
   readonly labels: readonly (readonly [name: string, value: string])[];
   /** Unix time. */
@@ -64,13 +64,13 @@ export interface MemberView {
   readonly isLearner: boolean;
   readonly clientURLs: readonly string[];
   readonly peerURLs: readonly string[];
-  /** How long the serving member has heard from it without a break; undefined: it does not, or it is the same. */
+  /** How long the serving member has been connected to this member. undefined if disconnected, and for itself. */
   readonly connectedMs?: number;
-  /** Between the two; undefined where not known. */
+  /** Round-trip time from the serving member, if known. */
   readonly roundTripMs?: number;
-  /** What the member itself says; undefined if it could not be asked. */
+  /** The member's own status, or undefined if the request failed. */
   readonly status?: StatusView;
-  /** Why it could not. */
+  /** Why the status request failed. */
   readonly error?: string;
 }
 
@@ -87,7 +87,7 @@ export interface StatusView {
   readonly errors: readonly string[];
 }
 
-/** With another status than 200. */
+/** The response body when the HTTP status is not 200. */
 export interface ClusterFailure {
   readonly error: string;
   readonly gateway: boolean;

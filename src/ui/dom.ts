@@ -1,4 +1,4 @@
-/** Elements. Children that are text become text, whatever they say: there is no way to markup here. */
+/** DOM helpers. String children always become text nodes, so they cannot inject markup. */
 
 type Child = Node | string | undefined;
 type Attributes = Readonly<Record<string, string | boolean | undefined>>;
@@ -20,7 +20,7 @@ export function el<T extends HTMLElement = HTMLElement>(
   return element;
 }
 
-/** Leaves the element alone, selections in it too, where nothing changed. */
+/** Leaves unchanged text alone, which preserves the user's selection. */
 export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
@@ -29,7 +29,7 @@ export function setTitle(element: HTMLElement, title: string): void {
   if (element.title !== title) element.title = title;
 }
 
-/** `on` is called with each click on a new button. */
+/** Creates a button that calls `on` when clicked. */
 export function button(label: string, on: () => void, name = 'button'): HTMLButtonElement {
   const element = el<HTMLButtonElement>(name, { type: 'button' }, label);
   element.addEventListener('click', on);

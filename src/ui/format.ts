@@ -64,7 +64,7 @@ export function percent(value: number | undefined): string {
   return value === undefined ? NONE : `${digits(value)} %`;
 }
 
-/** Always as many digits, so that a column of them does not dance. */
+/** Keeps trailing zeros, so that the width of a column stays stable. */
 function three(value: number): string {
   const magnitude = Math.abs(value);
   return value.toFixed(magnitude >= 99.95 ? 0 : magnitude >= 9.995 ? 1 : 2);

@@ -1,4 +1,4 @@
-/** One key: what it says, and what it said. */
+/** The detail pane of one key: its value and its history. */
 import type { KeyValue } from './key-value.ts';
 import { explain, type Api } from './api.ts';
 import { escaped, toBase64 } from './bytes.ts';
@@ -16,7 +16,7 @@ const PREVIEW_BYTES = 120;
 interface Change {
   readonly kv: KeyValue;
   readonly isDelete: boolean;
-  /** A revision at which the key is, or was, as this change made it; 0: the current one. */
+  /** A revision at which a range returns this version. 0 means the current revision. */
   readonly readableAt: number;
 }
 
@@ -58,7 +58,7 @@ export class KeyDetail {
 
   readonly #onError: (error: unknown) => void;
 
-  /** `revision` 0: as it is now. */
+  /** Loads the key at `revision`; 0 means the current revision. */
   async load(revision: number): Promise<void> {
     await this.#guarded(async () => {
       const { kvs } = await this.#api.range({ key: this.#key, revision, limit: 1 });
@@ -77,7 +77,7 @@ export class KeyDetail {
     });
   }
 
-  /** `isBytes`: they can be seen, and are not at first. */
+  /** `isBytes` offers the button that reveals the raw bytes. */
   #showValue(isShown: boolean, isBytes = false): void {
     this.#value.element.hidden = !isShown;
     this.#bytes.hidden = !isBytes;
@@ -91,7 +91,7 @@ export class KeyDetail {
       const object = objects.get(toBase64(this.#key));
       if (object !== undefined) this.#object.replaceChildren(...factsOf(objectFacts(object)));
     } catch {
-      // The rest can be shown without.
+      // The object metadata is optional.
     }
   }
 
@@ -122,7 +122,7 @@ export class KeyDetail {
       const ttl = await this.#api.timeToLive(lease);
       left = ttl === undefined ? 'gone' : `${duration(ttl)} left`;
     } catch (error) {
-      // Not worth more than a word: the rest can be shown without.
+      // Report the error inline: the rest of the pane does not depend on the TTL.
       left = explain(error);
     }
     const last = this.#facts.lastElementChild?.querySelector('dd');

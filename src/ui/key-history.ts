@@ -1,15 +1,15 @@
-/** How a key came to be what it is. Nothing here asks for more than a bounded number of versions at a time. */
+/** Loads the history of a key, a bounded number of versions at a time. */
 import type { KeyValue } from './key-value.ts';
 import { ApiError, type Api, type WatchEvent } from './api.ts';
 
 export interface Older {
   /** Latest first. */
   readonly versions: readonly KeyValue[];
-  /** more: there are older ones; created: the last one made the key; compacted: what was before it is forgotten. */
+  /** more: older versions exist; created: the last one created the key; compacted: older ones are compacted. */
   readonly end: 'more' | 'created' | 'compacted';
 }
 
-/** The versions before `from`, back to when the key was created: each is what a range right before the next one finds. */
+/** Returns up to `max` versions before `from`. Each is read at the revision just before its successor's. */
 export async function olderVersions(api: Pick<Api, 'range'>, from: KeyValue, max: number): Promise<Older> {
   const versions: KeyValue[] = [];
   let at = from;
@@ -29,12 +29,12 @@ export async function olderVersions(api: Pick<Api, 'range'>, from: KeyValue, max
   return { versions, end: 'created' };
 }
 
-/** Without an event for so long, none is taken to come any more. */
+/** After this long without an event, the watch is assumed to have delivered the whole history. */
 const SILENCE_MS = 2000;
 
 /**
- * What happened to the key before it was created at revision `before` (Infinity: it does not exist), latest first: puts and
- * deletes of lives that it had earlier, the last `max` of them. Only a watch from the beginning of history tells.
+ * Returns the last `max` events of the key's earlier generations, latest first. `before` is the key's create revision,
+ * or Infinity if it does not exist. Only a watch from the oldest available revision can find these events.
  */
 export async function earlierLives(
   api: Pick<Api, 'watch'>,
@@ -44,7 +44,7 @@ export async function earlierLives(
   silenceMs = SILENCE_MS,
 ): Promise<WatchEvent[]> {
   let startRevision = 1;
-  // A compaction may come between the answer that names the first revision there is, and the next attempt.
+  // Another compaction may happen between learning the compact revision and the next attempt.
   for (let attempt = 0; attempt < 3; attempt++) {
     const found = await eventsBefore(api, { key, startRevision }, before, max, silenceMs);
     if (typeof found !== 'number') return found.reverse();
@@ -53,7 +53,7 @@ export async function earlierLives(
   throw new Error('history is being compacted');
 }
 
-/** A number: the watch has to begin at that revision. */
+/** Returns the events, or the revision to retry from if the start revision has been compacted. */
 async function eventsBefore(
   api: Pick<Api, 'watch'>,
   request: { readonly key: Uint8Array; readonly startRevision: number },

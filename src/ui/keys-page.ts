@@ -27,13 +27,13 @@ export class KeysPage {
   readonly #rows = el('tbody');
   readonly #position = el('span.muted', { role: 'status' });
   readonly #message = el('p.message', { role: 'alert' });
-  readonly #previous = button('Previous', () => void this.#turn(-1));
-  readonly #next = button('Next', () => void this.#turn(1));
+  readonly #previous = button('Previous', () => void this.#changePage(-1));
+  readonly #next = button('Next', () => void this.#changePage(1));
   readonly #detail = el('div.detail-place');
   /** The first key of each page so far. */
   #starts: Uint8Array[] = [];
   #at = 0;
-  /** All pages are as of this one. */
+  /** The revision at which all pages are read. */
   #asOf = 0;
   #count = 0;
 
@@ -59,14 +59,14 @@ export class KeysPage {
     this.element = el('main.keys', {}, form, el('div.split', {}, list, this.#detail));
   }
 
-  /** From the address: prefix, rev. */
+  /** Opens the page with the URL parameters `prefix` and `rev`. */
   async open(query: URLSearchParams): Promise<void> {
     this.#prefix.value = query.get('prefix') ?? '';
     this.#revision.value = query.get('rev') ?? '';
     await this.#search();
   }
 
-  /** The address then leads to what is shown; it does not change the page. */
+  /** Records the search in the URL without navigating. */
   #remember(): void {
     const query = new URLSearchParams();
     if (this.#prefix.value !== '') query.set('prefix', this.#prefix.value);
@@ -87,7 +87,7 @@ export class KeysPage {
     await this.#load();
   }
 
-  async #turn(by: number): Promise<void> {
+  async #changePage(by: number): Promise<void> {
     this.#at += by;
     await this.#load();
   }
@@ -116,7 +116,7 @@ export class KeysPage {
     this.#previous.disabled = this.#at === 0;
   }
 
-  /** Says beneath each key what Kubernetes keeps there. The keys are shown already, and stay if it cannot be told. */
+  /** Adds a summary of the Kubernetes object below each listed key. */
   async #describe(kvs: readonly KeyValue[], rangeEnd: Uint8Array): Promise<void> {
     const [first] = kvs;
     const places = [...this.#rows.querySelectorAll('.about')];
@@ -130,7 +130,7 @@ export class KeysPage {
         if (object !== undefined && place !== undefined) setText(place, summary(object));
       }
     } catch {
-      // As without.
+      // The summaries are optional: the keys stay listed without them.
     }
   }
 
@@ -167,5 +167,5 @@ export class KeysPage {
   }
 }
 
-/** Keys are not words: nothing is to be suggested, corrected or kept. */
+/** Input attributes that disable autocompletion, spell checking and capitalisation. */
 export const PLAIN_INPUT = { type: 'text', autocomplete: 'off', spellcheck: 'false', autocapitalize: 'off' };

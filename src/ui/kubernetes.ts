@@ -1,4 +1,4 @@
-/** Objects of Kubernetes: which keys are theirs, and what is said of them. What a Secret holds has no place in this page. */
+/** Recognises and describes Kubernetes objects. The contents of a Secret are never displayed. */
 import type { KeyValue } from './key-value.ts';
 import { escaped, utf8 } from './bytes.ts';
 import type { ObjectView } from './cluster-view.ts';
@@ -20,12 +20,12 @@ export function isSecretKey(key: Uint8Array): boolean {
   return OBJECTS.some((prefix) => startsWith(key, `${prefix}secrets/`));
 }
 
-/** By the key, or, where an API server has another prefix than most, by what the value says. */
+/** Recognises a Secret by its key or, for API servers with a custom prefix, by its value. */
 export function isSecret({ key, value }: Pick<KeyValue, 'key' | 'value'>): boolean {
   if (isSecretKey(key)) return true;
   if (isPacked(value)) return typeOf(value)?.kind === 'Secret';
   const text = value[0] === 0x7b ? utf8(value) : undefined;
-  // Other objects name the kind, too, when they refer to one.
+  // Objects that refer to a Secret match JSON_KIND too, so confirm by parsing.
   return text !== undefined && JSON_KIND.test(text) && isSecretJson(text);
 }
 
@@ -38,7 +38,7 @@ function isSecretJson(text: string): boolean {
   }
 }
 
-/** Whether the value is an object in protobuf: nothing that people can read. */
+/** Whether the value is a protobuf-encoded Kubernetes object. */
 export function isPacked(value: Uint8Array): boolean {
   return startsWith(value, MARK);
 }
@@ -49,7 +49,7 @@ export function typeOf(value: Uint8Array): { readonly apiVersion: string; readon
   return apiVersion === undefined || kind === undefined ? undefined : { apiVersion, kind };
 }
 
-/** The beginning of a value on one line; of an object, what it is. */
+/** A one-line preview: the start of the value, or the type of a Kubernetes object. */
 export function preview({ value, isSecret: isHidden }: KeyValue, bytesMax: number): string {
   if (isHidden) return 'Secret';
   const type = isPacked(value) ? typeOf(value) : undefined;

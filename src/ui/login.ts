@@ -1,4 +1,4 @@
-/** Where a user logs in. Name and password go to the server once; the token that it gives is kept in memory only. */
+/** The login page. The credentials are sent once, and the returned token is kept only in memory. */
 import { explain, type Api } from './api.ts';
 import { el, field, setText } from './dom.ts';
 

@@ -1,4 +1,4 @@
-/** The dashboard: asks the server every two seconds while somebody looks, and shows one of its pages. */
+/** The dashboard's entry point: routes between pages, and polls the server every two seconds while visible. */
 import { Api, ApiError, explain } from './api.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { button, el, setText } from './dom.ts';
@@ -23,7 +23,7 @@ class App {
   readonly #health = el('span.health', { role: 'status' });
   readonly #user = el('span.user');
   readonly #banner = el('p.banner', { role: 'alert' });
-  readonly #place = el('div');
+  readonly #container = el('div');
   #isLoggingIn = false;
   #isRefused = false;
   /** Undefined until the server has answered. */
@@ -41,7 +41,7 @@ class App {
     root.append(
       el('header.top', {}, brand, this.#cluster, this.#nav, this.#health, this.#user),
       this.#banner,
-      this.#place,
+      this.#container,
     );
   }
 
@@ -66,7 +66,7 @@ class App {
 
   async #poll(): Promise<void> {
     const [cluster, metrics] = await Promise.allSettled([this.#api.cluster(), this.#api.metrics()]);
-    // Asked with a token that somebody has logged out of meanwhile.
+    // The session ended while the requests were in flight.
     if (this.#isLoggingIn) return;
     const view: ClusterView | undefined = cluster.status === 'fulfilled' ? cluster.value : undefined;
     const read: Metrics | undefined = metrics.status === 'fulfilled' ? metrics.value : undefined;
@@ -117,7 +117,7 @@ class App {
     this.#user.replaceChildren();
     this.#nav.hidden = true;
     setText(this.#health, '');
-    this.#place.replaceChildren(
+    this.#container.replaceChildren(
       loginPage(this.#api, reason, (user) => {
         this.#isLoggingIn = false;
         this.#nav.hidden = false;
@@ -141,7 +141,7 @@ class App {
     }
     document.title = name === 'overview' ? 'quorate' : `${TITLES[name]} · quorate`;
     if (name !== 'watch') this.#watch.stop();
-    this.#place.replaceChildren(this.#page(name, new URLSearchParams(query)));
+    this.#container.replaceChildren(this.#page(name, new URLSearchParams(query)));
   }
 
   #page(name: PageName, query: URLSearchParams): HTMLElement {

@@ -1,4 +1,4 @@
-/** The members: one row each, its cells changed in place so that what somebody selects stays selected. */
+/** The members table. Cells are updated in place, which preserves the user's selection. */
 import type { ClusterView, MemberView, StatusView } from './cluster-view.ts';
 import { el, setText, setTitle } from './dom.ts';
 import { bytes, count, NONE, percent, seconds } from './format.ts';
@@ -40,7 +40,7 @@ export class MembersTable {
       element.remove();
       this.#rows.delete(id);
     }
-    // By name, as one looks for them.
+    // Sort by name.
     const sorted = cluster.members.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
     sorted.forEach((member, at) => {
       const row = this.#rows.get(member.id) ?? this.#add(member.id);
@@ -98,7 +98,7 @@ function fillDatabase({ database, meter }: MemberRow, { status }: MemberView): v
   const quota = status?.quotaBytes ?? 0;
   meter.hidden = quota === 0;
   if (status === undefined || quota === 0) return;
-  // Free pages of the file are used again, and do not count.
+  // Free pages are reused, so they do not count against the quota.
   meter.value = status.dbInUseBytes / quota;
   const used = percent((100 * status.dbInUseBytes) / quota);
   setTitle(meter, `${bytes(status.dbInUseBytes)} in use, ${used} of the quota; ${freeSpace(status)}`);
@@ -124,7 +124,7 @@ export function nameOf({ id, name }: MemberView): string {
   return name === '' ? `${id} (not started)` : name;
 }
 
-/** good: answers and is well; warn: answers, and complains; bad: does not answer. */
+/** good: responds without errors; warn: responds with errors; bad: does not respond. */
 function healthOf({ status }: MemberView): 'good' | 'warn' | 'bad' {
   if (status === undefined) return 'bad';
   return status.errors.length > 0 ? 'warn' : 'good';

@@ -52,7 +52,7 @@ export function total(metrics: Metrics, name: string, only: Filter = () => true)
   return samples.reduce((sum, { value }) => sum + value, 0);
 }
 
-/** Upper bound of each bucket, in seconds (or whatever it measures), to how many were at most that: all samples together. */
+/** Maps each bucket's upper bound to its cumulative count, summed over all label sets. */
 export type Buckets = ReadonlyMap<number, number>;
 
 export function buckets(metrics: Metrics, name: string, only: Filter = () => true): Buckets {

@@ -1,4 +1,4 @@
-/** The page one sees first: how the cluster is, and how it was in the last minutes. */
+/** The overview page: the cluster's current state and charts of the last minutes. */
 import { BackupsCard } from './backups.ts';
 import { Chart, WINDOW_SECONDS, type ChartOptions, type Line } from './chart.ts';
 import type { ClusterView } from './cluster-view.ts';

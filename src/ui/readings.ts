@@ -81,7 +81,7 @@ function requests(before: Reading | undefined, now: Reading, seconds: number): R
   for (const kind of REQUEST_KINDS) {
     const only = (labels: Readonly<Record<string, string>>): boolean => kindOf(labels) === kind;
     const name = 'grpc_server_msg_received_total';
-    // A metric may only begin with the first request.
+    // A series may not exist before the first request, so a missing one counts as 0.
     const past = before?.metrics === undefined ? undefined : (read(before, name, only) ?? 0);
     const perSecond = rate(past, now.metrics === undefined ? undefined : (read(now, name, only) ?? 0), seconds);
     rows[kind] = perSecond;
@@ -100,7 +100,7 @@ function latencies(before: Reading | undefined, now: Reading): { row: Row; of: s
 
 function quantileOf(q: number, name: string, before: Reading | undefined, now: Reading): number | undefined {
   if (before?.metrics === undefined || now.metrics === undefined) return undefined;
-  // Streams last as long as their clients want.
+  // Exclude streams: their duration depends on the client.
   const only = ({ grpc_type: type }: Readonly<Record<string, string>>): boolean =>
     type === undefined || type === 'unary';
   return quantile(q, increase(buckets(before.metrics, name, only), buckets(now.metrics, name, only)));

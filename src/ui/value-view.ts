@@ -3,7 +3,7 @@ import { hexDump, prettyJson, utf8 } from './bytes.ts';
 import { button, el, setText } from './dom.ts';
 import { bytes as size } from './format.ts';
 
-/** What is more is not shown: nobody reads it here, and the browser would be busy with it. */
+/** Longer values are truncated to keep the browser responsive. */
 const SHOWN_BYTES_MAX = 64 * 1024;
 
 type Form = 'Text' | 'JSON' | 'Hex';

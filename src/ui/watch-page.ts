@@ -1,4 +1,4 @@
-/** What happens to a key, or to all below a prefix, as it happens. */
+/** The watch page: live events for a key or a prefix. */
 import { explain, type Api, type WatchBatch, type WatchEvent } from './api.ts';
 import { escaped, prefixEnd, unescaped } from './bytes.ts';
 import { button, el, field, setText } from './dom.ts';
@@ -6,9 +6,9 @@ import { bytes as size, count, short } from './format.ts';
 import { PLAIN_INPUT } from './keys-page.ts';
 import { preview } from './kubernetes.ts';
 
-/** The latest ones stay, earlier ones go. */
+/** Only the most recent events stay on the page. */
 export const WATCH_ROWS_MAX = 200;
-/** Events that wait to be shown; then the next are read only after those were. */
+/** When this many events await rendering, the page stops reading until they are rendered. */
 const PENDING_MAX = WATCH_ROWS_MAX;
 const SHOW_MS = 100;
 const PREVIEW_BYTES = 160;
@@ -62,7 +62,7 @@ export class WatchPage {
     this.element = el('main.watch', {}, form, list);
   }
 
-  /** From the address: a key to watch, at once. */
+  /** Starts watching the key in the URL parameter `key`. */
   open(query: URLSearchParams): void {
     const key = query.get('key');
     if (key === null) return;
@@ -123,7 +123,7 @@ export class WatchPage {
     this.#seen += batch.events.length;
     for (const event of batch.events.slice(-PENDING_MAX)) this.#pending.push(event);
     if (this.#pending.length < PENDING_MAX) return;
-    // Whoever writes faster than anybody can read is kept waiting in the server, not in the browser's memory.
+    // Backpressure: pause reading, so that a fast writer's events queue in the server and not in the browser.
     await new Promise((resolve) => setTimeout(resolve, SHOW_MS));
     this.#flush();
   }
