@@ -4,7 +4,7 @@ import { explain, type Api } from './api.ts';
 import { escaped, toBase64 } from './bytes.ts';
 import { button, el, setText } from './dom.ts';
 import { bytes as size, count, duration, NONE } from './format.ts';
-import { earlierLives, olderVersions } from './key-history.ts';
+import { earlierGenerations, olderVersions } from './key-history.ts';
 import { isObjectKey, isPacked, objectFacts, preview } from './kubernetes.ts';
 import { ValueView } from './value-view.ts';
 
@@ -66,7 +66,7 @@ export class KeyDetail {
       if (kv === undefined) {
         setText(this.#message, 'There is no such key at this revision.');
         this.#showValue(false);
-        this.#offerEarlierLives(revision === 0 ? Infinity : revision + 1);
+        this.#offerEarlierGenerations(revision === 0 ? Infinity : revision + 1);
         return;
       }
       const change = { kv, isDelete: false, readableAt: revision };
@@ -154,12 +154,12 @@ export class KeyDetail {
     }
     if (end === 'more') this.#offer('Older versions', () => this.#loadOlder());
     else if (end === 'compacted') this.#more.replaceChildren(el('span.muted', {}, 'Older versions are compacted.'));
-    else this.#offerEarlierLives(this.#oldest.createRevision);
+    else this.#offerEarlierGenerations(this.#oldest.createRevision);
   }
 
-  #offerEarlierLives(before: number): void {
+  #offerEarlierGenerations(before: number): void {
     this.#offer('Show earlier generations', async () => {
-      const events = await earlierLives(this.#api, this.#key, before, EARLIER_EVENTS_MAX);
+      const events = await earlierGenerations(this.#api, this.#key, before, EARLIER_EVENTS_MAX);
       for (const { kv, type } of events) this.#add({ kv, isDelete: type === 'DELETE', readableAt: kv.modRevision });
       const text = events.length === 0 ? 'No earlier generations since the last compaction.' : 'End of history.';
       this.#more.replaceChildren(el('span.muted', {}, text));

@@ -36,7 +36,7 @@ const SILENCE_MS = 2000;
  * Returns the last `max` events of the key's earlier generations, latest first. `before` is the key's create revision,
  * or Infinity if it does not exist. Only a watch from the oldest available revision can find these events.
  */
-export async function earlierLives(
+export async function earlierGenerations(
   api: Pick<Api, 'watch'>,
   key: Uint8Array,
   before: number,

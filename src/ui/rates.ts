@@ -1,7 +1,7 @@
-/** From counters that are read now and then to what happened in between. */
+/** Derives rates and quantiles from periodically sampled counters. */
 import type { Buckets } from './metrics-text.ts';
 
-/** Per second; undefined where one of the two is not known. A counter that went back has started anew from zero. */
+/** Rate per second, or undefined if a sample is missing. A counter that decreased was reset to zero. */
 export function rate(before: number | undefined, now: number | undefined, seconds: number): number | undefined {
   if (before === undefined || now === undefined || seconds <= 0) return undefined;
   return (now >= before ? now - before : now) / seconds;

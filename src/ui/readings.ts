@@ -1,4 +1,4 @@
-/** From what the server says now and said before to the figures that are shown. */
+/** Computes the displayed figures from two consecutive polls. */
 import type { ClusterView, MemberView } from './cluster-view.ts';
 import type { Row } from './history.ts';
 import { buckets, total, type Metrics } from './metrics-text.ts';
@@ -7,7 +7,7 @@ import { increase, quantile, rate } from './rates.ts';
 export interface Reading {
   /** Unix time. */
   readonly seconds: number;
-  /** Undefined: could not be had. */
+  /** undefined if the request failed. */
   readonly metrics: Metrics | undefined;
   readonly cluster: ClusterView | undefined;
 }
@@ -20,10 +20,10 @@ const KIND_OF_METHOD: ReadonlyMap<string, string> = new Map([
   ['Put', 'Put'],
   ['Txn', 'Txn'],
 ]);
-/** Where the server, not the request, is to blame. */
+/** Status codes that indicate a server fault, not a bad request. */
 const FAILURES = new Set(['Unknown', 'DeadlineExceeded', 'ResourceExhausted', 'Internal', 'Unavailable', 'DataLoss']);
 
-/** Which histogram tells how long requests take: the first of these in which something was counted. */
+/** Latency histograms in order of preference. The first with new observations is used. */
 const LATENCIES = [
   ['etcd_server_request_duration_seconds', 'requests'],
   ['grpc_server_handling_seconds', 'gRPC calls'],
@@ -32,11 +32,11 @@ const LATENCIES = [
 
 export interface Figures {
   readonly row: Row;
-  /** What the latencies are of. */
+  /** Describes what the latencies measure. */
   readonly latencyOf: string | undefined;
 }
 
-/** Names of figures that there is one of for each member, or peer. */
+/** Names of the per-member figures. */
 export const lagOf = (id: string): string => `lag.${id}`;
 export const sizeOf = (id: string): string => `size.${id}`;
 export const roundTripOf = (id: string): string => `rtt.${id}`;

@@ -1,7 +1,7 @@
 import type { KeyValue } from '../../../src/ui/key-value.ts';
 import { describe, expect, test } from 'vitest';
 import { ApiError, type Api, type WatchBatch, type WatchEvent } from '../../../src/ui/api.ts';
-import { earlierLives, olderVersions } from '../../../src/ui/key-history.ts';
+import { earlierGenerations, olderVersions } from '../../../src/ui/key-history.ts';
 
 const KEY = Uint8Array.of(7);
 
@@ -17,7 +17,7 @@ function put(modRevision: number, version: number, createRevision: number): KeyV
   };
 }
 
-/** Two lives: put at 3, 5, 6, deleted at 8; put at 20, 30, 31, 40. */
+/** Two generations: put at 3, 5, 6, deleted at 8; put at 20, 30, 31, 40. */
 const EVENTS: readonly WatchEvent[] = [
   { type: 'PUT', kv: put(3, 1, 3) },
   { type: 'PUT', kv: put(5, 2, 3) },
@@ -86,20 +86,20 @@ describe('older versions', () => {
   });
 });
 
-describe('earlier lives', () => {
+describe('earlier generations', () => {
   test('end where the present one begins', async () => {
-    expect(revisions(await earlierLives(store(), KEY, 20, 10, 5000))).toEqual([8, 6, 5, 3]);
+    expect(revisions(await earlierGenerations(store(), KEY, 20, 10, 5000))).toEqual([8, 6, 5, 3]);
   });
 
   test('of a key that is gone end when nothing more comes', async () => {
-    expect(revisions(await earlierLives(store(), KEY, Infinity, 100, 30))).toEqual([40, 31, 30, 20, 8, 6, 5, 3]);
+    expect(revisions(await earlierGenerations(store(), KEY, Infinity, 100, 30))).toEqual([40, 31, 30, 20, 8, 6, 5, 3]);
   });
 
   test('are no more than asked for: the last ones', async () => {
-    expect(revisions(await earlierLives(store(), KEY, 20, 2, 5000))).toEqual([8, 6]);
+    expect(revisions(await earlierGenerations(store(), KEY, 20, 2, 5000))).toEqual([8, 6]);
   });
 
   test('begin after a compaction', async () => {
-    expect(revisions(await earlierLives(store(6), KEY, 20, 10, 5000))).toEqual([8, 6]);
+    expect(revisions(await earlierGenerations(store(6), KEY, 20, 10, 5000))).toEqual([8, 6]);
   });
 });
