@@ -1,4 +1,4 @@
-/** `quorate health`: asks a server whether it is ready. For health checks of containers, in which there is no other program. */
+/** `quorate health`: checks whether a server is ready. Meant for container images that have no other HTTP client. */
 import { redactUrl } from '../base/redact-url.ts';
 import { messageOf } from '../base/thrown.ts';
 import { readFileSync } from 'node:fs';
@@ -17,25 +17,25 @@ import type { UrlAddress } from '../config/url-address.ts';
 const PATH = '/readyz';
 const TIMEOUT_MS = 4000;
 
-export interface HealthAnswer {
+export interface HealthResult {
   readonly isHealthy: boolean;
-  /** What the server said, or why it could not be asked. */
+  /** The response body, or the reason why the request failed. */
   readonly text: string;
 }
 
-interface Question {
+interface Probe {
   /** `http://host:port/path`, or https. */
   readonly url: string;
   /** To connect to instead of the URL's host: an IPv6 address with its zone. */
   readonly host?: string;
   readonly socketPath?: string;
-  /** To show, should the server ask for a certificate. */
+  /** Client certificate, presented if the server requests one. */
   readonly certFile?: NamedFile;
   readonly keyFile?: NamedFile;
 }
 
-/** The server at a URL; one without a path is asked for /readyz. */
-export function healthAt(url: string): Promise<HealthAnswer> {
+/** Probes a URL. Without a path, it requests /readyz. */
+export function healthAt(url: string): Promise<HealthResult> {
   const target = splitZone(url);
   const parsed = URL.parse(target.url);
   if (parsed === null || !['http:', 'https:'].includes(parsed.protocol)) {
@@ -43,22 +43,23 @@ export function healthAt(url: string): Promise<HealthAnswer> {
     return Promise.resolve({ isHealthy: false, text });
   }
   const { origin, pathname } = parsed;
-  return ask({ ...target, url: `${origin}${pathname === '/' ? PATH : pathname}` });
+  return sendProbe({ ...target, url: `${origin}${pathname === '/' ? PATH : pathname}` });
 }
 
 /**
- * The server that runs as this process, found by the flags, variables and configuration file that it was started with.
+ * Probes the server with this process ID. Its address comes from the flags, variables and configuration file that it
+ * was started with.
  *
- * @param proc another place for /proc
+ * @param proc the mount point of procfs
  */
-export async function healthOfProcess(pid: number, proc = '/proc'): Promise<HealthAnswer> {
-  let question: Question;
+export async function healthOfProcess(pid: number, proc = '/proc'): Promise<HealthResult> {
+  let probe: Probe;
   try {
-    question = questionFor(configOf(join(proc, String(pid))));
+    probe = probeFor(configOf(join(proc, String(pid))));
   } catch (error) {
     return { isHealthy: false, text: messageOf(error) };
   }
-  return ask(question);
+  return sendProbe(probe);
 }
 
 function configOf(processDir: string): ServerConfig {
@@ -80,33 +81,33 @@ function configOf(processDir: string): ServerConfig {
   return command.config;
 }
 
-/** Where metrics are served apart, which is mostly without TLS; else where clients are. */
-function questionFor(config: ServerConfig): Question {
+/** Prefers a URL without TLS, and a metrics URL over a client URL. */
+function probeFor(config: ServerConfig): Probe {
   const clientUrls = config.listenClientHttpUrls.length > 0 ? config.listenClientHttpUrls : config.listenClientUrls;
   const urls = [...config.listenMetricsUrls, ...clientUrls];
   const address = urls.find(({ secure }) => !secure) ?? urls[0];
   if (address === undefined) throw new Error('the server listens nowhere');
   const pair = address.secure ? config.clientTls?.own : undefined;
   return {
-    ...placeToAsk(address),
+    ...probeTarget(address),
     ...(pair !== undefined && { certFile: pair.certificate, keyFile: pair.key }),
   };
 }
 
-function placeToAsk(address: UrlAddress): Pick<Question, 'url' | 'host' | 'socketPath'> {
+function probeTarget(address: UrlAddress): Pick<Probe, 'url' | 'host' | 'socketPath'> {
   const scheme = address.secure ? 'https' : 'http';
   if (address.kind === 'unix') return { url: `${scheme}://localhost${PATH}`, socketPath: address.path };
   const host = ['', '0.0.0.0', '::'].includes(address.host) ? '127.0.0.1' : address.host;
   return splitZone(`${scheme}://${isIPv6(host) ? `[${host.replace('%', '%25')}]` : host}:${address.port}${PATH}`);
 }
 
-function ask({ url, host, socketPath, certFile, keyFile }: Question): Promise<HealthAnswer> {
+function sendProbe({ url, host, socketPath, certFile, keyFile }: Probe): Promise<HealthResult> {
   return new Promise((resolve) => {
     const failed = (error: Error): void => resolve({ isHealthy: false, text: `${url}: ${error.message}` });
     const options = {
       timeout: TIMEOUT_MS,
       agent: false,
-      // What is asked is whether it serves, not who it is.
+      // The probe checks readiness, not the server's identity.
       rejectUnauthorized: false,
       ciphers: allowingWeakKeys(DEFAULT_CIPHERS),
       ...(host !== undefined && { hostname: host }),

@@ -8,7 +8,7 @@ export function humanSize(bytes: number): string {
   return `${value < 10 ? value.toFixed(1) : halfToEven(value)} ${UNITS[power]}`;
 }
 
-/** As Go rounds what lies in the middle. */
+/** Rounds half to even, as Go's formatting does. */
 function halfToEven(value: number): number {
   const below = Math.floor(value);
   if (value - below !== 0.5) return Math.round(value);

@@ -1,4 +1,4 @@
-/** A bar on the terminal for work that takes long; nothing where nobody looks. */
+/** A progress bar for long operations, shown only on a terminal. */
 
 /** Short work shows no bar. */
 const DELAY_MS = 500;

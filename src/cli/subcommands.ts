@@ -1,4 +1,4 @@
-/** What the program does besides serving, chosen by the first argument: run-subcommand.ts does it. */
+/** The subcommands, selected by the first argument and run by run-subcommand.ts. */
 import type { Options } from 'yargs';
 import { COMMANDS } from '../config/commands.ts';
 import { versionText } from '../config/version.ts';
@@ -55,7 +55,7 @@ const VERSION: Subcommand = {
   },
 };
 
-/** etcd's other modes, which stay etcd's: they work in front of quorate as they do in front of etcd. */
+/** etcd's proxy modes, which quorate does not implement. etcd's own binaries work in front of quorate. */
 const OUT_OF_SCOPE = [
   { name: 'gateway', description: "etcd's TCP gateway" },
   { name: 'grpc-proxy', description: "etcd's gRPC proxy" },
@@ -75,7 +75,7 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   })),
 ];
 
-/** The commands in data/, which is read only for them. */
+/** The commands in data/, whose modules are loaded only when one of them runs. */
 export const DATA_COMMANDS: readonly string[] = ['snapshot', 'hashkv', 'inspect', 'backups', 'restore'];
 
 export function isSubcommand(argv: readonly string[]): boolean {

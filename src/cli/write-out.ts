@@ -3,13 +3,13 @@
 export const WRITE_OUT = ['fields', 'json', 'protobuf', 'simple', 'table'] as const;
 export type WriteOut = (typeof WRITE_OUT)[number];
 
-/** One thing that was found out, under the names that each format has for it. */
+/** One output value, with its name in each format. */
 export interface Fact {
   readonly json: string;
   readonly field: string;
   readonly column: string;
   readonly value: number;
-  /** For people, where that is not the number. */
+  /** Human-readable form, if it differs from the number. */
   readonly text?: string;
 }
 

@@ -1,4 +1,4 @@
-/** `quorate backups` and `quorate restore`: the backup that servers write with --backup-to. */
+/** `quorate backups` and `quorate restore`, for the continuous backup written with --backup-to. */
 import type { CommandModule, Options } from 'yargs';
 import type { Generation } from '../../backup/catalog.ts';
 import { keyId, readBackupKey, type BackupKey } from '../../backup/key.ts';
@@ -38,12 +38,12 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
         .positional('url', { type: 'string', demandOption: true })
         .options({
           'key-file': KEY_OPTION,
-          check: { type: 'boolean', default: false, describe: 'read all of it, and say what is damaged' },
+          check: { type: 'boolean', default: false, describe: 'read every object and report damage' },
           'write-out': { alias: 'w', choices: ['table', 'json'], default: 'table', describe: 'the output format' },
         })
         .strict(),
     handler: async (args) => {
-      let isWhole = true;
+      let isIntact = true;
       const exitCode = await guarded(output, () =>
         withStore(text(args, 'url'), async (store) => {
           const { backupsText, listBackups } = await import('./list-backups.ts');
@@ -52,11 +52,11 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
           const warn = (problem: string): void => output.error(`Warning: ${problem}`);
           const lines = await listBackups({ store, key, otherKeys, check, warn });
           if (lines.length === 0) await checkEmpty(store, text(args, 'url'), check);
-          isWhole = !check || lines.every(({ state }) => state === 'ok');
+          isIntact = !check || lines.every(({ state }) => state === 'ok');
           return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
         }),
       );
-      ended(isWhole ? exitCode : 1);
+      ended(isIntact ? exitCode : 1);
     },
   };
 }
@@ -69,14 +69,14 @@ async function checkEmpty(store: ObjectStore, url: string, check: boolean): Prom
 }
 
 const RESTORE_OPTIONS: Record<string, Options> = {
-  from: { type: 'string', demandOption: true, describe: 'where the backup is, as the server has it in --backup-to' },
+  from: { type: 'string', demandOption: true, describe: 'the backup URL, as in --backup-to' },
   'key-file': KEY_OPTION,
-  'at-revision': { type: 'number', describe: 'the state that this revision brought' },
+  'at-revision': { type: 'number', describe: 'the state at this revision' },
   'at-time': { type: 'string', describe: 'the state at a time, as 2026-12-17T17:45:00Z' },
   generation: {
     type: 'string',
     default: '',
-    describe: 'one of those that quorate backups shows; else that with the newest state',
+    describe: 'a generation listed by quorate backups; by default, the one with the newest state',
   },
   exact: {
     type: 'boolean',
@@ -118,7 +118,7 @@ function restoring(
   };
 }
 
-/** Names the generations, too: whoever meant another one has to learn of it here. */
+/** Also names the alternative generations, in case the operator meant one of them. */
 function restoredText({ others, ...taken }: Restored, dataDir: string): string {
   const textOf = ({ revision, timeMs }: BackedUpState): string => `${revision} of ${new Date(timeMs).toISOString()}`;
   return [

@@ -1,4 +1,4 @@
-/** What the commands for data have in common. */
+/** Helpers shared by the data commands. */
 import { messageOf } from '../../base/thrown.ts';
 import type { Options } from 'yargs';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
@@ -6,7 +6,7 @@ import { parseUrlAddress } from '../../config/url-address.ts';
 import type { Output } from '../subcommands.ts';
 import type { RestoreOptions } from './restore.ts';
 
-/** What etcd's tools exit with where the options contradict each other. */
+/** The exit code of etcd's tools for invalid arguments. */
 const EXIT_BAD_ARGUMENTS = 128;
 
 export class BadArguments extends Error {
@@ -26,7 +26,7 @@ export async function guarded(output: Output, run: () => Promise<string>): Promi
   }
 }
 
-/** Whose data directory is made. */
+/** Options that describe the member whose data directory is created. */
 export const NEW_MEMBER_OPTIONS = {
   'data-dir': { type: 'string', default: '', describe: 'path to the output data directory; <name>.etcd if not given' },
   'wal-dir': { type: 'string', default: '', describe: 'path to the WAL directory, if not in the data directory' },

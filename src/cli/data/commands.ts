@@ -7,7 +7,7 @@ import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, valueOf, type Args } from './command-parts.ts';
 import { WRITE_OUT, writeOut, type Fact, type WriteOut } from '../write-out.ts';
 
-/** `ended` gets the exit code. */
+/** `ended` receives the exit code. */
 export function dataCommands(
   output: Output,
   access: () => Promise<DirectoryAccess>,
@@ -31,14 +31,19 @@ export function dataCommands(
   const snapshots = [
     make(
       'save <filename>',
-      "store a server's snapshot, or a data directory that nobody serves, in a file",
+      "save a snapshot of a running server, or of a stopped member's data directory",
       saveOptions(process.env),
       (args) => (text(args, 'data-dir') === '' ? save(args) : saveOffline(args, access)),
     ),
-    make('status <filename>', 'tell what is in a snapshot file', { 'write-out': WRITE_OUT_OPTION }, status),
+    make(
+      'status <filename>',
+      "show a snapshot file's hash, revision and size",
+      { 'write-out': WRITE_OUT_OPTION },
+      status,
+    ),
     make(
       'restore <filename>',
-      'make a data directory of a snapshot, for quorate or etcd',
+      'create a data directory from a snapshot, for quorate or etcd',
       { ...RESTORE_OPTIONS, 'write-out': WRITE_OUT_OPTION },
       restoreSnapshot,
     ),
@@ -70,14 +75,14 @@ function inspection(
         .options({ 'write-out': { ...WRITE_OUT_OPTION, choices: ['table', 'json'], default: 'table' } })
         .strict(),
     handler: async (args) => {
-      let isWhole = true;
+      let allReadable = true;
       const exitCode = await guarded(output, async () => {
         const { inspect, inspectionText } = await import('./inspect.ts');
         const inspection = await inspect((args['directories'] as unknown[]).map(String), await access());
-        isWhole = inspection.directories.every(({ found }) => typeof found !== 'string');
+        allReadable = inspection.directories.every(({ found }) => typeof found !== 'string');
         return inspectionText(inspection, text(args, 'write-out') === 'json' ? 'json' : 'table');
       });
-      ended(isWhole ? exitCode : 1);
+      ended(allReadable ? exitCode : 1);
     },
   };
 }
@@ -94,7 +99,7 @@ const RESTORE_OPTIONS = {
   'skip-hash-check': {
     type: 'boolean',
     default: false,
-    describe: 'do not look at the checksum (a file copied from a data directory has none)',
+    describe: 'do not verify the checksum (a file copied from a data directory has none)',
   },
   'bump-revision': { type: 'number', default: 0, describe: 'by how much to raise the revision' },
   'mark-compacted': {
@@ -110,7 +115,7 @@ const HASH_OPTIONS: Record<string, Options> = {
   'write-out': WRITE_OUT_OPTION,
 };
 
-/** As etcdctl's; each may come from the environment. */
+/** The same options as etcdctl's. The connection strings default to its ETCDCTL_* variables. */
 function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
   const text = (name: string, fallback: string, describe: string): Options => {
     return { type: 'string', default: env[`ETCDCTL_${name.toUpperCase()}`] ?? fallback, describe };
@@ -123,7 +128,7 @@ function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
     user: text('user', '', 'name[:password]'),
     password: { type: 'string', default: env['ETCDCTL_PASSWORD'] ?? '', describe: 'the password, if --user has none' },
     'insecure-skip-tls-verify': { type: 'boolean', default: false, describe: 'do not verify the server' },
-    'data-dir': { type: 'string', default: '', describe: 'instead of a server: a data directory that nobody serves' },
+    'data-dir': { type: 'string', default: '', describe: "read a stopped member's data directory" },
     'wal-dir': {
       type: 'string',
       default: '',
@@ -132,7 +137,7 @@ function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
     'committed-only': {
       type: 'boolean',
       default: false,
-      describe: 'with --data-dir: without the end of the log that may or may not be committed',
+      describe: 'with --data-dir: omit entries that are not known to be committed',
     },
     'dial-timeout': { type: 'string', default: '2s', describe: 'how long connecting may take' },
     'write-out': WRITE_OUT_OPTION,

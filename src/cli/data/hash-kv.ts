@@ -1,4 +1,4 @@
-/** `hashkv`: the hash that a server would answer with, of a database file. */
+/** `hashkv`: computes, from a database file, the hash that the HashKV RPC would return. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { startProgress } from '../progress.ts';
 import type { Fact } from '../write-out.ts';
 import { withDatabase } from './snapshot-file.ts';
 
-/** Rows per step, between which the bar moves. */
+/** Rows hashed per step. */
 const UNITS = 10_000;
 
 export interface OfflineHashKv {
@@ -20,8 +20,8 @@ export interface OfflineHashKv {
 }
 
 /**
- * `revision`: 0 is the current one. What counts depends on which versions of a key are the newest, so the database is brought
- * into our form first, in a temporary directory: memory does not grow with the keys.
+ * `revision` 0 means the current one. The hash depends on which versions of a key are the newest, so the database is
+ * first converted to LMDB in a temporary directory. Memory use thus does not grow with the number of keys.
  */
 export async function offlineHashKv(path: string, revision: number): Promise<OfflineHashKv> {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-hashkv-'));

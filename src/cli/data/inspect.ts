@@ -1,4 +1,4 @@
-/** `inspect`: data directories that nobody serves, side by side, and which of them is the newest. */
+/** `inspect`: compares the data directories of stopped members and finds the newest. */
 import { messageOf } from '../../base/thrown.ts';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { textTable } from '../write-out.ts';
 
 export interface InspectedDirectory {
   readonly dir: string;
-  /** A line that says why not, where it cannot be read. */
+  /** The summary, or an error message if the directory cannot be read. */
   readonly found: DirectorySummary | string;
 }
 
@@ -21,7 +21,7 @@ export interface Inspection {
 export async function inspect(dirs: readonly string[], access: DirectoryAccess): Promise<Inspection> {
   const directories: InspectedDirectory[] = [];
   for (const dir of dirs) {
-    // A folder for each: whoever may not read the data may not read the copy.
+    // A private temporary directory, so that other users cannot read the copy.
     const temporary = mkdtempSync(join(tmpdir(), 'quorate-inspect-'));
     try {
       const workDir = join(temporary, 'copy');
@@ -36,7 +36,7 @@ export async function inspect(dirs: readonly string[], access: DirectoryAccess):
   return { directories, newest: newestOf(directories) };
 }
 
-/** As members judge each other's logs when they elect a leader: the later term, then the longer log. */
+/** Compares logs as a Raft election does: the later last term wins, then the higher index. */
 function newestOf(directories: readonly InspectedDirectory[]): readonly string[] {
   const read = directories.flatMap(({ dir, found }) => (typeof found === 'string' ? [] : [{ dir, ...found }]));
   // The unreadable directory may be the newest one.

@@ -1,4 +1,4 @@
-/** `quorate backups`: which moments a backup holds, and whether its objects are whole. */
+/** `quorate backups`: lists a backup's restore points, and optionally verifies its objects. */
 import { messageOf } from '../../base/thrown.ts';
 import { chainFrom, lastRestorePoint, newestChain, type Chain, type Generation } from '../../backup/catalog.ts';
 import { JUMP_TOLERANCE_MS } from '../../backup/clock-records.ts';
@@ -9,7 +9,7 @@ import { timelineOf } from '../../backup/timeline.ts';
 import { humanSize } from '../human-size.ts';
 import { textTable } from '../write-out.ts';
 
-/** A snapshot, and the moments that the log behind it brings back. */
+/** A snapshot, and the range of restore points that the log after it provides. */
 export interface BackupLine {
   readonly generation: string;
   readonly from: string;
@@ -18,7 +18,7 @@ export interface BackupLine {
   readonly toRevision: number;
   readonly objects: number;
   readonly bytes: number;
-  /** What is wrong with it; `ok` after reading all of it; `not read` otherwise. */
+  /** `ok` if verified, `not read` without --check, and otherwise the problem. */
   readonly state: string;
   /** Jumps of the writer's clock from this snapshot up to the next one. Omitted if there are none. */
   readonly clockJumps?: readonly ClockJump[];
@@ -41,7 +41,7 @@ export interface ListBackupsOptions {
   readonly check: boolean;
 }
 
-/** The oldest first. */
+/** Returns one line per snapshot, oldest first. */
 export async function listBackups(options: ListBackupsOptions): Promise<BackupLine[]> {
   const { store, key, otherKeys = [], check, warn } = options;
   const source: BackupSource = { store, key, signal: new AbortController().signal };
@@ -62,8 +62,8 @@ export async function listBackups(options: ListBackupsOptions): Promise<BackupLi
 }
 
 /**
- * Reads all of it. The writer of a backup that is in use replaces objects by one with the same content: then the chain is looked up again.
- * Undefined where its snapshot was removed meanwhile, because it is not needed any more.
+ * Reads the whole chain. The writer of a live backup may merge objects meanwhile, so a missing object causes a new
+ * listing. Returns undefined if the snapshot has expired meanwhile.
  */
 async function checked(source: BackupSource, listed: Chain): Promise<BackupLine | undefined> {
   let chain = listed;
@@ -96,7 +96,7 @@ function unreachableEnd(generation: Generation): string[] {
   return [`generation ${generation.text} has log objects up to revision ${last.revision}, but ${problem}`];
 }
 
-/** Each up to the next snapshot, or its end where there is a gap before that. */
+/** One chain per snapshot, ending at the next snapshot or at a gap. */
 function chainsOf(generation: Generation): Chain[] {
   return generation.snapshots.map((snapshot, i) => {
     const next = generation.snapshots[i + 1]?.end.index ?? Infinity;

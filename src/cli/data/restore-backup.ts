@@ -1,4 +1,4 @@
-/** `quorate restore`: a data directory with the state of any moment that a backup holds. */
+/** `quorate restore`: point-in-time restore of a backup into a new data directory. */
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Chain, Generation } from '../../backup/catalog.ts';
@@ -22,8 +22,8 @@ import { checkRestorable, removeIfEmpty, removeUnfinished, restore, type Restore
 import { readRaftState } from './restored-raft-state.ts';
 
 /**
- * What may have been written after the end of the backup is not known: so far above all that it knows of, no client has seen a revision. A
- * server that takes 10,000 writes a second needs more than a day for as many.
+ * Added to the backup's highest revision, to exceed any revision that clients saw after the backup ended. At 10,000
+ * writes per second, that many writes take more than a day.
  */
 const REVISIONS_AHEAD = 1_000_000_000;
 const DIR_MODE = 0o700;
@@ -35,7 +35,7 @@ export interface RestoreBackupOptions extends Omit<
   readonly store: ObjectStore;
   readonly key: BackupKey | undefined;
   readonly target: Target;
-  /** The revision stays as it was, which clients of the old cluster do not notice: to look at the data only. */
+  /** Do not bump the revision. For inspecting data only: clients of the old cluster would not notice the rollback. */
   readonly exact: boolean;
   readonly access: DirectoryAccess;
   /** Chooses the key for a generation, in place of `key`. Throws if there is none. */
@@ -51,7 +51,7 @@ export interface RestoreBackupOptions extends Omit<
 /** A state that the backup holds. */
 export interface BackedUpState {
   readonly generation: string;
-  /** Before it was raised. */
+  /** The revision before the bump. */
   readonly revision: number;
   /** When the state's last entry was known to be committed. Never the time that the caller asked for. */
   readonly timeMs: number;
@@ -59,7 +59,7 @@ export interface BackedUpState {
 
 /** What was restored. */
 export interface Restored extends BackedUpState {
-  /** What other generations hold, where that may have been meant; their revisions and times are upper bounds. */
+  /** States in other generations that the operator may have meant. Their revisions and times are upper bounds. */
   readonly others: readonly BackedUpState[];
   /** One line each for damaged objects, a state older than requested, and clock jumps near the target. The caller must show them. */
   readonly warnings: readonly string[];
@@ -84,7 +84,7 @@ export class IncompleteBackup extends Error {
   }
 }
 
-/** Rejects with an Error of one line, and leaves nothing behind. */
+/** On failure, removes what it wrote and rejects with a one-line Error. */
 export async function restoreBackup(options: RestoreBackupOptions): Promise<Restored> {
   const { dataDir } = options;
   const restoring = { ...options, file: '', skipHashCheck: false, bumpRevision: 0 };
@@ -177,7 +177,7 @@ async function assemble(
   const file = join(work, 'restored.db');
   const replay = { workDir: work, entries: entries(), throughRevision: target.revision };
   const revision = await access.saveReplayed(replay, file);
-  // The volume need not hold the database a third time.
+  // Delete the working copy now, so that the volume need not hold three copies of the database.
   rmSync(join(work, 'member'), { recursive: true });
   const { appliedIndex, voters } = await readRaftState(file);
   const { timeMs } = commitTimes.find(({ index }) => index >= appliedIndex) ?? chain.end;

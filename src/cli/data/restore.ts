@@ -1,6 +1,6 @@
 /**
- * `snapshot restore`: a data directory in etcd's own layout, which etcd starts on and quorate too (it takes it over at its first
- * start). It has its name only when it is complete.
+ * `snapshot restore`: creates a data directory in etcd's layout. etcd can start on it, and quorate migrates it at the
+ * first start. The `member` directory is renamed into place only once it is complete.
  */
 import {
   existsSync,
@@ -31,10 +31,10 @@ export interface RestoreOptions {
   /** Names and peer URLs of all members of the new cluster. */
   readonly initialCluster: readonly { readonly name: string; readonly peerURLs: readonly string[] }[];
   readonly initialClusterToken: string;
-  /** This member's own URLs, for checking. */
+  /** Must match this member's URLs in `initialCluster`. */
   readonly advertisePeerURLs: readonly string[];
   readonly skipHashCheck: boolean;
-  /** 0: not. Otherwise the new revision is marked as compacted. */
+  /** Amount to add to the revision. If positive, the new revision is marked as compacted. */
   readonly bumpRevision: number;
   /** Restores beside unrelated files, which etcdutl refuses. An existing `member` directory or WAL is always refused. */
   readonly allowOtherFiles?: boolean | undefined;
@@ -44,19 +44,22 @@ export interface RestoreOptions {
 
 type Directories = Pick<RestoreOptions, 'dataDir' | 'walDir'>;
 
-/** It is in every volume of its own. */
+/** Present at the root of many volumes. */
 const LOST_FOUND = 'lost+found';
 const PASSED_OVER: ReadonlySet<string> = new Set([UNFINISHED, BACKUP_WORK, LOST_FOUND]);
-/** In UNFINISHED: where a log that lies elsewhere is being written. What an interruption left there is ours to remove. */
+/**
+ * A file in UNFINISHED that names the external WAL directory being written. It proves that WAL files left there by an
+ * interruption may be removed.
+ */
 const LOG_BEGUN = 'wal-dir';
 const LOG_FILE = /\.(wal|tmp)$/;
 const DIR_MODE = 0o700;
 const FILE_MODE = 0o600;
 
-/** Rejects with an Error of one line, and leaves nothing behind. */
+/** On failure, removes what it wrote and rejects with a one-line Error. */
 export async function restore(options: RestoreOptions): Promise<void> {
   const { dataDir, file } = options;
-  const first = founders(options);
+  const first = bootstrapOf(options);
   const hadDir = existsSync(dataDir);
   checkEmpty(options);
   const work = join(dataDir, UNFINISHED);
@@ -85,12 +88,15 @@ export async function restore(options: RestoreOptions): Promise<void> {
   }
 }
 
-/** A directory that was made for a restore which failed. By now somebody else may have put something there. */
+/** Removes the directory created for a failed restore, unless another process has put something in it. */
 export function removeIfEmpty(dir: string): void {
   if (existsSync(dir) && readdirSync(dir).length === 0) rmdirSync(dir);
 }
 
-/** A log that lies elsewhere comes first: without its database, nobody starts on it. */
+/**
+ * Writes the WAL and renames `member` into place. An external WAL comes first: no member starts on it without its
+ * database.
+ */
 async function finish(options: RestoreOptions, first: Bootstrap, work: string): Promise<void> {
   const { dataDir, walDir } = options;
   const files = new NodeFileSystem();
@@ -101,7 +107,8 @@ async function finish(options: RestoreOptions, first: Bootstrap, work: string): 
   const withinMember = walDir === '' ? 'wal' : relative(join(dataDir, 'member'), walDir);
   const isApart = withinMember.split(sep)[0] === '..';
   const log = isApart ? walDir : join(work, 'member', withinMember);
-  // The database may have taken minutes. What somebody else has written meanwhile is not ours to remove.
+  // Check again: writing the database may have taken minutes, and the cleanup below must not remove another process's
+  // files.
   checkEmpty(options);
   const hadDir = existsSync(log);
   try {
@@ -122,19 +129,19 @@ async function finish(options: RestoreOptions, first: Bootstrap, work: string): 
   files.syncDir(dataDir);
 }
 
-/** Throws where restore() would, whatever the file holds. */
+/** Runs the checks of restore() that do not depend on the snapshot file. */
 export function checkRestorable(options: RestoreOptions): void {
-  founders(options);
+  bootstrapOf(options);
   checkEmpty(options);
 }
 
-/** What an interruption left, which may be as large as the database. */
+/** Removes the remains of an interrupted restore, which may be as large as the database. */
 export function removeUnfinished(options: Directories): void {
   if (isBegun(options)) removeLog(options.walDir);
   rmSync(join(options.dataDir, UNFINISHED), { recursive: true, force: true });
 }
 
-function founders(options: RestoreOptions): Bootstrap {
+function bootstrapOf(options: RestoreOptions): Bootstrap {
   const { initialCluster, initialClusterToken, name, advertisePeerURLs } = options;
   const self = initialCluster.find((member) => member.name === name);
   if (self === undefined) throw new Error(`couldn't find local name "${name}" in the initial cluster configuration`);
@@ -147,7 +154,9 @@ function founders(options: RestoreOptions): Bootstrap {
   return bootstrap(sha1, initialCluster, initialClusterToken, name);
 }
 
-/** In etcdutl's words. It takes no log directory that exists; but a volume for the log is there before anything is in it. */
+/**
+ * Uses etcdutl's messages. Unlike etcdutl, accepts an existing but empty WAL directory, which may be a mounted volume.
+ */
 function checkEmpty(options: RestoreOptions): void {
   const { dataDir, walDir, allowOtherFiles = false } = options;
   if (!isEmpty(dataDir, (name) => (allowOtherFiles ? name !== 'member' : PASSED_OVER.has(name)))) {
@@ -168,9 +177,9 @@ function isEmpty(dir: string, isPassedOver: (name: string) => boolean): boolean 
   }
 }
 
-/** Whether a restore was interrupted that had begun to write the log there. */
+/** Whether an interrupted restore had begun to write the WAL in `walDir`. */
 function isBegun({ dataDir, walDir }: Directories): boolean {
-  // Once its part of the data has gone to its place, the log is in use.
+  // Once `member` has been renamed into place, the WAL is live.
   if (walDir === '' || !existsSync(join(dataDir, UNFINISHED, 'member'))) return false;
   // Data that was put there since may have brought its own WAL.
   if (existsSync(join(dataDir, 'member'))) return false;
@@ -181,7 +190,7 @@ function isBegun({ dataDir, walDir }: Directories): boolean {
   }
 }
 
-/** From a directory that was there before, and stays. */
+/** Removes the WAL files, but keeps the directory, which existed before the restore. */
 function removeLog(dir: string): void {
   const names = existsSync(dir) ? readdirSync(dir) : [];
   for (const name of names) if (LOG_FILE.test(name)) rmSync(join(dir, name), { force: true });

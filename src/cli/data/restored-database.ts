@@ -1,4 +1,4 @@
-/** The database of a restored member: that of the snapshot, of another cluster and at the beginning of another log. */
+/** Writes a restored member's database: the snapshot's data, with a new membership and a new Raft log position. */
 import { putUint64BE } from '../../base/bytes.ts';
 import { utf8Encode } from '../../base/utf8.ts';
 import { idText } from '../../membership/cluster.ts';
@@ -15,19 +15,16 @@ import { EMPTY } from '../../base/bytes.ts';
 import { bootConfState } from './restored-log.ts';
 import { mainRevision } from './snapshot-file.ts';
 
-const ROWS_PER_TURN = 10_000;
+const ROWS_PER_YIELD = 10_000;
 
 export interface RestoredDatabaseOptions {
   readonly first: Bootstrap;
-  /** By how much the revision is raised above that of the snapshot; 0: not at all, and nothing is compacted either. */
+  /** Amount to add to the snapshot's revision. With 0, the revision is neither bumped nor compacted. */
   readonly bumpRevision: number;
   readonly onProgress: (share: number) => void;
 }
 
-/**
- * Copies the buckets of the snapshot, each row in its order. Those about the members begin anew. Throws DatabaseError. `onRevision`:
- * for the caller to check each row of bucket `key`.
- */
+/** Copies the snapshot's buckets in order, replacing the membership and the applied index. Throws DatabaseError. */
 export async function writeRestored(
   reader: DatabaseReader,
   target: File,
@@ -37,7 +34,7 @@ export async function writeRestored(
   const writer = new DatabaseWriter(file);
   const buckets = reader.buckets();
   if (!buckets.has('key') || !buckets.has('meta')) throw new DatabaseError('not a database of etcd');
-  // A bucket that an older etcd does not have is made as its own start would.
+  // Create the buckets that an older etcd lacks, as etcd does at startup.
   const names = new Set([...buckets.keys(), 'members', 'members_removed']);
   let raised: number | undefined;
   let rows = 0;
@@ -49,7 +46,7 @@ export async function writeRestored(
     for (const { key, value } of changed(name, found, options.first, raised)) {
       writer.add(key, value);
       last = key;
-      if (++rows % ROWS_PER_TURN !== 0) continue;
+      if (++rows % ROWS_PER_YIELD !== 0) continue;
       options.onProgress(reader.pagesRead / reader.pages);
       await new Promise((resolve) => void setImmediate(resolve));
     }
@@ -63,7 +60,9 @@ export async function writeRestored(
   file.flush();
 }
 
-/** The rows of a bucket as the restored member has them. `raised`: the revision that it was raised to and is to be compacted at. */
+/**
+ * The rows of a bucket in the restored database. `raised` is the bumped revision, at which a compaction is scheduled.
+ */
 function changed(
   name: string,
   rows: Iterable<DatabaseRow>,

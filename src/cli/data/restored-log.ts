@@ -1,4 +1,4 @@
-/** The log and the .snap file of a restored member: as of a cluster that was just founded. */
+/** Writes the WAL and the .snap file of a restored member, as for a newly bootstrapped cluster. */
 import type { ConfState } from '../../gen/raftpb.ts';
 import { Cluster } from '../../membership/cluster.ts';
 import { NodeClock } from '../../platform/node-clock.ts';
@@ -9,13 +9,13 @@ import { encodeLegacyStore } from '../../server/peers/legacy-store.ts';
 import { writeSnapFile } from '../../storage/snap/snap-files.ts';
 import { createWal } from '../../storage/wal/open.ts';
 
-/** Everybody who founds the cluster votes. */
+/** Every initial member is a voter. */
 export function bootConfState({ members }: Bootstrap): ConfState {
   const voters = members.map(({ id }) => id);
   return { voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 }
 
-/** Writes the log: who the members are, committed, and a mark behind it. */
+/** Writes the committed membership entries, followed by a snapshot record. */
 export async function writeRestoredLog(files: FileSystem, dir: string, first: Bootstrap): Promise<void> {
   const { self, clusterId, entries, members } = first;
   const wal = createWal(
@@ -28,7 +28,7 @@ export async function writeRestoredLog(files: FileSystem, dir: string, first: Bo
   await done((ended) => wal.close(ended));
 }
 
-/** etcd up to 3.7 wants it for the mark; its data are the members, as the store of etcd 2 had them. */
+/** etcd up to 3.7 requires a .snap file for the WAL's snapshot record. It holds the members in the v2 store format. */
 export function writeRestoredSnap(files: FileSystem, dir: string, first: Bootstrap): void {
   const cluster = new Cluster({ put: () => {}, delete: () => {}, rows: () => [] });
   for (const member of first.members) cluster.add({ ...member, name: '' });

@@ -1,4 +1,7 @@
-/** `snapshot save`: the snapshot of a running server, quorate or etcd, in a file that has its name only when it is whole. */
+/**
+ * `snapshot save`: downloads a snapshot from a quorate or etcd member to a temporary file, and renames it once
+ * complete.
+ */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -18,7 +21,7 @@ export interface SaveOptions {
   readonly cacert: string;
   readonly cert: string;
   readonly key: string;
-  /** Empty: nobody. */
+  /** Empty for no authentication. */
   readonly user: string;
   readonly password: string;
   readonly skipVerify: boolean;
@@ -76,7 +79,7 @@ function connected(client: Client, timeoutMs: number, endpoint: string): Promise
   });
 }
 
-/** What every later call says of who asks. */
+/** Authenticates, and returns the metadata with the token for later calls. */
 function login(client: Client, { user, password }: SaveOptions): Promise<Metadata> {
   const metadata = new Metadata();
   if (user === '') return Promise.resolve(metadata);
@@ -96,7 +99,7 @@ function login(client: Client, { user, password }: SaveOptions): Promise<Metadat
   });
 }
 
-/** The database and, behind it, its checksum: all of it goes into the file, and has to agree. */
+/** Writes the database and its trailing SHA-256 to the file, and verifies the checksum. */
 async function receive(client: Client, metadata: Metadata, file: File): Promise<void> {
   const stream = client.makeServerStreamRequest(
     '/etcdserverpb.Maintenance/Snapshot',
@@ -110,23 +113,23 @@ async function receive(client: Client, metadata: Metadata, file: File): Promise<
   const hash = createHash('sha256');
   let position = 0;
   let total: number | undefined;
-  /** The end of what came in, which may be the checksum. */
-  let held = Buffer.alloc(0);
+  /** The last 32 bytes received. They are not hashed yet, because they may be the checksum. */
+  let tail = Buffer.alloc(0);
   try {
     for await (const { blob, remainingBytes } of stream as AsyncIterable<ReturnType<typeof decodeSnapshotResponse>>) {
       target.write(blob, position);
       position += blob.length;
       total ??= position + remainingBytes;
       progress.update(position / total);
-      const seen = Buffer.concat([held, blob]);
-      held = seen.subarray(Math.max(0, seen.length - SHA256_BYTES));
-      hash.update(seen.subarray(0, seen.length - held.length));
+      const seen = Buffer.concat([tail, blob]);
+      tail = seen.subarray(Math.max(0, seen.length - SHA256_BYTES));
+      hash.update(seen.subarray(0, seen.length - tail.length));
     }
   } finally {
     progress.stop();
   }
   target.flush();
-  if (held.length < SHA256_BYTES || !hash.digest().equals(held)) {
+  if (tail.length < SHA256_BYTES || !hash.digest().equals(tail)) {
     throw new Error('the snapshot that the server sent does not match its checksum');
   }
 }

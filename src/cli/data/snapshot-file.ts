@@ -1,4 +1,4 @@
-/** A snapshot file, or the database file of an etcd that does not run. */
+/** Reads a snapshot file, or the database file of a stopped etcd member. */
 import { createHash } from 'node:crypto';
 import { getUint64BE } from '../../base/bytes.ts';
 import { NodeFileSystem } from '../../platform/node-file-system.ts';
@@ -7,13 +7,13 @@ import { DatabaseError, DatabaseReader } from '../../storage/bbolt/database-read
 import { isGuard } from '../../storage/bbolt/guard.ts';
 
 const SHA256_BYTES = 32;
-/** The size of a database is a multiple of this, so that the checksum behind it shows. */
+/** A database's size is a multiple of this, so the remainder reveals a trailing checksum. */
 const SECTOR_BYTES = 512;
 const CHUNK_BYTES = 1024 * 1024;
-/** How many chunks are hashed in one turn. */
-const CHUNKS_PER_TURN = 16;
+/** Chunks hashed per event-loop iteration. */
+const CHUNKS_PER_YIELD = 16;
 
-/** Runs `body` with the file open; what is wrong with it becomes an Error of one line that names it. */
+/** Runs `body` with the file open. A DatabaseError becomes a one-line Error that names the file. */
 export async function withDatabase<T>(
   path: string,
   body: (reader: DatabaseReader, file: File) => Promise<T>,
@@ -25,7 +25,7 @@ export async function withDatabase<T>(
     if (!(error instanceof DatabaseError)) throw error;
     if (isGuard(new NodeFileSystem(), path)) {
       throw new Error(
-        `${path}: this is the data directory of a quorate; quorate snapshot save --data-dir DIR FILE makes a database of it`,
+        `${path}: this file belongs to a quorate data directory; export it with quorate snapshot save --data-dir DIR FILE`,
         { cause: error },
       );
     }
@@ -60,7 +60,7 @@ export async function checkHash(path: string, file: File, onProgress: (share: nu
     if (file.read(chunk, at) !== chunk.length) throw new Error(`${path}: cannot be read`);
     hash.update(chunk);
     onProgress(at / end);
-    if (chunks % CHUNKS_PER_TURN === 0) await new Promise((resolve) => void setImmediate(resolve));
+    if (chunks % CHUNKS_PER_YIELD === 0) await new Promise((resolve) => void setImmediate(resolve));
   }
   const expected = new Uint8Array(SHA256_BYTES);
   file.read(expected, end);

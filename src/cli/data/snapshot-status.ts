@@ -9,7 +9,7 @@ import { mainRevision, withDatabase } from './snapshot-file.ts';
 export interface SnapshotStatus {
   /** CRC-32C over all buckets in order: their names, and then each row's key and value. */
   readonly hash: number;
-  /** 0 where there is none. */
+  /** 0 if the `key` bucket is empty. */
   readonly revision: number;
   /** Rows of all buckets. */
   readonly totalKey: number;
