@@ -1,6 +1,6 @@
 /**
- * A data directory that nobody serves, as its member would find it after a start. What a start does is done to a copy: databases of
- * every kind are opened and the log is applied by the same code that serves, and the directory stays as it is.
+ * Opens a stopped member's data directory in the state that the member would have after a restart. The server's own
+ * code opens the database and applies the WAL, but on a copy, so the directory is unchanged.
  */
 import { messageOf } from '../base/thrown.ts';
 import { copyFileSync, constants, mkdirSync, renameSync, rmSync } from 'node:fs';
@@ -30,9 +30,12 @@ import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
 
 const DIR_MODE = 0o700;
 const OWN = 'quorate.mdb';
-/** The files that a start needs where there is a database of our own: that one, and a snapshot from the leader that waits to replace it. */
+/**
+ * The files that startup needs if quorate.mdb exists: that database, and a snapshot from the leader that awaits
+ * installation.
+ */
 const NEEDED = /^(quorate\.mdb|incoming.*\.(db|mdb|meta))$/;
-/** A start writes into it. */
+/** Files that startup modifies, and that must therefore be copied instead of linked. */
 const IS_OPENED = /\.mdb$/;
 const UNFINISHED = /\.tmp$|-lock$|^import\./;
 
@@ -50,7 +53,7 @@ export const directoryAccess: DirectoryAccess = {
   saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
 };
 
-/** The file has its name when it is whole. */
+/** Writes to a temporary file, and renames it once complete. */
 async function saveTo(path: string, { snapshots }: LocalMember): Promise<void> {
   const files = new NodeFileSystem();
   const part = `${path}.part`;
@@ -81,7 +84,7 @@ function summaryOf({ state }: LocalMember, { commit, ...last }: LogEnd): Directo
   };
 }
 
-/** Where the log of the directory ends. */
+/** The last entry and the commit index of the WAL. */
 interface LogEnd {
   readonly term: number;
   readonly index: number;
@@ -106,7 +109,7 @@ async function withOfflineMember<T>(
       await member.stop();
     }
   } catch (error) {
-    // Problems are those of the original.
+    // Name the original directory in errors, not the copy.
     const text = messageOf(error);
     throw new Error(text.replaceAll(workDir, dataDir), { cause: error });
   } finally {
@@ -114,7 +117,7 @@ async function withOfflineMember<T>(
   }
 }
 
-/** Files that no start changes get a second name only, where the file system has links. */
+/** Copies the directory. Files that startup does not modify are hard-linked if the file system allows it. */
 function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
   const files = new NodeFileSystem();
   const memberDir = join(dataDir, 'member');
@@ -131,7 +134,7 @@ function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
       isOurs ? NEEDED.test(each) : each !== MARKER && !UNFINISHED.test(each),
     )) {
       const [source, target] = [join(from.snap, name), join(to.snap, name)];
-      // Without room for a second one where the file system shares what is equal.
+      // A reflink needs no extra space, where the file system supports it.
       if (IS_OPENED.test(name)) copyFileSync(source, target, constants.COPYFILE_FICLONE);
       else linkOrCopy(files, source, target);
     }
@@ -146,9 +149,9 @@ function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
   }
 }
 
-function lockIdle(places: LockPaths): DirectoryLock {
+function lockIdle(paths: LockPaths): DirectoryLock {
   try {
-    return new DirectoryLock(places);
+    return new DirectoryLock(paths);
   } catch (error) {
     if (!(error instanceof DirectoryInUseError)) throw error;
     throw new Error(`${error.message}: ask that one for a snapshot (--endpoints)`, { cause: error });
@@ -170,7 +173,7 @@ function memberDeps(dataDir: string): MemberDeps {
   };
 }
 
-/** A log is there, so the flags about the cluster do not matter. */
+/** The copy has a WAL, so the bootstrap flags do not matter. */
 function configFor(dataDir: string): ServerConfig {
   const command = parseCommandLine(
     [`--data-dir=${dataDir}`],
@@ -182,7 +185,7 @@ function configFor(dataDir: string): ServerConfig {
   return command.config;
 }
 
-/** Opens the copy once, to write into its log what counts as committed. */
+/** Commits the uncommitted tail of the copy's WAL. With `committedOnly`, does so only for a sole voter. */
 async function settleLog(deps: MemberDeps, committedOnly: boolean): Promise<LogEnd> {
   const { disk } = deps.metrics;
   const state = await openMemberState({

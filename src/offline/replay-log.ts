@@ -1,4 +1,4 @@
-/** Brings an etcd database on by entries of its log, with the code that serves: what a backup is restored with. */
+/** Replays log entries onto an etcd database with the server's own apply code. Used to restore a backup. */
 import { APPLIED } from '../mvcc/meta.ts';
 import { join } from 'node:path';
 import { getUint64BE } from '../base/bytes.ts';
@@ -16,16 +16,16 @@ import { removeOriginal } from '../migrate/etcd-aside.ts';
 import { LocalMember } from '../member/local-member.ts';
 import type { MemberDeps } from '../member/member-deps.ts';
 
-/** A member that starts has all entries in memory that its database lacks: a long log is applied in parts. */
+/** A starting member loads all unapplied entries into memory, so a long log is replayed in parts of this size. */
 const PART_BYTES = 32 * 1024 * 1024;
-/** It is none of the cluster's members, so no entry can remove it. */
-const NOBODY = 1n;
+/** The replaying member's ID. It is not in the cluster, so no entry can remove it. */
+const REPLAY_ID = 1n;
 
 export interface ReplayDeps extends DatabaseWithLog {
   readonly makeDeps: (dataDir: string) => MemberDeps;
 }
 
-/** `save`: called once, when everything is applied. Resolves to the revision that the state has then. */
+/** Calls `save` once, after the replay. Resolves to the revision of the saved state. */
 export async function replayLog(deps: ReplayDeps, save: (member: LocalMember) => Promise<void>): Promise<number> {
   const source = parted(deps.entries);
   try {
@@ -44,8 +44,8 @@ async function replayParts(
   const start = startOf(join(workDir, 'member', 'snap', 'db'));
   const walDir = join(workDir, 'member', 'wal');
   const options: WalOptions = { fs: new NodeFileSystem(), dir: walDir, clock: new NodeClock(), logger: silentLogger };
-  await writeStart(createWal(options, { nodeID: NOBODY, clusterID: NOBODY }), start);
-  // The first part is without entries: what is taken over from etcd is copied once.
+  await writeStart(createWal(options, { nodeID: REPLAY_ID, clusterID: REPLAY_ID }), start);
+  // The first round applies no entries. It only converts the database and deletes etcd's original.
   let part: Entry[] = [];
   for (let isFirst = true; ; isFirst = false) {
     if (part.length > 0) await writePart(openWal(options, undefined).wal, part);
@@ -82,7 +82,7 @@ async function* parted(entries: DatabaseWithLog['entries']): AsyncGenerator<Entr
   if (part.length > 0) yield part;
 }
 
-/** Up to where the database holds the log. */
+/** The applied index, term and membership recorded in the database. */
 function startOf(path: string): SnapshotMarkInit {
   const file = new NodeFileSystem().open(path, 'read');
   try {
@@ -91,7 +91,7 @@ function startOf(path: string): SnapshotMarkInit {
     if (meta === undefined) throw new DatabaseError('not a database of etcd');
     const rows = new Map([...reader.rows(meta)].map(({ key, value }) => [Buffer.from(key).toString('latin1'), value]));
     const [index, term] = [rows.get(APPLIED.index), rows.get(APPLIED.term)];
-    if (index?.length !== 8 || term?.length !== 8) throw new DatabaseError('it does not say where its log ends');
+    if (index?.length !== 8 || term?.length !== 8) throw new DatabaseError('the database has no applied index or term');
     return {
       index: getUint64BE(index, 0),
       term: getUint64BE(term, 0),
