@@ -1,6 +1,6 @@
 /**
- * Tells a data directory without data from one with data. `member` may exist in both: a playbook creates it, an operator empties it, and a
- * start that fails early leaves a lock and a blank database in it.
+ * Decides whether a data directory holds data. `member` may exist even if it does not: a playbook creates it, an
+ * operator empties it, or a failed start leaves a lock file and a blank database in it.
  */
 import { existsSync, lstatSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -12,8 +12,8 @@ export async function listWithin(url: string, idleTimeoutMs: number): Promise<Ge
   const list = async (): Promise<Generation[]> => {
     const store = await openObjectStore(url);
     try {
-      timeout.moved();
-      return await listBackup({ store, signal }, () => timeout.moved());
+      timeout.refresh();
+      return await listBackup({ store, signal }, () => timeout.refresh());
     } finally {
       await store.close();
     }
