@@ -1,4 +1,4 @@
-/** A backup's objects in their store: what the writer asks for, whichever thread does it. */
+/** The operations that the backup writer performs on the object store, on its own thread or on a worker. */
 import type { Clock } from '../ports/clock.ts';
 import type { Generation } from './catalog.ts';
 import {
@@ -18,22 +18,22 @@ import { listBackup, nameWithin } from './read-chain.ts';
 import { seal, unseal, type ObjectCodec } from './sealed.ts';
 import { untilAborted } from './until-aborted.ts';
 
-/** A method whose signal is aborted rejects soon; what it has done by then may stay. */
+/** When its signal is aborted, a method rejects promptly. Work that it has already done is not undone. */
 export interface Archive {
-  /** The oldest first. */
+  /** Lists the generations, oldest first. */
   list(signal: AbortSignal): Promise<Generation[]>;
   /**
-   * Resolves to the size of the new object, when it is durable. One of that name has the same content: then nothing changes. An array and
-   * what is in it belong to the archive from then on.
+   * Resolves to the object's size once it is durable. If the name exists, that object has the same content and is left
+   * alone. The archive takes ownership of an array and its buffers.
    */
   write(name: string, content: Content, signal: AbortSignal): Promise<number>;
-  /** Removes old objects of all generations, `own` being the one that is written. */
+  /** Removes expired objects. `own` is the generation that the caller writes. */
   removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains>;
-  /** Makes one of many small objects of this generation, which takes room for a moment. */
+  /** Merges small log objects of this generation, which temporarily needs extra space. */
   merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult>;
-  /** The number of the file system that it is on, as Node's Stats have it in `dev`; undefined where it is on none. */
+  /** The device number (`Stats.dev`) of the destination, or undefined if it is not on a file system. */
   device(signal: AbortSignal): Promise<number | undefined>;
-  /** Nothing is asked afterwards. What is still under way then hangs, and nobody waits for it. */
+  /** No call may follow. Operations still in flight are hung, and are not awaited. */
   close(): Promise<void>;
 }
 
@@ -43,18 +43,18 @@ export interface ArchiveDeps {
   readonly openStore: OpenStore;
   readonly key: BackupKey | undefined;
   readonly clock: Clock;
-  /** Default: that of sealed.ts. */
+  /** Defaults to seal() and unseal(). */
   readonly codec?: ObjectCodec | undefined;
 }
 
-/** A store that does nothing for so long is given up on. */
-const PATIENCE_MS = 60_000;
+/** An operation is aborted if the store makes no progress for this long. */
+const IDLE_TIMEOUT_MS = 60_000;
 
-/** Does it on the thread that asks. */
+/** An Archive that runs on the calling thread. */
 export class StoreArchive implements Archive {
   readonly #deps: ArchiveDeps;
   readonly #codec: ObjectCodec;
-  /** One at a time: each that hangs keeps a thread of Node's pool. */
+  /** At most one open is in flight, because each hung one blocks a thread of Node's pool. */
   #opening: Promise<ObjectStore> | undefined;
   #store: ObjectStore | undefined;
 
@@ -64,8 +64,8 @@ export class StoreArchive implements Archive {
   }
 
   list(signal: AbortSignal): Promise<Generation[]> {
-    return this.#patiently(signal, (store, patience) =>
-      listBackup({ store, signal: patience.signal }, () => patience.moved()),
+    return this.#withStore(signal, (store, idleTimeout) =>
+      listBackup({ store, signal: idleTimeout.signal }, () => idleTimeout.refresh()),
     );
   }
 
@@ -78,48 +78,51 @@ export class StoreArchive implements Archive {
         yield chunk;
       }
     };
-    await this.#patiently(signal, (store, patience) => {
-      // Both sides of it: what can be compressed well comes out long after it went in.
-      const sealed = this.#codec.seal(nameWithin(name), key, patience.watch(content));
-      return store.create(name, patience.watch(counted(sealed)), { signal: patience.signal });
+    await this.#withStore(signal, (store, idleTimeout) => {
+      // Watch both input and output: highly compressible content produces output long after it was read.
+      const sealed = this.#codec.seal(nameWithin(name), key, idleTimeout.watch(content));
+      return store.create(name, idleTimeout.watch(counted(sealed)), { signal: idleTimeout.signal });
     });
     return bytes;
   }
 
   removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains> {
-    return this.#patiently(signal, (...opened) => removeOld(this.#housekeeping(...opened), own, rules));
+    return this.#withStore(signal, (...opened) => removeOld(this.#housekeeping(...opened), own, rules));
   }
 
   merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult> {
-    return this.#patiently(signal, (...opened) => mergeLogs(this.#housekeeping(...opened), own, rules));
+    return this.#withStore(signal, (...opened) => mergeLogs(this.#housekeeping(...opened), own, rules));
   }
 
   device(signal: AbortSignal): Promise<number | undefined> {
-    return this.#patiently(signal, async (store, patience) => store.device?.({ signal: patience.signal }));
+    return this.#withStore(signal, async (store, idleTimeout) => store.device?.({ signal: idleTimeout.signal }));
   }
 
   async close(): Promise<void> {
-    // One that is still being opened, perhaps for ever, is closed when it is open.
+    // An open may hang forever, so close that store when it opens instead of waiting for it.
     if (this.#store === undefined) void this.#opening?.then((store) => store.close()).catch(() => {});
     await this.#store?.close();
   }
 
-  #housekeeping(store: ObjectStore, patience: IdleTimeout): HousekeepingDeps {
-    return { source: { store, key: this.#deps.key, signal: patience.signal }, codec: this.#codec, patience };
+  #housekeeping(store: ObjectStore, idleTimeout: IdleTimeout): HousekeepingDeps {
+    return { source: { store, key: this.#deps.key, signal: idleTimeout.signal }, codec: this.#codec, idleTimeout };
   }
 
-  async #patiently<T>(signal: AbortSignal, run: (store: ObjectStore, patience: IdleTimeout) => Promise<T>): Promise<T> {
-    const patience = new IdleTimeout(this.#deps.clock, PATIENCE_MS, signal);
+  async #withStore<T>(
+    signal: AbortSignal,
+    run: (store: ObjectStore, idleTimeout: IdleTimeout) => Promise<T>,
+  ): Promise<T> {
+    const idleTimeout = new IdleTimeout(this.#deps.clock, IDLE_TIMEOUT_MS, signal);
     try {
-      const store = await untilAborted(this.#open(), patience.signal);
-      patience.moved();
-      return await run(store, patience);
+      const store = await untilAborted(this.#open(), idleTimeout.signal);
+      idleTimeout.refresh();
+      return await run(store, idleTimeout);
     } finally {
-      patience.end();
+      idleTimeout.end();
     }
   }
 
-  /** Where it fails, the next call tries again. */
+  /** After a failure, the next call retries. */
   #open(): Promise<ObjectStore> {
     this.#opening ??= this.#deps.openStore().then(
       (store) => (this.#store = store),

@@ -21,18 +21,18 @@ export interface AttemptsDeps {
   readonly stopping: AbortSignal;
   readonly totals: { failures: number };
   readonly behindSeconds: () => number;
-  /** Whether the newest state has a snapshot to be restored from. */
+  /** Whether the backup has a snapshot from which the newest state can be restored. */
   readonly hasBase: () => boolean;
 }
 
 const RETRY_MS_MAX = 10_000;
 /** The minimum time between two log lines about failures. */
-const COMPLAIN_MS = 60_000;
+const FAILURE_LOG_MS = 60_000;
 
 export class Attempts {
   readonly #deps: AttemptsDeps;
   readonly #tasks: RetryState[] = [];
-  #complainedMs = -Infinity;
+  #failureLoggedMs = -Infinity;
 
   constructor(deps: AttemptsDeps) {
     this.#deps = deps;
@@ -59,8 +59,8 @@ export class Attempts {
       if (stopping.aborted) return false;
       task.failures++;
       totals.failures++;
-      if (clock.monotonicMs() - this.#complainedMs > COMPLAIN_MS) {
-        this.#complainedMs = clock.monotonicMs();
+      if (clock.monotonicMs() - this.#failureLoggedMs > FAILURE_LOG_MS) {
+        this.#failureLoggedMs = clock.monotonicMs();
         const behindSeconds = Math.round(this.#deps.behindSeconds());
         const { doing } = task;
         logger.error('cannot write the backup; will try again', { doing, error: messageOf(error), behindSeconds });
@@ -83,8 +83,8 @@ export class Attempts {
   /** A backup whose log can be written but whose snapshot cannot has not recovered yet. */
   #logRecovery(): void {
     const isFailing = this.#tasks.some(({ failures }) => failures > 0);
-    if (this.#complainedMs === -Infinity || isFailing || !this.#deps.hasBase()) return;
-    this.#complainedMs = -Infinity;
+    if (this.#failureLoggedMs === -Infinity || isFailing || !this.#deps.hasBase()) return;
+    this.#failureLoggedMs = -Infinity;
     this.#deps.logger.info('the backup is written again');
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Entries of the log as a backup has them: in batches, each with the time at which its last entry was known to be committed. Batches one
- * behind the other are what an object holds, so several objects become one by writing theirs one behind the other.
+ * The backup's log format: batches of entries, each with the time at which its last entry was known to be committed. A
+ * log object is a sequence of batches, so objects are merged by concatenating their contents.
  *
- * A batch: time in ms (8 bytes), index of the first entry (8), number of entries (4), bytes of the entries (4). An entry: type (1),
- * term (8), bytes of its data (4), data. Numbers are big endian.
+ * Batch: time in ms (8 bytes), first index (8), entry count (4), size of the entries (4), entries.
+ * Entry: type (1), term (8), data size (4), data. Numbers are big-endian.
  */
 import { assert } from '../base/assert.ts';
 import { getUint32BE, getUint64BE, putUint32BE, putUint64BE } from '../base/bytes.ts';
@@ -11,10 +11,10 @@ import type { Entry } from '../gen/raftpb.ts';
 
 const BATCH_HEAD_BYTES = 24;
 const ENTRY_HEAD_BYTES = 13;
-/** A batch is closed when it has so many bytes; one entry may make it longer. */
+/** A batch is closed once it reaches this size. Its last entry may exceed it. */
 const BATCH_BYTES = 512 * 1024;
 const FIRST_BYTES = 4096;
-/** The highest type of entry that Raft has. */
+/** The highest Raft entry type. */
 const TYPE_MAX = 2;
 
 /** The entries that a batch is made of, and when they were known to be committed. */
@@ -23,23 +23,23 @@ export interface Batch {
   readonly entries: readonly Entry[];
 }
 
-/** What was read is no log of a backup, or is damaged. */
+/** The input is damaged or is not a backup log. */
 export class BatchError extends Error {
   override readonly name = 'BatchError';
 }
 
-/** Gathers entries, which follow each other, in the bytes of batches. */
+/** Encodes consecutive entries into batches. */
 export class BatchWriter {
   readonly #closed: Uint8Array[] = [];
   #closedBytes = 0;
   #batch = new Uint8Array(FIRST_BYTES);
-  /** 0: there is no entry in the batch. */
+  /** Bytes used in the open batch, including its header. 0 if it has no entry. */
   #used = 0;
   #count = 0;
   #first = 0;
   #last = 0;
 
-  /** The index of the last entry; 0 where there is none. */
+  /** The index of the last entry, or 0 if there is none. */
   get lastIndex(): number {
     return this.#last;
   }
@@ -68,7 +68,7 @@ export class BatchWriter {
     if (end >= BATCH_BYTES) this.#close();
   }
 
-  /** All batches, as of `timeMs`. Nothing can be added afterwards. */
+  /** Returns all batches, stamped with `timeMs`. No entry may be added afterwards. */
   finish(timeMs: number): Uint8Array[] {
     if (this.#used > 0) this.#close();
     for (const batch of this.#closed) putUint64BE(batch, 0, timeMs);
@@ -82,7 +82,7 @@ export class BatchWriter {
     putUint32BE(batch, 20, this.#used - BATCH_HEAD_BYTES);
     this.#closed.push(batch);
     this.#closedBytes += this.#used;
-    // Whoever filled one is about to fill another.
+    // The next batch is likely to fill up too, so keep the buffer size.
     this.#batch = new Uint8Array(this.#batch.length);
     this.#used = 0;
     this.#count = 0;
@@ -95,17 +95,17 @@ export class BatchWriter {
   }
 }
 
-/** Reads batches from bytes that come in pieces of any size. Whatever they are, it ends, and in nothing but a BatchError. */
+/** Decodes batches from chunks of any size. On any input it terminates, and throws nothing but BatchError. */
 export class BatchReader {
   #rest: Uint8Array[] = [];
   #restBytes = 0;
-  /** The size of the batch that has begun, with its head; 0: the head is not there yet. */
+  /** Size of the current batch, including its header. 0 until the header has arrived. */
   #neededBytes = 0;
 
-  /** The batches that are complete with this piece. Memory is taken for what is there, never for what a length promises. */
-  push(piece: Uint8Array): Batch[] {
-    this.#rest.push(piece);
-    this.#restBytes += piece.length;
+  /** Returns the batches that this chunk completes. Allocates for received bytes only, never from a length field. */
+  push(chunk: Uint8Array): Batch[] {
+    this.#rest.push(chunk);
+    this.#restBytes += chunk.length;
     const batches: Batch[] = [];
     while (this.#restBytes >= Math.max(this.#neededBytes, BATCH_HEAD_BYTES)) {
       const bytes = this.#joined();
@@ -119,7 +119,7 @@ export class BatchReader {
     return batches;
   }
 
-  /** After the last piece. */
+  /** Call after the last chunk. Throws if a batch is incomplete. */
   end(): void {
     if (this.#restBytes > 0) throw new BatchError('the last batch is cut short');
   }
@@ -129,9 +129,9 @@ export class BatchReader {
     if (only !== undefined && this.#rest.length === 1) return only;
     const bytes = new Uint8Array(this.#restBytes);
     let at = 0;
-    for (const piece of this.#rest) {
-      bytes.set(piece, at);
-      at += piece.length;
+    for (const chunk of this.#rest) {
+      bytes.set(chunk, at);
+      at += chunk.length;
     }
     this.#rest = [bytes];
     return bytes;

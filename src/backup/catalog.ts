@@ -1,4 +1,4 @@
-/** What there is of a backup, from the names of its objects alone: which moments can be restored, and what is not needed any more. */
+/** The catalog of a backup, derived from object names alone: its restore points and its expired objects. */
 import { GenerationAge, type Observation } from './ages.ts';
 import { parseClockRecord, type ClockRecord } from './clock-records.ts';
 import type { StoredObject } from './object-store.ts';
@@ -22,7 +22,7 @@ export type StoredClockRecord = ClockRecord & { readonly name: string };
 export interface Generation {
   readonly name: GenerationName;
   readonly text: string;
-  /** By index, as the logs. */
+  /** Sorted by index, as are the logs. */
   readonly snapshots: readonly StoredSnapshot[];
   readonly logs: readonly StoredLog[];
   readonly clockRecords?: readonly StoredClockRecord[];
@@ -46,7 +46,7 @@ interface Found {
   readonly clockRecords: StoredClockRecord[];
 }
 
-/** The oldest first. */
+/** Groups the objects into generations, oldest first. */
 export function readCatalog(objects: Iterable<StoredObject>): Generation[] {
   const found = new Map<string, Found>();
   for (const { name, bytes } of objects) {
@@ -75,14 +75,14 @@ function byAge(a: Generation, b: Generation): number {
 }
 
 /**
- * The snapshot and all that follows it. Two members may have written the same entries, one of them late: that which says the earlier time
- * knows better.
+ * The snapshot and the gapless log after it. If two members uploaded the same entries, the object with the earlier time
+ * is preferred, because that time is closer to the commit.
  */
 export function chainFrom(generation: Generation, snapshot: StoredSnapshot): Chain {
   const logs: StoredLog[] = [];
   let { end } = snapshot;
   let at = 0;
-  /** Those that begin where the chain has come, or before. */
+  /** Logs that could extend the chain without a gap. */
   let reachable: StoredLog[] = [];
   for (;;) {
     for (; (generation.logs[at]?.first ?? Infinity) <= end.index + 1; at++) {
@@ -102,7 +102,7 @@ function earlier(best: StoredLog | undefined, log: StoredLog): StoredLog {
   return log.end.timeMs === best.end.timeMs && log.end.index > best.end.index ? log : best;
 }
 
-/** The chain from the newest snapshot; undefined where there is none yet. */
+/** The chain from the newest snapshot, or undefined if there is no snapshot. */
 export function newestChain(generation: Generation): Chain | undefined {
   const snapshot = generation.snapshots.at(-1);
   return snapshot === undefined ? undefined : chainFrom(generation, snapshot);
@@ -114,8 +114,9 @@ export function latestChain(chains: readonly Chain[]): Chain | undefined {
 }
 
 /**
- * The item of the generation that holds the newest state. That is the highest-numbered one, unless an earlier one was still written after it
- * had ended. A clock that was ahead in the earlier one, or that went back in the later one, does not count as that.
+ * Returns the item whose generation holds the newest state. That is the highest-numbered generation, unless an earlier
+ * one was still being written after it ended. A clock that was ahead in the earlier generation, or that went back in
+ * the later one, is not evidence of that.
  */
 export function newestOf<T extends { readonly generation: Generation }>(items: readonly T[]): T | undefined {
   if (items.length < 2) return items[0];
@@ -130,7 +131,7 @@ export function newestOf<T extends { readonly generation: Generation }>(items: r
   return newest?.item;
 }
 
-/** The latest moment of which anything is there, whether it can be restored or not. */
+/** The highest-indexed end of any object, even if a gap makes it unrestorable. */
 export function lastRestorePoint({ snapshots, logs }: Generation): RestorePoint | undefined {
   return [...snapshots, ...logs].reduce<RestorePoint | undefined>(
     (last, { end }) => (last === undefined || end.index > last.index ? end : last),
@@ -138,11 +139,11 @@ export function lastRestorePoint({ snapshots, logs }: Generation): RestorePoint 
   );
 }
 
-/** Objects whose content is in another one, whole. */
+/** Log objects whose entries are all contained in another object. */
 export function coveredLogs({ logs }: Generation): StoredLog[] {
   const covered: StoredLog[] = [];
   let widest: StoredLog | undefined;
-  // Among those that begin together, the longest comes first.
+  // Among logs with the same first index, the longest comes first.
   const inOrder = [...logs].sort((a, b) => a.first - b.first || b.end.index - a.end.index || byName(a, b));
   for (const log of inOrder) {
     if (widest !== undefined && log.end.index <= widest.end.index) covered.push(log);
@@ -156,14 +157,14 @@ function byName(a: StoredLog, b: StoredLog): number {
 }
 
 export interface MergeRules {
-  /** The length of the periods whose objects become one each. */
+  /** Objects within one period of this length are merged. */
   readonly periodMs: number;
   readonly nowMs: number;
-  /** The limit for the objects that become one, together. */
+  /** Maximum total size of the objects that are merged into one. */
   readonly bytesMax: number;
 }
 
-/** Runs of objects that follow each other without a gap, each from one period that is over. */
+/** Runs of two or more contiguous log objects, each within one finished period. */
 export function mergeable(generation: Generation, rules: MergeRules): StoredLog[][] {
   return finishedRuns(generation, rules).filter((run) => run.length > 1);
 }
@@ -197,9 +198,9 @@ export function finishedRuns(generation: Generation, { periodMs, nowMs, bytesMax
 export interface RetentionRules {
   /** The wall clock. */
   readonly nowMs: number;
-  /** Every moment of so much time can be restored. */
+  /** Retention period: every point in time within it stays restorable. */
   readonly keepMs: number;
-  /** How many snapshots of the own generation are kept, with the log that follows each; 0: any number. */
+  /** Maximum number of snapshots of the writer's generation, each with the log after it. 0 means no limit. */
   readonly keepSnapshots: number;
   /** Without it, only the time between the stamps in the backup counts. */
   readonly observed?: Observation | undefined;
@@ -214,9 +215,10 @@ interface Judged {
 }
 
 /**
- * The objects that are no longer needed, oldest first: a snapshot when a later one is old enough, and the log before the first snapshot that
- * stays. A cluster that was bootstrapped by mistake in the place of a lost one must not displace its backup, so generations before `own` go
- * by their age alone. Later generations are left to their own writers.
+ * Returns the objects that are no longer needed, oldest first: each snapshot that has a successor older than the
+ * retention period, and the log before the first retained snapshot. Generations before `own` expire by age alone, so
+ * that a cluster bootstrapped by mistake cannot displace the backup of a lost one. Later generations are left to their
+ * own writers.
  */
 export function expired(
   generations: readonly Generation[],
@@ -225,7 +227,7 @@ export function expired(
 ): Pick<StoredSnapshot, 'name'>[] {
   const judged = judge(generations, own, rules);
   const outlived = outlivedOf(judged);
-  /** The generations before go when an own snapshot is old enough, so one has to stay until it is, however many follow. */
+  /** Earlier generations expire once a snapshot of `own` is old enough, so one must outlive the count limit. */
   const isWaitedFor = judged.some(({ generation: { name, snapshots } }) => {
     return name.number < own.number && snapshots.length > 0;
   });
@@ -236,12 +238,14 @@ export function expired(
     const lastOld = snapshots.findLastIndex(isOld);
     const gone = snapshots.filter((_snapshot, at) => {
       if (at < lastOld || (!isOwn && outlived.has(generation))) return true;
-      // When the first is old enough, the second takes its place in time: the log behind it would grow for ever otherwise.
+      // Once the first snapshot is old enough, keep the second too, to replace it. Otherwise the log would grow
+      // forever.
       const isFirst = at === 0 || (at === 1 && lastOld >= 0);
       return snapshots.length - at > countMax && !(isFirst && isWaitedFor);
     });
     const first = snapshots.find((snapshot) => !gone.includes(snapshot));
-    // Without a snapshot they are of no use yet. The first one may still be on its way, in a generation before, too.
+    // Logs without a snapshot are not restorable yet, but the first snapshot may still be uploading, even in an earlier
+    // generation.
     const isOver = (log: StoredLog): boolean =>
       first === undefined ? !isOwn && (gone.length > 0 || isOld(log)) : log.end.index <= first.end.index;
     // A start record also orders its generation after the earlier ones, so it stays as long as they do.
@@ -253,7 +257,10 @@ export function expired(
   });
 }
 
-/** An object is old when the verified time says so and the wall clock does not object. A time in the future is no objection. */
+/**
+ * An object is old if both its verified age and the wall clock say so. If its time is in the future, the verified age
+ * alone decides.
+ */
 function judge(generations: readonly Generation[], own: GenerationName, rules: RetentionRules): Judged[] {
   const { nowMs, keepMs, observed } = rules;
   const isOld = (timeMs: number, ageMs: number): boolean =>

@@ -1,4 +1,4 @@
-/** A folder that keeps backups, which may be a mounted one: `file:///mnt/backup/prod`. */
+/** An ObjectStore in a local or mounted directory: `file:///mnt/backup/prod`. */
 import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
 import { link, mkdir, open, readdir, rename, rm, stat, unlink, type FileHandle } from 'node:fs/promises';
@@ -12,20 +12,23 @@ import { untilAborted } from './until-aborted.ts';
 const DIR_MODE = 0o700;
 const FILE_MODE = 0o600;
 const READ_BYTES = 256 * 1024;
-/** The name of an object that is being written begins like this, and no finished object's does. */
+/** Name prefix of an object that is being written. No valid object name has it. */
 const UNFINISHED = '.unfinished-';
-/** What is as old was left by a process that died. */
+/** An unfinished file of this age was left by a process that died. */
 const LEFT_MS = 24 * 3600 * 1000;
-/** What file systems without hard links say to link(2). */
+/** Errors from link(2) on file systems without hard links. */
 const NO_LINKS: ReadonlySet<unknown> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
 
-/** Rejects where the folder could not be made later either. The folder itself is made with the first object: nothing is written to look at it. */
+/**
+ * Rejects if the parent directory is missing. The directory itself is created with the first object, so reading a
+ * backup writes nothing.
+ */
 export async function openFolderStore(url: URL): Promise<ObjectStore> {
   if (url.host !== '' && url.host !== 'localhost') {
     throw new Error(`${redactUrl(url.href)}: a folder of this machine has three slashes, as file:///mnt/backup`);
   }
   const root = fileURLToPath(url).replace(/(?<=.)\/+$/, '');
-  // A mount point that is not mounted is mostly not there, and must not be made: the backup would fill the wrong disk.
+  // A missing parent usually means an unmounted volume. Creating it would make the backup fill the wrong disk.
   const parent = dirname(root);
   const found = await stat(parent).catch(() => undefined);
   if (found?.isDirectory() !== true) throw new Error(`${redactUrl(url.href)}: there is no folder ${parent}`);
@@ -34,7 +37,7 @@ export async function openFolderStore(url: URL): Promise<ObjectStore> {
 
 class FolderStore implements ObjectStore {
   readonly #root: string;
-  readonly #turn = new Turn();
+  readonly #lock = new FileCallLock();
   #isSwept = false;
 
   constructor(root: string) {
@@ -44,29 +47,29 @@ class FolderStore implements ObjectStore {
   async create(name: string, chunks: AsyncIterable<Uint8Array>, { signal }: StoreCall): Promise<boolean> {
     const path = join(this.#root, name);
     const dir = dirname(path);
-    const call = <T>(run: () => Promise<T>): Promise<T> => this.#turn.take(signal, run);
+    const call = <T>(run: () => Promise<T>): Promise<T> => this.#lock.take(signal, run);
     const temporary = join(dir, `${UNFINISHED}${randomUUID()}`);
-    const letGo = async (opened: FileHandle): Promise<void> => {
+    const cleanUp = async (opened: FileHandle): Promise<void> => {
       await opened.close();
       await unlink(temporary);
     };
-    const file = await this.#turn.take(signal, () => this.#open(temporary, dir), letGo);
+    const file = await this.#lock.take(signal, () => this.#open(temporary, dir), cleanUp);
     try {
       for await (const chunk of chunks) await call(() => writeFileAtomic(file, chunk));
       await call(async () => {
         await file.sync();
         await file.close();
       });
-      const isNew = await call(() => giveName(temporary, path));
+      const isNew = await call(() => publish(temporary, path));
       await call(() => syncDir(dir));
       return isNew;
     } finally {
-      this.#turn.takeLater(() => letGo(file));
+      this.#lock.takeLater(() => cleanUp(file));
     }
   }
 
   async *read(name: string, { signal }: StoreCall): AsyncGenerator<Uint8Array> {
-    const file = await this.#turn.take(
+    const file = await this.#lock.take(
       signal,
       () => openObject(join(this.#root, name), name),
       (opened) => opened.close(),
@@ -74,36 +77,36 @@ class FolderStore implements ObjectStore {
     try {
       for (;;) {
         const chunk = new Uint8Array(READ_BYTES);
-        const { bytesRead } = await this.#turn.take(signal, () => file.read(chunk));
+        const { bytesRead } = await this.#lock.take(signal, () => file.read(chunk));
         if (bytesRead === 0) return;
         yield chunk.subarray(0, bytesRead);
       }
     } finally {
-      this.#turn.takeLater(() => file.close());
+      this.#lock.takeLater(() => file.close());
     }
   }
 
   async *list(prefix: string, { signal }: StoreCall): AsyncGenerator<StoredObject> {
-    const names = await this.#turn.take(signal, () => namesBelow(this.#root, prefix));
+    const names = await this.#lock.take(signal, () => namesBelow(this.#root, prefix));
     for (const name of names.sort(ascending)) {
-      const found = await this.#turn.take(signal, () => stat(join(this.#root, name)).catch(missingAsNone));
+      const found = await this.#lock.take(signal, () => stat(join(this.#root, name)).catch(missingAsNone));
       // Another member may have removed it just now.
       if (found !== undefined) yield { name, bytes: found.size };
     }
   }
 
   async remove(name: string, { signal }: StoreCall): Promise<void> {
-    await this.#turn.take(signal, async () => {
+    await this.#lock.take(signal, async () => {
       await rm(join(this.#root, name), { force: true });
     });
   }
 
   async exists({ signal }: StoreCall): Promise<boolean> {
-    return this.#turn.take(signal, () => exists(this.#root));
+    return this.#lock.take(signal, () => exists(this.#root));
   }
 
   async device({ signal }: StoreCall): Promise<number> {
-    const { dev } = await this.#turn.take(
+    const { dev } = await this.#lock.take(
       signal,
       async () => (await stat(this.#root).catch(missingAsNone)) ?? stat(dirname(this.#root)),
     );
@@ -114,7 +117,7 @@ class FolderStore implements ObjectStore {
     return Promise.resolve();
   }
 
-  /** Of the folder, mostly there: looking first would be two more calls each second. */
+  /** The directory usually exists, so try the open first. Checking would cost two more calls per second. */
   async #open(temporary: string, dir: string): Promise<FileHandle> {
     if (this.#isSwept) {
       const file = await open(temporary, 'wx', FILE_MODE).catch(missingAsNone);
@@ -135,23 +138,23 @@ class FolderStore implements ObjectStore {
 }
 
 /**
- * One call of the file system at a time. A mounted folder whose server is gone keeps a thread of Node's pool for as long as it hangs, and
- * the log needs that pool for its syncs: whoever gives up waiting must not take the next thread.
+ * Allows one file system call at a time. A call on an unreachable network mount blocks a thread of Node's pool, and WAL
+ * syncs need that pool. A caller that times out must therefore not block another thread.
  */
-class Turn {
+class FileCallLock {
   #isTaken = false;
-  /** What lets each of those go on who wait, the first first. */
+  /** Wake-up callbacks of the waiting callers, in FIFO order. */
   readonly #waiting = new Set<() => void>();
 
-  /** `undo`: for a result that comes when its caller has given up. */
+  /** `undo` cleans up a result that arrives after the caller has aborted. */
   async take<T>(signal: AbortSignal, run: () => Promise<T>, undo?: (late: T) => Promise<void>): Promise<T> {
     signal.throwIfAborted();
-    if (this.#isTaken) await this.#come(signal);
+    if (this.#isTaken) await this.#acquire(signal);
     this.#isTaken = true;
     return untilAborted(this.#run(signal, run, undo), signal);
   }
 
-  /** Closes and removes what is not needed any more. Nobody waits for it: behind a call that hangs, that would be for ever. */
+  /** Queues a cleanup without awaiting it: behind a hung call, it might never run. */
   takeLater(run: () => Promise<void>): void {
     void this.take(new AbortController().signal, run).catch(() => {});
   }
@@ -168,8 +171,8 @@ class Turn {
     }
   }
 
-  /** Resolves when it is the caller's turn. Of one that gives up nothing is left, however long the others wait. */
-  #come(signal: AbortSignal): Promise<void> {
+  /** Resolves when the caller holds the lock. A caller that aborts is removed from the queue at once. */
+  #acquire(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         this.#waiting.delete(begin);
@@ -193,8 +196,8 @@ async function writeFileAtomic(file: FileHandle, chunk: Uint8Array): Promise<voi
   for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at, chunk.length - at)).bytesWritten;
 }
 
-/** False where another has the name. A link never replaces a file; a rename would. */
-async function giveName(temporary: string, path: string): Promise<boolean> {
+/** Returns false if the name exists. Prefers link(2), which unlike rename(2) never replaces a file. */
+async function publish(temporary: string, path: string): Promise<boolean> {
   try {
     await link(temporary, path);
     return true;
@@ -212,7 +215,7 @@ async function syncDir(dir: string): Promise<void> {
   try {
     await handle.sync();
   } catch (error) {
-    // Some network file systems know no such thing, and need none.
+    // Some network file systems neither support nor need a directory fsync.
     if (codeOf(error) !== 'EINVAL') throw error;
   } finally {
     await handle.close();
@@ -227,7 +230,7 @@ async function openObject(path: string, name: string): Promise<FileHandle> {
   }
 }
 
-/** Reads only the folders in which the prefix lets names be. */
+/** Descends only into directories that can contain names with the prefix. */
 async function namesBelow(root: string, prefix: string, below = ''): Promise<string[]> {
   const entries = await readdir(join(root, below), { withFileTypes: true }).catch(missingAsNone);
   const names: string[] = [];

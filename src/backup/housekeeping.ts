@@ -16,28 +16,28 @@ import type { IdleTimeout } from './idle-timeout.ts';
 import { listBackup, nameWithin, type BackupSource } from './read-chain.ts';
 import { SealError, type ObjectCodec } from './sealed.ts';
 
-/** Objects become one only up to this size together: a restore to a moment within reads all of it. */
+/** Maximum size of a merged object: a restore to a point inside it has to download it. */
 const MERGED_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface HousekeepingDeps {
   readonly source: BackupSource;
   readonly codec: ObjectCodec;
-  readonly patience: IdleTimeout;
+  readonly idleTimeout: IdleTimeout;
 }
 
 export interface RemovalRules extends RetentionRules {
-  /** Up to which entry the own generation could be restored, as far as its writer knows; 0: not at all. */
-  readonly wholeTo: number;
+  /** The last index that the writer believes to be restorable in its generation, or 0. */
+  readonly restorableTo: number;
   /** Objects of the own generation that a complete listing shows, unless they were removed. */
   readonly written?: readonly string[];
 }
 
 export interface Remains {
-  /** How many objects were too old. */
+  /** The number of expired objects that were removed. */
   readonly removed: number;
-  /** Up to which entry the own generation can be restored; 0: not at all. */
-  readonly wholeTo: number;
-  /** An object that exists although the listing omits it. If set, `wholeTo` means nothing. */
+  /** The last restorable index of the writer's generation according to the listing, or 0. */
+  readonly restorableTo: number;
+  /** An object that exists although the listing omits it. If set, `restorableTo` means nothing. */
   readonly unlisted?: string;
 }
 
@@ -64,44 +64,50 @@ export interface MergeResult {
 }
 
 /**
- * `own`: the generation that this member writes. This needs no free space, so it helps when there is none. Other members may do the same
- * concurrently: what is removed is never the only copy. Nothing is removed if the listing lacks something that the writer wrote.
+ * `own` is the generation that this member writes. Removal needs no free space, so it works on a full destination.
+ * Other members may run it concurrently, because it never removes the only copy of retained data. Nothing is removed if
+ * the listing lacks an object that the writer wrote.
  */
 export async function removeOld(deps: HousekeepingDeps, own: GenerationName, rules: RemovalRules): Promise<Remains> {
   let listing = await checkedListing(deps, own, rules);
   // While another member merges, a listing may have neither the parts nor the merged object.
   if (!listing.isComplete) listing = await checkedListing(deps, own, rules);
-  const { generations, wholeTo, unlisted, isComplete } = listing;
-  if (!isComplete) return { removed: 0, wholeTo, ...(unlisted !== undefined && { unlisted }) };
+  const { generations, restorableTo, unlisted, isComplete } = listing;
+  if (!isComplete) return { removed: 0, restorableTo, ...(unlisted !== undefined && { unlisted }) };
   const generation = find(generations, own);
   const redundant = generation === undefined ? [] : [...coveredLogs(generation), ...repeatedIdleRecords(generation)];
   const old = expired(generations, own, rules);
   await remove(deps, new Set([...redundant, ...old]));
-  return { removed: old.length, wholeTo };
+  return { removed: old.length, restorableTo };
 }
 
 interface CheckedListing {
   readonly generations: readonly Generation[];
-  readonly wholeTo: number;
+  readonly restorableTo: number;
   readonly unlisted: string | undefined;
   readonly isComplete: boolean;
 }
 
 async function checkedListing(
-  { source, patience }: HousekeepingDeps,
+  { source, idleTimeout }: HousekeepingDeps,
   own: GenerationName,
   rules: RemovalRules,
 ): Promise<CheckedListing> {
-  patience.moved();
-  const generations = await listBackup(source, () => patience.moved());
+  idleTimeout.refresh();
+  const generations = await listBackup(source, () => idleTimeout.refresh());
   const generation = find(generations, own);
-  const wholeTo = (generation && newestChain(generation)?.end.index) ?? 0;
+  const restorableTo = (generation && newestChain(generation)?.end.index) ?? 0;
   const objects = [...(generation?.snapshots ?? []), ...(generation?.logs ?? [])];
   let unlisted: string | undefined;
   for (const name of rules.written ?? []) {
     if (!objects.some((object) => object.name === name) && (await exists(source, name))) unlisted ??= name;
   }
-  return { generations, wholeTo, unlisted, isComplete: unlisted === undefined && wholeTo >= rules.wholeTo };
+  return {
+    generations,
+    restorableTo,
+    unlisted,
+    isComplete: unlisted === undefined && restorableTo >= rules.restorableTo,
+  };
 }
 
 async function exists({ store, signal }: BackupSource, name: string): Promise<boolean> {
@@ -114,7 +120,7 @@ async function exists({ store, signal }: BackupSource, name: string): Promise<bo
   }
 }
 
-/** Of the idle records that follow each other at one index, the last says all. */
+/** Of consecutive idle records at one index, only the last is needed. */
 function repeatedIdleRecords({ clockRecords = [] }: Generation): StoredClockRecord[] {
   return clockRecords.filter(({ kind, index }, at) => {
     const next = clockRecords[at + 1];
@@ -131,7 +137,7 @@ export async function mergeLogs(
   own: GenerationName,
   rules: MergePeriods,
 ): Promise<MergeResult> {
-  const generation = find(await listBackup(deps.source, () => deps.patience.moved()), own);
+  const generation = find(await listBackup(deps.source, () => deps.idleTimeout.refresh()), own);
   const runs = generation === undefined ? [] : finishedRuns(generation, { ...rules, bytesMax: MERGED_BYTES_MAX });
   const verifiedIndex = Math.max(rules.verifiedIndex ?? 0, generation?.snapshots.at(-1)?.end.index ?? 0);
   const merged: StoredLog[] = [];
@@ -167,18 +173,18 @@ function find(generations: readonly Generation[], own: GenerationName): Generati
 }
 
 async function remove(
-  { source, patience }: HousekeepingDeps,
+  { source, idleTimeout }: HousekeepingDeps,
   objects: Iterable<{ readonly name: string }>,
 ): Promise<void> {
   for (const { name } of objects) {
-    patience.moved();
+    idleTimeout.refresh();
     await source.store.remove(name, { signal: source.signal });
   }
 }
 
 /** `kept`: the run is a single intact object, or another member has merged it first. */
 async function mergeOrVerify(
-  { source: { store, key, signal }, codec, patience }: HousekeepingDeps,
+  { source: { store, key, signal }, codec, idleTimeout }: HousekeepingDeps,
   generation: GenerationName,
   run: readonly StoredLog[],
 ): Promise<'merged' | 'kept' | DamagedLog> {
@@ -196,11 +202,11 @@ async function mergeOrVerify(
   };
   try {
     if (run.length === 1) {
-      for await (const _chunk of patience.watch(content()));
+      for await (const _chunk of idleTimeout.watch(content()));
       return 'kept';
     }
     const merged = objectText({ kind: 'log', generation, first: first.first, end: last.end });
-    await store.create(merged, patience.watch(codec.seal(nameWithin(merged), key, content())), { signal });
+    await store.create(merged, idleTimeout.watch(codec.seal(nameWithin(merged), key, content())), { signal });
     return 'merged';
   } catch (error) {
     if (damaged === undefined && !(error instanceof ObjectMissing)) throw error;

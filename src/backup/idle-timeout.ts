@@ -1,7 +1,7 @@
-/** Gives up on a store that does not move: however long an operation takes, something has to happen all the time. */
+/** Aborts an operation that makes no progress, however long the operation takes in total. */
 import type { Clock } from '../ports/clock.ts';
 
-/** What was written has to reach a disk, or be put together of its parts, before it is an object: at least 50 MB/s. */
+/** Assumed minimum rate (50 MB/s) at which a store syncs or assembles an object after its last chunk. */
 const SETTLED_BYTES_PER_MS = 50_000;
 
 export class IdleTimeout {
@@ -11,16 +11,16 @@ export class IdleTimeout {
   readonly #ms: number;
   #cancel: () => void = () => {};
 
-  /** `stopped`: aborts it, too. */
+  /** `signal` also aborts when `stopped` does. */
   constructor(clock: Clock, ms: number, stopped: AbortSignal) {
     this.#clock = clock;
     this.#ms = ms;
     this.signal = AbortSignal.any([this.#aborting.signal, stopped]);
-    this.moved();
+    this.refresh();
   }
 
-  /** Something has happened, and what follows may take longer by `extraMs`. */
-  moved(extraMs = 0): void {
+  /** Reports progress and restarts the timer, with `extraMs` added for the next step. */
+  refresh(extraMs = 0): void {
     const ms = this.#ms + extraMs;
     this.#cancel();
     this.#cancel = this.#clock.after(ms, () => {
@@ -37,9 +37,9 @@ export class IdleTimeout {
     for await (const chunk of chunks) {
       bytes += chunk.length;
       this.signal.throwIfAborted();
-      this.moved();
+      this.refresh();
       yield chunk;
     }
-    this.moved(bytes / SETTLED_BYTES_PER_MS);
+    this.refresh(bytes / SETTLED_BYTES_PER_MS);
   }
 }

@@ -1,4 +1,4 @@
-/** The user's key for backups: a file with at least 32 bytes that nobody can guess. */
+/** The backup encryption key: a file with at least 32 random bytes. */
 import { createHash, hkdfSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 
@@ -6,17 +6,17 @@ const BYTES_MIN = 32;
 
 export interface BackupKey {
   readonly bytes: Uint8Array;
-  /** Tells keys apart, and says nothing else about them: 16 hexadecimal digits. */
+  /** Identifies the key without revealing it: 16 hexadecimal digits. */
   readonly id: string;
 }
 
-/** Throws an Error of one line. */
+/** Throws an Error with a one-line message. */
 export function readBackupKey(path: string): BackupKey {
   const content = readFileSync(path);
   if (content.length < BYTES_MIN) {
     throw new Error(`the key in ${path} has ${content.length} bytes: at least ${BYTES_MIN} are needed`);
   }
-  // An editor may put a line end behind it, or a copy lose it: the key stays the same.
+  // Ignore trailing line ends: an editor may add one, and a copy may lose it.
   const bytes = Buffer.from(content.toString('latin1').replace(/[\r\n]+$/, ''), 'latin1');
   const id = hkdfSync('sha256', bytes, '', 'quorate backup key id', 32);
   return { bytes, id: createHash('sha256').update(new Uint8Array(id)).digest('hex').slice(0, 16) };

@@ -1,4 +1,4 @@
-/** What a backup needs of the member that writes it. */
+/** The backup writer's view of its member. */
 import type { Entry } from '../gen/raftpb.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { EntryReader } from '../server/raft/durable-log.ts';
@@ -14,33 +14,38 @@ export interface AppliedPoint {
 }
 
 export interface BackedUpMember {
-  /** This member leads, and has applied all that was committed before. One member at a time does, but for moments. */
+  /**
+   * Whether this member leads and has applied all entries of earlier terms. Two members may briefly both report this.
+   */
   readonly isLeading: boolean;
   /** The commit index if Raft has elected this member, even if it cannot apply anything; otherwise undefined. */
   readonly leaderCommitIndex?: number | undefined;
   applied(): AppliedPoint;
-  /** Resolves when everything is applied that was committed when it was called, by whomever. */
+  /** Resolves once every entry that the cluster had committed before the call is applied here. */
   catchUp(): Promise<void>;
-  /** The entries after this index, from the disk; throws where they are not kept any more. */
+  /** Reads the entries after this index from the WAL. Throws if they have been purged. */
   readLog(after: number): EntryReader;
-  /** Opens a snapshot of what is applied when it is called. */
+  /** Opens a snapshot of the state that is applied at the time of the call. */
   openSnapshot(): Promise<DatabaseSnapshot>;
 }
 
 const READ_BYTES = 512 * 1024;
 
-/** What the reader gives after the entry `after`, up to `through`, which is applied. */
+/** Yields the entries in (after, through]. `through` must be applied. */
 async function* entriesOf(reader: EntryReader, after: number, through: number, clock: Clock): AsyncGenerator<Entry[]> {
   for (let last = after; last < through;) {
     const entries = reader.next(through, READ_BYTES);
     last = entries.at(-1)?.index ?? last;
     if (entries.length > 0) yield entries;
-    // Reading a file holds up the event loop: others go in between.
+    // The read blocks the event loop, so yield between reads.
     await new Promise<void>((resolve) => clock.soon(resolve));
   }
 }
 
-/** The same as batches of a backup. The times at which they were committed are not known any more: no later than `timeMs`. */
+/**
+ * Encodes the entries in (after, through] as batches. Their commit times are unknown, so all get the upper bound
+ * `timeMs`.
+ */
 export async function* batchesOnDisk(
   reader: EntryReader,
   after: number,
@@ -55,13 +60,16 @@ export async function* batchesOnDisk(
   }
 }
 
-/** Whether the member's log is of the history that a mark was taken from. False, too, where the log begins after it. */
+/** Whether the member's log contains the marked entry. Also false if the log begins after it. */
 export async function hasMark(member: BackedUpMember, mark: Mark | undefined, clock: Clock): Promise<boolean> {
   const entry = mark && (await appliedEntry(member, mark.index, clock));
   return entry !== undefined && markOf(entry).hash === mark?.hash;
 }
 
-/** Whether the member's log contains the moment. The mark alone does not prove it: a rolled-back disk may lack the elections after it. */
+/**
+ * Whether the member's log contains the restore point. The mark alone does not prove it: a rolled-back disk may lack
+ * the elections after it.
+ */
 export async function hasMoment(member: BackedUpMember, end: RestorePoint, clock: Clock): Promise<boolean> {
   if (!(await hasMark(member, end.mark, clock))) return false;
   return end.index === end.mark?.index || (await appliedEntry(member, end.index, clock))?.term === end.term;
@@ -72,7 +80,7 @@ async function appliedEntry(member: BackedUpMember, index: number, clock: Clock)
   try {
     for await (const [entry] of entriesOf(member.readLog(index - 1), index - 1, index, clock)) return entry;
   } catch {
-    // The entry is not kept any more.
+    // The entry has been purged.
   }
   return undefined;
 }

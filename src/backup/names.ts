@@ -1,38 +1,38 @@
 /**
- * What the names of a backup's objects say. Whoever lists them knows all moments that can be restored without reading any.
+ * The format of object names. A listing alone reveals every restore point, without reading any object.
  *
- *     g00000003-1f9c02ab-plain/snapshot-<index>-<term>-<revision>-<time>-<mark>
- *     g00000003-1f9c02ab-plain/log-<first index>-<last index>-<term>-<revision>-<time>-<mark>
+ * - `g00000003-1f9c02ab-plain/snapshot-<index>-<term>-<revision>-<time>-<mark>`
+ * - `g00000003-1f9c02ab-plain/log-<first index>-<last index>-<term>-<revision>-<time>-<mark>`
  */
 
-/** An entry that tells one history from another: no two clusters have the same one at the same index. */
+/** Identifies a history by one request entry: no two clusters have the same request at the same index. */
 export interface Mark {
   readonly index: number;
   /** 16 hexadecimal digits, from the entry's bytes. */
   readonly hash: string;
 }
 
-/** A moment of the cluster's history: what it holds is everything up to and including the entry `index` of the log. */
+/** The cluster's state after applying every entry up to and including `index`. */
 export interface RestorePoint {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
-  /** The writer's wall clock. It may be less than that of an earlier moment: see timeline.ts. */
+  /** The writer's wall clock. It may be lower than that of an earlier restore point: see timeline.ts. */
   readonly timeMs: number;
-  /** The newest entry that can serve as one, if any is known. */
+  /** The mark of the newest request entry, if one is known. */
   readonly mark: Mark | undefined;
 }
 
 /**
- * One history, without a gap in its revisions. A cluster that is restored, or founded anew, begins another. Those who write with another
- * key do so, too.
+ * A generation is one cluster history with continuous revisions. A restore, a new bootstrap or a change of the
+ * encryption key begins a new generation.
  */
 export interface GenerationName {
-  /** Later ones have higher numbers. */
+  /** Later generations have higher numbers. */
   readonly number: number;
-  /** Where two began at once: 8 hexadecimal digits. */
+  /** 8 hexadecimal digits that distinguish generations with the same number. */
   readonly tag: string;
-  /** `plain`, or which key its objects are encrypted with. */
+  /** The ID of the encryption key, or `plain`. */
   readonly key: string;
 }
 
@@ -57,7 +57,7 @@ export function objectText(name: ObjectName): string {
   return `${generationText(name.generation)}/${parts.join('-')}`;
 }
 
-/** undefined for anything else that lies there. */
+/** Returns undefined for a name that is neither a snapshot nor a log object. */
 export function parseObjectName(text: string): ObjectName | undefined {
   const [first = '', second = '', ...more] = text.split('/');
   const generation = parseGeneration(first);

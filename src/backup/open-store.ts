@@ -2,7 +2,7 @@
 import type { ObjectStore, OpenStore } from './object-store.ts';
 import { redactUrl } from './redact-url.ts';
 
-/** What is needed for a kind of store is read when somebody asks for the first of it. */
+/** Each store's module is loaded on first use. */
 const KINDS: Readonly<Record<string, (url: URL) => Promise<OpenStore>>> = {
   'file:': async (url) => {
     const { openFolderStore } = await import('./folder-store.ts');
@@ -12,8 +12,8 @@ const KINDS: Readonly<Record<string, (url: URL) => Promise<OpenStore>>> = {
 };
 
 /**
- * What opens the store, without looking at the place yet. Reading the code for it may take a tenth of a second, in which this thread does
- * nothing else. Rejects for a URL that no store can have.
+ * Returns the function that opens the store, without accessing the destination yet. Loading the store's module may
+ * block this thread for about 100 ms. Rejects for an invalid URL.
  */
 export async function storeOpener(text: string): Promise<OpenStore> {
   // Checked on the text: with a `/` in the secret, a parser takes the key ID for the bucket and the secret for the prefix.

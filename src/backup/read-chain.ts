@@ -1,4 +1,4 @@
-/** Reads what a backup's objects hold. */
+/** Reads the snapshot and the log entries of a backup. */
 import { BatchError, BatchReader, type Batch } from './batches.ts';
 import type { Entry } from '../gen/raftpb.ts';
 import type { Chain } from './catalog.ts';
@@ -10,8 +10,8 @@ import { SealError, unseal } from './sealed.ts';
 import { cutBatch } from './time-cut.ts';
 
 /**
- * How often to list a backup again where an object that was listed is gone: the writer of one that is in use replaces objects by one with the
- * same content.
+ * Maximum number of listings when a listed object has vanished. That happens in a live backup, whose writer replaces
+ * small objects with a merged one.
  */
 export const LIST_ATTEMPTS = 5;
 
@@ -62,7 +62,10 @@ async function* contentOf(
   }
 }
 
-/** An object's name within its generation: what its checksums cover, so that a folder can be copied under another name. */
+/**
+ * An object's name within its generation. Checksums cover only this part, so a generation can be copied under another
+ * name.
+ */
 export function nameWithin(name: string): string {
   return name.slice(name.indexOf('/') + 1);
 }
@@ -86,12 +89,12 @@ export async function* chainBatches(
   for await (const { name, chunks } of prefetch(source, chain.logs)) {
     const reader = new BatchReader();
     try {
-      for await (const piece of contentOf(name, source.key, chunks)) {
-        for (const batch of reader.push(piece)) {
+      for await (const chunk of contentOf(name, source.key, chunks)) {
+        for (const batch of reader.push(chunk)) {
           const kept = chain.cut === undefined && batch.timeMs > throughMs ? undefined : cutBatch(batch, chain.cut);
           if (kept === undefined) return;
           const { timeMs, entries } = kept;
-          // Others may have written some of them, too.
+          // Objects from different writers may overlap.
           const next = entries.filter((entry) => entry.index > index);
           if (next.length > 0 && next[0]?.index !== index + 1) throw new BatchError(`entry ${index + 1} is missing`);
           index += next.length;

@@ -1,40 +1,43 @@
 /**
- * The entries that were applied since the backup was written last, in the bytes that go into it. They are a shortcut: whoever finds less here
- * than is needed reads the log on the disk.
+ * Buffers the entries applied since the last upload, already encoded as batches. It is only a cache: if it lacks an
+ * entry, the writer reads the WAL instead.
  */
 import { createHash } from 'node:crypto';
 import { EntryType, type Entry } from '../gen/raftpb.ts';
 import { BatchWriter } from './batches.ts';
 import type { Mark } from './names.ts';
 
-/** More than so much waits on the disk, where it is anyway. */
+/** Beyond this size the buffer is dropped, and the writer falls back to the WAL. */
 const BYTES_MAX = 32 * 1024 * 1024;
 const MARK_DIGITS = 16;
 
 export class RecentEntries {
-  /** undefined: nothing is gathered. */
+  /** undefined while buffering is paused. */
   #batches: BatchWriter | undefined;
-  /** The entry before the first one that is gathered. */
+  /** The index before the first buffered entry. */
   #after = 0;
   #lastRequest: Entry | undefined;
 
   /** Called for each entry when it is applied. */
   applied(entry: Entry): void {
-    // Two clusters may have the same members, and so the same entries about them. A request's id is never given twice.
+    // Only requests can serve as marks: their IDs are unique, while two clusters may have identical membership entries.
     if (entry.type === EntryType.EntryNormal && entry.data.length > 0) this.#lastRequest = entry;
     if (this.#batches === undefined) return;
-    // A member that leads no more may get its leader's state instead of entries.
+    // A former leader may skip entries by installing a snapshot.
     if (entry.index !== (this.#batches.lastIndex || this.#after) + 1) return this.pause();
     this.#batches.add(entry);
     if (this.#batches.bytes > BYTES_MAX) this.#batches = undefined;
   }
 
-  /** undefined: no request was applied since the process runs. */
+  /** undefined if no request has been applied since the process started. */
   mark(): Mark | undefined {
     return this.#lastRequest === undefined ? undefined : markOf(this.#lastRequest);
   }
 
-  /** The entries after `after`, up to the last one that was applied, if they are here. Those that follow `applied` are gathered from here on. */
+  /**
+   * Returns the entries in (after, applied] if the buffer holds exactly those. Either way, buffering restarts after
+   * `applied`.
+   */
   take(after: number, applied: number): BatchWriter | undefined {
     const isHere = this.#after === after && this.#batches?.lastIndex === applied;
     const taken = isHere ? this.#batches : undefined;
@@ -43,7 +46,7 @@ export class RecentEntries {
     return taken;
   }
 
-  /** Nothing is needed for the time being. */
+  /** Drops the buffer until the next take(). */
   pause(): void {
     this.#batches = undefined;
   }

@@ -1,11 +1,13 @@
 /**
- * The outside of every object of a backup: compressed, checked, and encrypted where there is a key. A cut, a changed or a moved object is
- * noticed.
+ * The envelope of every backup object: compressed, checksummed and, with a key, encrypted. It detects truncation,
+ * modification and renaming.
  *
- * `QRBACKUP`, version (1 byte), encrypted or not (1), salt (16). Then pieces: the length of the data (4 bytes, the highest bit set in the
- * last piece), the data, a tag (16). The data of all pieces are one zstd stream, of one frame or more. With a key, each piece is encrypted with AES-256-GCM
- * under a key that HKDF makes of the user's and the salt; the nonce is the piece's number. Without, the tag is the beginning of a SHA-256. Both
- * cover the object's name, the head, and whether the piece is the last.
+ * Header: `QRBACKUP`, version (1 byte), encrypted flag (1), salt (16).
+ * Each record after it: data length (4 bytes, top bit set in the last record), data, tag (16).
+ *
+ * The records' data form one zstd stream of one or more frames. With a key, each record is encrypted with AES-256-GCM
+ * under a key that HKDF derives from the user's key and the salt. The nonce holds the record's number. Without a key,
+ * the tag is a truncated SHA-256. Either tag covers the object's name, the header and the last-record flag.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
@@ -20,15 +22,15 @@ const SALT_BYTES = 16;
 const HEAD_BYTES = MAGIC.length + 2 + SALT_BYTES;
 const TAG_BYTES = 16;
 const NONCE_BYTES = 12;
-/** Of the content, before it is compressed: enough that each piece may be compressed by itself. */
-const PIECE_BYTES = 1024 * 1024;
-/** The longest piece that is read, whoever wrote it. */
-const PIECE_BYTES_MAX = 16 * 1024 * 1024;
+/** Uncompressed bytes per record: enough for each record to compress well by itself. */
+const RECORD_BYTES = 1024 * 1024;
+/** The largest record that the reader accepts. */
+const RECORD_BYTES_MAX = 16 * 1024 * 1024;
 const LAST = 0x8000_0000;
-/** Fast enough that a server under full load does not notice. */
+/** zstd level, low enough not to slow a fully loaded server. */
 const LEVEL = 1;
 
-/** An object that cannot be used: damaged, of another key, or of a later version. */
+/** An unusable object: damaged, encrypted with another key, or in a newer format. */
 export class SealError extends Error {
   override readonly name = 'SealError';
 }
@@ -39,7 +41,7 @@ export interface ObjectCodec {
   readonly unseal: typeof unseal;
 }
 
-/** `name`: of the object in its generation. */
+/** `name` is the object's name within its generation. */
 export async function* seal(
   name: string,
   key: BackupKey | undefined,
@@ -47,36 +49,36 @@ export async function* seal(
 ): AsyncGenerator<Uint8Array> {
   const salt = randomBytes(SALT_BYTES);
   const head = concatBytes(MAGIC, Uint8Array.of(VERSION, key === undefined ? 0 : 1), salt);
-  const pieces = new Pieces(name, head, key);
+  const records = new RecordCodec(name, head, key);
   let waiting: Uint8Array = head;
   let data: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of content) {
     for (let at = 0; at < chunk.length;) {
-      const part = chunk.subarray(at, at + PIECE_BYTES - bytes);
+      const part = chunk.subarray(at, at + RECORD_BYTES - bytes);
       data.push(part);
       at += part.length;
       bytes += part.length;
-      if (bytes < PIECE_BYTES) continue;
+      if (bytes < RECORD_BYTES) continue;
       yield waiting;
-      waiting = pieces.close(compressed(data), false);
+      waiting = records.close(compressed(data), false);
       data = [];
       bytes = 0;
     }
   }
   // A small object is one chunk.
-  yield concatBytes(waiting, pieces.close(compressed(data), true));
+  yield concatBytes(waiting, records.close(compressed(data), true));
 }
 
 /**
- * At once, and not with a stream of Node's: that takes a millisecond to set up and another thread for the work, each second, and where there
- * are two processors the slowest of the puts made meanwhile wait for it. A server has a thread for its backup that may be held up.
+ * Compresses synchronously, which may block the server's backup thread. A zlib stream would cost 1 ms of setup and
+ * another thread every second, and on two CPUs that raises the tail latency of puts.
  */
 function compressed(data: readonly Uint8Array[]): Uint8Array {
   return zstdCompressSync(concatBytes(...data), { params: { [constants.ZSTD_c_compressionLevel]: LEVEL } });
 }
 
-/** Throws SealError. What it has yielded before is right, but may not be all. */
+/** Throws SealError. Everything yielded before the error is authentic, but may be incomplete. */
 export async function* unseal(
   name: string,
   key: BackupKey | undefined,
@@ -97,7 +99,7 @@ async function* opened(
   key: BackupKey | undefined,
   sealed: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  const bytes = new Bytes(sealed[Symbol.asyncIterator](), name);
+  const bytes = new ByteReader(sealed[Symbol.asyncIterator](), name);
   try {
     const head = await bytes.take(HEAD_BYTES);
     if (!MAGIC.equals(head.subarray(0, MAGIC.length))) throw new SealError(`${name}: not of a backup`);
@@ -106,13 +108,13 @@ async function* opened(
     if ((isEncrypted === 1) !== (key !== undefined)) {
       throw new SealError(`${name}: ${isEncrypted === 1 ? 'is encrypted: its key is needed' : 'is not encrypted'}`);
     }
-    const pieces = new Pieces(name, head, key);
+    const records = new RecordCodec(name, head, key);
     for (let isLast = false; !isLast;) {
       const length = getUint32BE(await bytes.take(4), 0);
       isLast = length >= LAST;
       const dataBytes = isLast ? length - LAST : length;
-      if (dataBytes > PIECE_BYTES_MAX) throw new SealError(`${name}: damaged: a piece of ${dataBytes} bytes`);
-      yield pieces.open(await bytes.take(dataBytes + TAG_BYTES), isLast);
+      if (dataBytes > RECORD_BYTES_MAX) throw new SealError(`${name}: damaged: a record of ${dataBytes} bytes`);
+      yield records.open(await bytes.take(dataBytes + TAG_BYTES), isLast);
     }
     if (!(await bytes.isAtEnd())) throw new SealError(`${name}: damaged: it goes on after its end`);
   } finally {
@@ -120,16 +122,16 @@ async function* opened(
   }
 }
 
-/** Closes and opens the pieces of one object, in their order. */
-class Pieces {
+/** Seals and opens the records of one object, in order. */
+class RecordCodec {
   readonly #name: string;
-  readonly #about: Uint8Array;
+  readonly #associatedData: Uint8Array;
   readonly #key: Uint8Array | undefined;
   #number = 0;
 
   constructor(name: string, head: Uint8Array, key: BackupKey | undefined) {
     this.#name = name;
-    this.#about = concatBytes(head, Buffer.from(name));
+    this.#associatedData = concatBytes(head, Buffer.from(name));
     const salt = head.subarray(-SALT_BYTES);
     if (key !== undefined) this.#key = Buffer.from(hkdfSync('sha256', key.bytes, salt, 'quorate backup object', 32));
   }
@@ -139,7 +141,7 @@ class Pieces {
     putUint32BE(length, 0, data.length + (isLast ? LAST : 0));
     const nonce = this.#nonce(isLast);
     if (this.#key === undefined) return concatBytes(length, data, this.#tag(nonce, data));
-    const cipher = createCipheriv('aes-256-gcm', this.#key, nonce).setAAD(this.#about);
+    const cipher = createCipheriv('aes-256-gcm', this.#key, nonce).setAAD(this.#associatedData);
     return concatBytes(length, cipher.update(data), cipher.final(), cipher.getAuthTag());
   }
 
@@ -152,7 +154,7 @@ class Pieces {
       throw new SealError(`${this.#name}: damaged: the checksum is wrong`);
     }
     try {
-      const cipher = createDecipheriv('aes-256-gcm', this.#key, nonce).setAAD(this.#about).setAuthTag(tag);
+      const cipher = createDecipheriv('aes-256-gcm', this.#key, nonce).setAAD(this.#associatedData).setAuthTag(tag);
       return concatBytes(cipher.update(data), cipher.final());
     } catch (error) {
       throw new SealError(`${this.#name}: damaged, or encrypted with another key`, { cause: error });
@@ -160,7 +162,7 @@ class Pieces {
   }
 
   #tag(nonce: Uint8Array, data: Uint8Array): Uint8Array {
-    return createHash('sha256').update(nonce).update(this.#about).update(data).digest().subarray(0, TAG_BYTES);
+    return createHash('sha256').update(nonce).update(this.#associatedData).update(data).digest().subarray(0, TAG_BYTES);
   }
 
   #nonce(isLast: boolean): Uint8Array {
@@ -171,8 +173,8 @@ class Pieces {
   }
 }
 
-/** As many bytes as are asked for, from chunks of any size. */
-class Bytes {
+/** Reads exact byte counts from chunks of any size. */
+class ByteReader {
   readonly #chunks: AsyncIterator<Uint8Array>;
   readonly #name: string;
   #rest: Uint8Array = new Uint8Array(0);
@@ -214,14 +216,14 @@ class Bytes {
   }
 }
 
-/** The content as the stream changes it. Ends the stream when nobody reads on, and with it the source. */
+/** Pipes the content through the stream. If the consumer stops early, the stream and the source are closed. */
 async function* through(
   content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   stream: ReturnType<typeof createZstdDecompress>,
 ): AsyncGenerator<Uint8Array> {
   const source = Readable.from(content, { objectMode: true, highWaterMark: 1 });
   const piped = pipeline(source, stream);
-  // Whoever reads the stream gets the same error.
+  // The consumer gets the same error from the stream.
   piped.catch(() => {});
   yield* stream as AsyncIterable<Uint8Array>;
   await piped;

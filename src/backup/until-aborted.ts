@@ -1,4 +1,6 @@
-/** Settles as `running` does, or rejects with the signal's reason if that comes first: for work that does not look at the signal itself. */
+/**
+ * Settles like `running`, or rejects with the signal's reason if that comes first. For work that ignores the signal.
+ */
 export async function untilAborted<T>(running: Promise<T>, signal: AbortSignal): Promise<T> {
   let abort = (): void => {};
   const aborted = new Promise<never>((_resolve, reject) => {

@@ -1,13 +1,13 @@
 /**
- * Writes a member's backup while it leads: from time to time a snapshot, and each second what was committed since. Nothing in the server waits
- * for it. What the place for it does not take yet is in the log on the disk; where that does not reach back any more, a new snapshot begins
- * after the gap.
+ * The continuous backup writer. While its member leads, it uploads periodic snapshots and, every interval, the newly
+ * committed entries. No request waits for it. If the destination is slow or down, the backlog stays in the WAL. If the
+ * WAL has been purged past the end of the backup, the backup has a gap and continues with a new snapshot.
  *
- * Two members may believe that they lead, one that stood still among them. Both write committed entries of one log, under names that say
- * which, so what they write fits together, and nothing is ever overwritten.
+ * Two members may both believe that they lead, for example after one has stalled. That is safe: both write committed
+ * entries of the same log, object names state the index range, and no object is ever overwritten.
  *
- * The wall clock only labels objects (stamp-clock.ts). Snapshots and merges are due when either clock says so, and deletion needs the
- * monotonic clock's evidence (ages.ts).
+ * The wall clock only labels objects (stamp-clock.ts). Snapshots and merges are due when either clock says so, and
+ * deletion needs the monotonic clock's evidence (ages.ts).
  */
 import { randomBytes } from 'node:crypto';
 import type { Entry } from '../gen/raftpb.ts';
@@ -24,39 +24,39 @@ import { PositionFinder, type BackupPosition } from './position.ts';
 import { RecentEntries } from './recent-entries.ts';
 
 export interface BackupSettings {
-  /** Between two looks whether something was committed. */
+  /** Interval between checks for newly committed entries. */
   readonly intervalMs: number;
-  /** Between two snapshots; earlier where the log since the last one has grown larger than it. */
+  /** Interval between snapshots. One is taken earlier if the log since the last snapshot outgrows it. */
   readonly snapshotMs: number;
-  /** For so long every moment can be restored. */
+  /** Retention period: every point in time within it stays restorable. */
   readonly keepMs: number;
-  /** 0: as many as come together in that time. */
+  /** Maximum number of snapshots. 0 means no limit. */
   readonly keepSnapshots: number;
-  /** The objects of so much time become one, and as often old ones are removed. */
+  /** Log objects within one such period are merged. Also the interval between removals of expired objects. */
   readonly mergeMs: number;
-  /** So long a stop may wait until all that the member has can be restored; 0: it writes only what is quick. */
+  /** How long stop() may wait for the backup to catch up. With 0, it makes only one brief attempt. */
   readonly finishMs: number;
 }
 
 export interface BackupWriterDeps {
   readonly settings: BackupSettings;
-  /** Of the key that the archive writes with, as keyId() has it. */
+  /** keyId() of the archive's encryption key. */
   readonly keyId: string;
   readonly archive: Archive;
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Makes the 8 hexadecimal digits of a new generation. Default: random ones. */
+  /** Generates the tag of a new generation: 8 hexadecimal digits, random by default. */
   readonly newTag?: () => string;
 }
 
-/** A small log is no reason for a snapshot, however small that would be. */
+/** A log below this size does not trigger an early snapshot, however small the database is. */
 const LOG_BYTES_MIN = 16 * 1024 * 1024;
-/** Between two listings while they are incomplete. */
+/** Interval between listings while they are incomplete. */
 const RELIST_MS = 60_000;
-/** How long the last entries may take when the server stops, where its disk has them, too. */
+/** Time limit for the last upload at shutdown, when the backup is not the only copy of the entries. */
 const STOP_MS = 400;
-/** Between two attempts while the server waits for them. */
+/** Retry interval while shutdown waits for the backup. */
 const FINISH_RETRY_MS = 200;
 
 export class BackupWriter {
@@ -70,11 +70,11 @@ export class BackupWriter {
   #position: BackupPosition | undefined;
   /** The last entry that applied() has seen. */
   #lastSeen: Pick<Entry, 'index' | 'term'> | undefined;
-  #cancelTurn: () => void = () => {};
-  #turn: Promise<void> = Promise.resolve();
-  /** A snapshot and the housekeeping, beside which the log is written on. */
-  #chores: Promise<void> | undefined;
-  /** While one is being written. */
+  #cancelTick: () => void = () => {};
+  #currentTick: Promise<void> = Promise.resolve();
+  /** The running snapshot and housekeeping tasks. Log uploads continue concurrently. */
+  #backgroundTasks: Promise<void> | undefined;
+  /** The snapshot upload in progress, if any. */
   #snapshot: Promise<void> | undefined;
   #isStopped = false;
   readonly #finished = Promise.withResolvers<void>();
@@ -85,7 +85,7 @@ export class BackupWriter {
   /** The names of log objects that were found damaged. */
   readonly #damaged: string[] = [];
   #isListingIncomplete = false;
-  /** Since the process runs. */
+  /** Counters since the process started. */
   readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0 };
 
   constructor(deps: BackupWriterDeps) {
@@ -129,48 +129,51 @@ export class BackupWriter {
     this.#recent.applied(entry);
   }
 
-  /** Writes what is left, if that is quick or has to be waited for. Clients are not served any more. */
+  /** Uploads the remaining entries, within `finishMs` or STOP_MS. Call after the member has stopped serving clients. */
   async stop(): Promise<void> {
     const { archive, clock, member, settings } = this.#deps;
     this.#isStopped = true;
-    this.#cancelTurn();
-    // Where another member leads, it writes the backup.
+    this.#cancelTick();
+    // Only the leader waits: otherwise another member continues the backup.
     const isLast = settings.finishMs > 0 && member.isLeading;
     const cancelEnd = clock.after(isLast ? settings.finishMs : STOP_MS, () => {
-      if (isLast) this.#tellLoss();
+      if (isLast) this.#logLoss();
       this.#stopping.abort(new Error('the server stops'));
     });
-    await this.#turn;
+    await this.#currentTick;
     const position = this.#position;
     if (isLast) await this.#finish();
     else if (position?.end !== undefined) await this.#attempts.run(this.#tasks.log, () => this.#writeLog(position));
     cancelEnd();
     this.#finished.resolve();
     this.#stopping.abort(new Error('the server stops'));
-    await this.#chores;
+    await this.#backgroundTasks;
     await archive.close();
   }
 
-  /** Resolves when a stop writes nothing more. What hangs afterwards is not worth waiting for. */
+  /** Resolves when stop() has finished writing. Shutdown need not wait for anything that hangs after that. */
   get finished(): Promise<void> {
     return this.#finished.promise;
   }
 
-  /** The next start may have nothing but the backup. Without a snapshot in its generation, that would be the state before this one. */
+  /**
+   * Retries until the backup has caught up, because the next start may have nothing else. That includes a snapshot:
+   * without one in this generation, a restore would return an older state.
+   */
   async #finish(): Promise<void> {
     const { clock, logger, member, settings } = this.#deps;
     const { log, snapshot } = this.#tasks;
-    if (!this.#isWhole) logger.info('finishing the backup before the server stops', { withinMs: settings.finishMs });
-    while (!this.#isWhole && member.isLeading && !this.#stopping.signal.aborted) {
+    if (!this.#isCaughtUp) logger.info('finishing the backup before the server stops', { withinMs: settings.finishMs });
+    while (!this.#isCaughtUp && member.isLeading && !this.#stopping.signal.aborted) {
       const isWritten = await this.#attempts.run(log, () => this.#write());
       if (isWritten) await this.#attempts.run(snapshot, () => this.#writeMissingSnapshot());
-      // Also where nothing has failed: without a pause, no timer would come to end this.
-      if (!this.#isWhole) await new Promise<void>((resolve) => void clock.after(FINISH_RETRY_MS, resolve));
+      // Pause even after a success: a loop of microtasks would starve the timer that ends it.
+      if (!this.#isCaughtUp) await new Promise<void>((resolve) => void clock.after(FINISH_RETRY_MS, resolve));
     }
   }
 
-  #tellLoss(): void {
-    if (this.#isWhole) return;
+  #logLoss(): void {
+    if (this.#isCaughtUp) return;
     const behindSeconds = Math.round(this.behindSeconds);
     this.#deps.logger.error('the server stops before its backup is finished: without its disk, the rest is lost', {
       behindSeconds,
@@ -187,7 +190,7 @@ export class BackupWriter {
     const { clock, member } = this.#deps;
     const commitIndex = member.leaderCommitIndex;
     const hasAll =
-      this.#isWhole && !this.#isListingIncomplete && (this.#position?.end?.index ?? 0) >= (commitIndex ?? 0);
+      this.#isCaughtUp && !this.#isListingIncomplete && (this.#position?.end?.index ?? 0) >= (commitIndex ?? 0);
     return commitIndex === undefined || hasAll ? 0 : this.#lag.seconds(clock.monotonicMs());
   }
 
@@ -196,25 +199,25 @@ export class BackupWriter {
     return this.#isListingIncomplete;
   }
 
-  /** Everything that this member has applied can be restored. */
-  get #isWhole(): boolean {
+  /** Whether everything that this member has applied can be restored. */
+  get #isCaughtUp(): boolean {
     const { base, end } = this.#position ?? {};
     // A disk that lost its last writes, as with --unsafe-no-fsync, is behind the backup.
     return base !== undefined && end !== undefined && end.index >= this.#deps.member.applied().index;
   }
 
-  /** When the state of the newest snapshot was, in seconds since 1970; 0: there is none, or another member writes. */
+  /** Unix time of the newest snapshot's state, in seconds. 0 if there is none, or if another member writes. */
   get snapshotTimeSeconds(): number {
     return (this.#position?.base?.timeMs ?? 0) / 1000;
   }
 
   #arm(delayMs: number): void {
-    this.#cancelTurn = this.#deps.clock.after(delayMs, () => {
-      this.#turn = this.#takeTurn();
+    this.#cancelTick = this.#deps.clock.after(delayMs, () => {
+      this.#currentTick = this.#tick();
     });
   }
 
-  async #takeTurn(): Promise<void> {
+  async #tick(): Promise<void> {
     const { clock, settings } = this.#deps;
     const startMs = clock.monotonicMs();
     const isDone = await this.#attempts.run(this.#tasks.log, () => this.#write());
@@ -244,18 +247,18 @@ export class BackupWriter {
     try {
       if (position.end !== undefined) await this.#writeLog(position);
     } finally {
-      // Where the log cannot be written because the place is full, they make room.
-      this.#chores ??= this.#doChores(position).finally(() => {
-        this.#chores = undefined;
+      // Run housekeeping even if the upload failed: it frees space on a full destination.
+      this.#backgroundTasks ??= this.#runBackgroundTasks(position).finally(() => {
+        this.#backgroundTasks = undefined;
       });
     }
   }
 
   /**
-   * Calls `use` with the applied state and its time, in the same event-loop turn in which it reads them. A clock jump is recorded first. Does
-   * nothing if the member's state is of a later term: that term's times come from its own writer's clock alone.
+   * Calls `use` with the applied state and its time, without yielding between reading them and the call. A clock jump
+   * is recorded first. Does nothing if the member's state is of a later term: only that term's writer may stamp it.
    */
-  async #withMoment(position: BackupPosition, use: (moment: RestorePoint) => Promise<void>): Promise<void> {
+  async #withRestorePoint(position: BackupPosition, use: (point: RestorePoint) => Promise<void>): Promise<void> {
     for (;;) {
       const applied = position.final ?? { ...this.#deps.member.applied(), mark: this.#recent.mark() };
       if (applied.term !== position.term) return;
@@ -284,7 +287,7 @@ export class BackupWriter {
 
   #writeLog(position: BackupPosition): Promise<void> {
     const { clock, member } = this.#deps;
-    return this.#withMoment(position, async (end) => {
+    return this.#withRestorePoint(position, async (end) => {
       const [startMs, commitIndex = 0] = [clock.monotonicMs(), member.leaderCommitIndex];
       const after = position.end as RestorePoint;
       if (end.index > after.index) await this.#createLog(position, after, end);
@@ -295,7 +298,7 @@ export class BackupWriter {
   async #createLog(position: BackupPosition, after: RestorePoint, end: RestorePoint): Promise<void> {
     const { clock, logger } = this.#deps;
     const startMs = clock.monotonicMs();
-    // In the same turn as the moment is taken: what is applied later is in the next object.
+    // No await may separate this from reading `end`: entries applied later belong to the next object.
     const content = this.#recent.take(after.index, end.index)?.finish(end.timeMs) ?? this.#contentOnDisk(after, end);
     if (content === undefined) {
       position.end = undefined;
@@ -314,7 +317,7 @@ export class BackupWriter {
     position.lastLog = name;
   }
 
-  /** undefined where the log on the disk begins later by now. */
+  /** Returns undefined if the entries have been purged from the WAL. */
   #contentOnDisk({ index }: RestorePoint, end: RestorePoint): AsyncIterable<Uint8Array> | undefined {
     const { member, clock } = this.#deps;
     let reader: EntryReader;
@@ -326,8 +329,11 @@ export class BackupWriter {
     return batchesOnDisk(reader, index, end.index, end.timeMs, clock);
   }
 
-  /** What makes room comes first. What only lowers the number of objects takes some for a while, so it comes last, when nothing else fails. */
-  async #doChores(position: BackupPosition): Promise<void> {
+  /**
+   * Removal runs first, because it frees space. Merging needs extra space for a while, so it runs last, and only if log
+   * and snapshot uploads succeed.
+   */
+  async #runBackgroundTasks(position: BackupPosition): Promise<void> {
     const { log, removal, snapshot, merge, idle } = this.#tasks;
     const { clock, settings } = this.#deps;
     const { mergeMs } = settings;
@@ -363,9 +369,9 @@ export class BackupWriter {
     if (position !== undefined && position.base === undefined) await this.#writeSnapshot(position);
   }
 
-  /** One at a time: a stop waits for that which has begun. */
+  /** Runs one snapshot upload at a time: stop() joins the one in progress. */
   #writeSnapshot(position: BackupPosition): Promise<void> {
-    this.#snapshot ??= this.#withMoment(position, (end) => this.#createSnapshot(position, end)).finally(() => {
+    this.#snapshot ??= this.#withRestorePoint(position, (end) => this.#createSnapshot(position, end)).finally(() => {
       this.#snapshot = undefined;
     });
     return this.#snapshot;
@@ -377,7 +383,7 @@ export class BackupWriter {
     if (position.final !== undefined) return;
     const monotonicMs = clock.monotonicMs();
     const opening = member.openSnapshot();
-    // The log goes on from here while the snapshot is being written.
+    // Log uploads continue from this point while the snapshot is uploading.
     if (position.end === undefined) {
       position.end = end;
       position.endSeenMs = monotonicMs;
@@ -401,9 +407,9 @@ export class BackupWriter {
 
   /** Without a stamp from time to time, the time that an idle cluster has run would not count for retention after a restart. */
   #recordIdleTime(position: BackupPosition): Promise<void> {
-    return this.#withMoment(position, async (moment) => {
-      if (position.base === undefined || moment.index !== position.end?.index) return;
-      await this.#create(clockRecordText(position.generation, position.stamps.idleRecord(moment)), []);
+    return this.#withRestorePoint(position, async (point) => {
+      if (position.base === undefined || point.index !== position.end?.index) return;
+      await this.#create(clockRecordText(position.generation, position.stamps.idleRecord(point)), []);
     });
   }
 
@@ -423,17 +429,17 @@ export class BackupWriter {
       keepMs,
       keepSnapshots,
       observed: end && { index: end.index, agoMs: clock.monotonicMs() - endSeenMs },
-      wholeTo: writtenTo,
+      restorableTo: writtenTo,
       written: [base?.name, lastLog].filter((name) => name !== undefined),
     };
-    const { removed, wholeTo, unlisted } = await archive.removeOld(generation, rules, this.#stopping.signal);
+    const { removed, restorableTo, unlisted } = await archive.removeOld(generation, rules, this.#stopping.signal);
     if (removed > 0) logger.info('removed old parts of the backup', { objects: removed });
     this.#noteListing(unlisted);
-    if (unlisted !== undefined || wholeTo >= writtenTo) return;
+    if (unlisted !== undefined || restorableTo >= writtenTo) return;
     position.base = undefined;
     logger.warn('parts of the backup have vanished from its place: it needs a new snapshot', {
       writtenTo,
-      restorableTo: wholeTo,
+      restorableTo,
     });
   }
 

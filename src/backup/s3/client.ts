@@ -1,4 +1,4 @@
-/** Amazon's client for S3, as backups need it. */
+/** Configures the AWS SDK's S3 client for backups. */
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
@@ -7,12 +7,12 @@ import { SlicedSha256 } from './hash.ts';
 import { ForwardingAgent, TunnellingAgent } from './proxy-agents.ts';
 import type { S3Settings } from './settings.ts';
 
-/** How often a request is made until it is answered. */
+/** Maximum attempts per request. */
 export const ATTEMPTS = 3;
 const CONNECT_MS = 5000;
 /** Less than CONNECT_MS, so that the error names the proxy. */
 const TUNNEL_MS = 4500;
-/** The client asks for credentials again five minutes before they expire. */
+/** The SDK refreshes credentials five minutes before they expire, so this rereads them every minute. */
 const REREAD_MS = 6 * 60_000;
 
 export async function openClient({ region, endpoint, isPathStyle, caFile }: S3Settings): Promise<S3Client> {
@@ -28,15 +28,16 @@ export async function openClient({ region, endpoint, isPathStyle, caFile }: S3Se
     sha256: SlicedSha256,
     maxAttempts: ATTEMPTS,
     retryMode: 'standard',
-    // A backup has checksums of its own, and requests are signed with one of their content; older servers refuse others.
+    // Backup objects have their own checksums, and the signature covers the body. Older servers reject the newer
+    // checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
-    // It would take a new connection for each part of a large object.
+    // Expect: 100-continue would cost a new connection for each part of a large object.
     expectContinueHeader: false,
     requestHandler: {
       connectionTimeout: CONNECT_MS,
       throwOnRequestTimeout: true,
-      // Requests have deadlines of their own; a download may stand still while what it brought is being used.
+      // Requests have their own deadlines, and a download may be idle while its consumer is busy.
       socketTimeout: 0,
       httpAgent: new ForwardingAgent(agentOptions),
       httpsAgent: new TunnellingAgent(agentOptions),
@@ -57,8 +58,8 @@ function ensureHome(): void {
 }
 
 /**
- * From wherever Amazon's tools find them: variables, files, roles, tokens, the machine. Keys in a file are replaced while the server runs,
- * so those without an end get one.
+ * Uses the SDK's default credential chain. Keys in a file may be rotated while the server runs, so credentials without
+ * an expiry get one.
  */
 const rereadCredentials: NonNullable<S3ClientConfig['credentials']> = async (properties) => {
   const found = await defaultProvider({ ignoreCache: true })(properties);

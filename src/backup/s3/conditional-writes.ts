@@ -21,7 +21,7 @@ export async function requireConditionalWrites(requests: S3Requests, name: strin
   try {
     // The first write may create the probe. The second one must fail.
     for (let write = 0; write < 2; write++) {
-      await requests.ask(name, { signal }, (client, options) => client.send(new PutObjectCommand(input), options));
+      await requests.send(name, { signal }, (client, options) => client.send(new PutObjectCommand(input), options));
     }
   } catch (error) {
     if (!(error instanceof S3Error)) throw error;

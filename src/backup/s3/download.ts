@@ -1,10 +1,10 @@
-/** Reads an object to its end, over as many connections as it takes. */
+/** Downloads an object, resuming with a range request if the connection breaks. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { ObjectMissing } from '../object-store.ts';
 import { S3Error, type S3Requests } from './requests.ts';
 
-/** Connections that broke in a row, without a byte between them. */
+/** Maximum consecutive connection failures without receiving a byte. */
 const BREAKS_MAX = 5;
 const BREAK_MS = 200;
 
@@ -12,21 +12,21 @@ interface Body extends AsyncIterable<Uint8Array> {
   destroy(error?: Error): unknown;
 }
 
-interface Answer {
+interface Download {
   readonly body: Body;
-  /** How many follow. */
+  /** Length of the body. */
   readonly bytes: number;
 }
 
-/** `name`: without the prefix. */
+/** `name` is relative to the destination's prefix. */
 export async function* download(requests: S3Requests, name: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   let at = 0;
   let end = Infinity;
   for (let breaks = 0; at < end;) {
-    const answer = await open(requests, name, signal, at);
-    end = at + answer.bytes;
+    const response = await open(requests, name, signal, at);
+    end = at + response.bytes;
     try {
-      for await (const chunk of untilSilent(answer.body, requests.silenceMs)) {
+      for await (const chunk of untilSilent(response.body, requests.silenceMs)) {
         at += chunk.length;
         breaks = 0;
         yield chunk;
@@ -40,17 +40,19 @@ export async function* download(requests: S3Requests, name: string, signal: Abor
   }
 }
 
-/** From the byte `at` on. */
-async function open(requests: S3Requests, name: string, signal: AbortSignal, at: number): Promise<Answer> {
+/** Requests the object from byte offset `at`. */
+async function open(requests: S3Requests, name: string, signal: AbortSignal, at: number): Promise<Download> {
   const command = new GetObjectCommand({ ...requests.target(name), ...(at > 0 && { Range: `bytes=${at}-` }) });
   try {
-    const answer = await requests.ask(name, { signal, isStream: true }, (client, options) =>
+    const response = await requests.send(name, { signal, isStream: true }, (client, options) =>
       client.send(command, options),
     );
-    const { Body: body, ContentLength: bytes, ContentRange: range } = answer;
+    const { Body: body, ContentLength: bytes, ContentRange: range } = response;
     const isExpected = at === 0 || range?.startsWith(`bytes ${at}-`) === true;
     if (body === undefined || bytes === undefined || !isExpected) {
-      throw new Error(`${requests.urlOf(name)}: the server does not say what it sends`);
+      throw new Error(
+        `${requests.urlOf(name)}: the response lacks a body, a Content-Length or the requested Content-Range`,
+      );
     }
     return { body: body as unknown as Body, bytes };
   } catch (error) {
@@ -58,7 +60,7 @@ async function open(requests: S3Requests, name: string, signal: AbortSignal, at:
   }
 }
 
-/** Only the server's silence counts, not the time that the chunks take to be used. */
+/** Fails if the server sends nothing for `silenceMs`. Time spent by the consumer does not count. */
 async function* untilSilent(body: Body, silenceMs: number): AsyncGenerator<Uint8Array> {
   let timer: NodeJS.Timeout | undefined;
   const watch = (): void => {

@@ -7,7 +7,7 @@ type Source = NonNullable<ConstructorParameters<HashConstructor>[0]>;
 
 const SLICE_BYTES = 512 * 1024;
 
-/** Works in slices: a part of a large object, all at once, would hold up everything else for some ten milliseconds. */
+/** Hashes in slices: a whole 8 MiB part would block the event loop for about 10 ms. */
 export class SlicedSha256 {
   readonly #hash: Hash | Hmac;
   readonly #chunks: Uint8Array[] = [];

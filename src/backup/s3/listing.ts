@@ -132,7 +132,7 @@ class Listing {
   }
 
   async #send<T>(run: Run<T>): Promise<T> {
-    const response = await this.#requests.ask(this.#prefix, { signal: this.#call.signal }, run);
+    const response = await this.#requests.send(this.#prefix, { signal: this.#call.signal }, run);
     this.#call.onProgress?.();
     return response;
   }

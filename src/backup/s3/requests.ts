@@ -1,24 +1,24 @@
-/** Requests to a bucket: each has a deadline, is repeated a few times, and fails with a message that says what is wrong. */
+/** Sends S3 requests with a deadline, a few retries and descriptive errors. */
 import type { S3Client } from '@aws-sdk/client-s3';
 import { ATTEMPTS } from './client.ts';
 import type { S3Settings } from './settings.ts';
 import { untilAborted } from '../until-aborted.ts';
 
-/** What goes with a request may be as slow as this: 256 kB/s. */
+/** Slowest tolerated upload rate: 256 kB/s. */
 const BYTES_PER_MS = 256;
-/** Between all attempts at a request, together. */
+/** Allowance for the total backoff between the attempts of one request. */
 const PAUSES_MS = 5000;
-/** How long close() waits for what is being cleared away. */
+/** How long close() waits for background cleanups. */
 const CLOSE_MS = 1000;
 const CLEAR_MS = 30_000;
 
 export interface RequestOptions {
   readonly signal: AbortSignal;
-  /** The size of what is sent. */
+  /** Size of the request body. */
   readonly bytes?: number;
-  /** What the server may need to carry it out, beyond the usual. */
+  /** Extra time that the server may need to process the request. */
   readonly workMs?: number;
-  /** The answer is a stream, which the caller reads for as long as it takes. */
+  /** The response is a stream that the caller reads without an overall deadline. */
   readonly isStream?: boolean;
 }
 
@@ -33,13 +33,13 @@ export type Run<T> = (client: S3Client, options: SendOptions) => Promise<T>;
 
 export class S3Error extends Error {
   override readonly name = 'S3Error';
-  /** As S3 or Node names it. */
+  /** The S3 or Node error code. */
   readonly code: string;
   readonly status: number | undefined;
 
-  constructor(place: string, error: unknown) {
+  constructor(location: string, error: unknown) {
     const { code, status, text } = describe(error);
-    super(`${place}: ${text}`, { cause: error });
+    super(`${location}: ${text}`, { cause: error });
     this.code = code;
     this.status = status;
   }
@@ -58,7 +58,7 @@ export class S3Requests {
     this.#client = client;
   }
 
-  /** An object, as requests name it. */
+  /** The Bucket and Key of an object. */
   target(name: string): { readonly Bucket: string; readonly Key: string } {
     return { Bucket: this.settings.bucket, Key: `${this.settings.prefix}${name}` };
   }
@@ -67,19 +67,19 @@ export class S3Requests {
     return `s3://${this.settings.bucket}/${this.settings.prefix}${name}`;
   }
 
-  /** `name`: what the request is about, for messages. Rejects with an S3Error, or the signal's reason. */
-  async ask<T>(
+  /** `name` identifies the object in error messages. Rejects with an S3Error, or with the signal's reason. */
+  async send<T>(
     name: string,
     { signal, bytes = 0, workMs = 0, isStream = false }: RequestOptions,
     run: Run<T>,
   ): Promise<T> {
     signal.throwIfAborted();
     const requestTimeout = Math.ceil(this.silenceMs + workMs + bytes / BYTES_PER_MS);
-    // The client's own deadline ends with the first byte of an answer.
+    // The SDK's own timeout ends at the first byte of the response.
     const deadline = AbortSignal.timeout(ATTEMPTS * requestTimeout + PAUSES_MS);
     const abortSignal = isStream ? signal : AbortSignal.any([signal, deadline]);
     try {
-      // The client does not look at the signal while it waits for its next attempt.
+      // The SDK ignores the signal during its retry backoff.
       return await untilAborted(run(this.#client, { abortSignal, requestTimeout }), abortSignal);
     } catch (error) {
       signal.throwIfAborted();
@@ -87,7 +87,7 @@ export class S3Requests {
     }
   }
 
-  /** Clears something away that nobody waits for. What is left is found by the next process. */
+  /** Runs a best-effort cleanup in the background. A later sweep finds whatever it leaves. */
   clear(run: (signal: AbortSignal) => Promise<unknown>): void {
     const clearing: Promise<void> = run(AbortSignal.timeout(CLEAR_MS))
       .then(
@@ -106,7 +106,7 @@ export class S3Requests {
   }
 }
 
-/** The client's errors have their code as their name; answers without a body leave only the status. */
+/** SDK errors carry their code in `name`. A response without a body has only a status. */
 function describe(error: unknown): { code: string; status: number | undefined; text: string } {
   if (!(error instanceof Error)) return { code: '', status: undefined, text: String(error) };
   const { $metadata, code: nodeCode } = error as { $metadata?: { httpStatusCode?: number }; code?: string };

@@ -1,4 +1,4 @@
-/** A prefix of an S3 bucket that keeps backups, at Amazon or on any server that speaks S3: `s3://bucket/prefix`. */
+/** An ObjectStore under a prefix of a bucket, on Amazon S3 or a compatible server: `s3://bucket/prefix`. */
 import { DeleteObjectCommand } from '@aws-sdk/client-s3';
 import type { ListCall, ObjectStore, StoreCall, StoredObject } from '../object-store.ts';
 import type { OpenStore } from '../object-store.ts';
@@ -12,10 +12,10 @@ import { readS3Settings } from './settings.ts';
 import { S3Upload } from './upload.ts';
 
 const SILENCE_MS = 10_000;
-/** Between two looks for parts that nobody needs. */
+/** Interval between sweeps for abandoned multipart uploads. */
 const SWEEP_MS = 24 * 3600 * 1000;
 
-/** Throws for a URL that names no bucket. `silenceMs`: how long a server may take until it begins to answer, or goes on. */
+/** Throws for a URL without a bucket. `silenceMs` limits the wait for a response to begin or continue. */
 export function s3StoreOpener(url: URL, silenceMs: number = SILENCE_MS): OpenStore {
   const settings = readS3Settings(url, process.env);
   return async () => new S3Store(new S3Requests(settings, await openClient(settings), silenceMs));
@@ -50,11 +50,11 @@ class S3Store implements ObjectStore {
 
   async remove(name: string, { signal }: StoreCall): Promise<void> {
     try {
-      await this.#requests.ask(name, { signal }, (client, options) =>
+      await this.#requests.send(name, { signal }, (client, options) =>
         client.send(new DeleteObjectCommand(this.#requests.target(name)), options),
       );
     } catch (error) {
-      // Amazon's server has nothing against removing what is not there; some others do.
+      // Deleting a missing key succeeds on Amazon S3, but fails on some other servers.
       if (!(error instanceof S3Error && error.code === 'NoSuchKey')) throw error;
     }
   }

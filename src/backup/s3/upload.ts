@@ -1,4 +1,4 @@
-/** Writes an object that must not exist yet: in one request, or in parts where it is large. */
+/** Uploads an object that must not exist yet, in one request or as a multipart upload. */
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
@@ -15,7 +15,7 @@ import { S3Error, type S3Requests, type Run } from './requests.ts';
 /** S3's own limit. */
 const PARTS_MAX = 10_000;
 const TOO_LARGE = `larger than the ${Math.floor((PARTS_MAX * PART_BYTES) / 2 ** 30)} GiB that an object in a bucket can have`;
-/** Servers put parts together at least as fast: 50 MB/s. */
+/** Assumed minimum rate at which a server assembles the parts: 50 MB/s. */
 const JOINED_BYTES_PER_MS = 50_000;
 
 interface UploadTarget {
@@ -58,13 +58,13 @@ export class S3Upload {
       IfNoneMatch: '*',
       ...(await contentMd5(bytes)),
     });
-    await this.#ask({ bytes: bytes.length }, (client, options) => client.send(command, options));
+    await this.#send({ bytes: bytes.length }, (client, options) => client.send(command, options));
   }
 
   async #writeParts(first: Uint8Array, rest: AsyncIterable<Uint8Array>): Promise<boolean> {
-    // Otherwise it would come out after the last of many gigabytes.
+    // Check first: the conditional write would detect a conflict only after the whole upload.
     if (await this.#exists()) return false;
-    const { UploadId } = await this.#ask({}, (client, options) =>
+    const { UploadId } = await this.#send({}, (client, options) =>
       client.send(new CreateMultipartUploadCommand(this.#target), options),
     );
     const upload = { ...this.#target, UploadId };
@@ -77,10 +77,10 @@ export class S3Upload {
         MultipartUpload: { Parts: parts },
       });
       const workMs = bytes / JOINED_BYTES_PER_MS;
-      isMade = await this.#isMadeBy(this.#ask({ workMs }, (client, options) => client.send(command, options)));
+      isMade = await this.#isMadeBy(this.#send({ workMs }, (client, options) => client.send(command, options)));
       return isMade;
     } finally {
-      // Its parts would be kept, and paid for, without an end.
+      // Otherwise the parts would be stored and billed indefinitely.
       if (!isMade) this.#requests.clear((signal) => this.#abandon(upload, signal));
     }
   }
@@ -96,17 +96,17 @@ export class S3Upload {
       const PartNumber = parts.length + 1;
       if (PartNumber > PARTS_MAX) throw new Error(TOO_LARGE);
       const command = new UploadPartCommand({ ...upload, PartNumber, Body: part, ...(await contentMd5(part)) });
-      const { ETag } = await this.#ask({ bytes: part.length }, (client, options) => client.send(command, options));
+      const { ETag } = await this.#send({ bytes: part.length }, (client, options) => client.send(command, options));
       parts.push({ PartNumber, ...(ETag !== undefined && { ETag }) });
       bytes += part.length;
     };
     const send = (part: Uint8Array): Promise<void> => {
       const sending = sendPart(part);
-      // It may fail while the next part is gathered, when nobody looks yet.
+      // Avoid an unhandled rejection while the next part is being filled.
       sending.catch(() => {});
       return sending;
     };
-    // One part is on its way while the next is gathered.
+    // One part uploads while the next is being filled.
     let sending = send(first);
     try {
       for await (const part of rest) {
@@ -115,14 +115,14 @@ export class S3Upload {
         sending = send(part);
       }
     } finally {
-      // A part that comes after the upload was given up would stay.
+      // Wait for the part in flight: if it arrived after the abort, it would remain stored.
       await sending.catch(() => {});
     }
     await sending;
     return { parts, bytes };
   }
 
-  /** Whether this request has made the object. False, too, where it had, its answer was lost, and it was made again. */
+  /** Whether this request created the object. Also false if an earlier attempt did and its response was lost. */
   async #isMadeBy(making: Promise<unknown>): Promise<boolean> {
     try {
       await making;
@@ -138,22 +138,22 @@ export class S3Upload {
 
   async #exists(): Promise<boolean> {
     try {
-      await this.#ask({}, (client, options) => client.send(new HeadObjectCommand(this.#target), options));
+      await this.#send({}, (client, options) => client.send(new HeadObjectCommand(this.#target), options));
       return true;
     } catch (error) {
-      // Amazon's server tells only those who may list the whole bucket that an object is missing.
+      // Amazon S3 reports a missing object as 403 unless the caller may list the whole bucket.
       if (error instanceof S3Error && (error.status === 404 || error.status === 403)) return false;
       throw error;
     }
   }
 
   #abandon(upload: UploadTarget, signal: AbortSignal): Promise<unknown> {
-    return this.#requests.ask(this.#name, { signal }, (client, options) =>
+    return this.#requests.send(this.#name, { signal }, (client, options) =>
       client.send(new AbortMultipartUploadCommand(upload), options),
     );
   }
 
-  #ask<T>(options: { readonly bytes?: number; readonly workMs?: number }, run: Run<T>): Promise<T> {
-    return this.#requests.ask(this.#name, { ...options, signal: this.#signal }, run);
+  #send<T>(options: { readonly bytes?: number; readonly workMs?: number }, run: Run<T>): Promise<T> {
+    return this.#requests.send(this.#name, { ...options, signal: this.#signal }, run);
   }
 }
