@@ -18,7 +18,7 @@ Generated from the option table (src/config/options.ts) by scripts/gen-flags-doc
 quorate takes etcd's flags under etcd's names, with etcd's defaults and rules. The few that etcd does not have are under
 [quorate's own](#quorates-own).
 
-- \`--name=value\`, \`--name value\` or \`-name value\`; a boolean also bare. Given twice, the last one wins. Anything that is no
+- \`--name=value\`, \`--name value\` or \`-name value\`; a boolean also bare. Given twice, the last one wins. Anything that is not a
   flag is an error.
 - An option that is set under both its present and its former \`experimental-\` name takes the value of the former name, with a warning.
 - Each flag has a variable, \`${variableOf('data-dir')}\` for \`--data-dir\`. A flag and its variable both set is an error, even
