@@ -133,9 +133,9 @@ async function relationOf({ end, marks }: Span, local: LocalHistory): Promise<Re
 }
 
 function spanOf({ text, snapshots, logs }: Generation): Span | undefined {
-  const moments = [...snapshots, ...logs].map(({ end }) => end).sort((a, b) => a.index - b.index);
-  const [start, end] = [moments[0], moments.at(-1)];
+  const points = [...snapshots, ...logs].map(({ end }) => end).sort((a, b) => a.index - b.index);
+  const [start, end] = [points[0], points.at(-1)];
   if (start === undefined || end === undefined) return undefined;
-  const marks = moments.flatMap(({ mark }) => mark ?? []).sort((a, b) => a.index - b.index);
+  const marks = points.flatMap(({ mark }) => mark ?? []).sort((a, b) => a.index - b.index);
   return { text, start, end, marks };
 }

@@ -70,7 +70,7 @@ export async function hasMark(member: BackedUpMember, mark: Mark | undefined, cl
  * Whether the member's log contains the restore point. The mark alone does not prove it: a rolled-back disk may lack
  * the elections after it.
  */
-export async function hasMoment(member: BackedUpMember, end: RestorePoint, clock: Clock): Promise<boolean> {
+export async function hasRestorePoint(member: BackedUpMember, end: RestorePoint, clock: Clock): Promise<boolean> {
   if (!(await hasMark(member, end.mark, clock))) return false;
   return end.index === end.mark?.index || (await appliedEntry(member, end.index, clock))?.term === end.term;
 }

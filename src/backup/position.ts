@@ -4,7 +4,7 @@ import type { Logger } from '../ports/logger.ts';
 import { GenerationAge } from './ages.ts';
 import { lastRestorePoint, newestChain, type Generation } from './catalog.ts';
 import { JUMP_TOLERANCE_MS } from './clock-records.ts';
-import { hasMoment, type AppliedPoint, type BackedUpMember } from './member-log.ts';
+import { hasRestorePoint, type AppliedPoint, type BackedUpMember } from './member-log.ts';
 import { generationText, type GenerationName, type RestorePoint } from './names.ts';
 import { StampClock, type Predecessor } from './stamp-clock.ts';
 import { lastTimeMs, timelineOf } from './timeline.ts';
@@ -71,7 +71,7 @@ export class PositionFinder {
   /** `generations`: a listing taken while this member led in `term`. undefined: it no longer does. */
   async find(generations: readonly Generation[], term: number): Promise<BackupPosition | undefined> {
     const { member } = this.#deps;
-    // A deposed leader that does not know it yet would take what is ahead of it for another cluster's backup.
+    // Catch up first: a deposed leader would mistake its successor's objects for another cluster's backup.
     await member.catchUp();
     const own = await this.#ownOf(generations);
     if (member.applied().term !== term) return undefined;
@@ -86,7 +86,7 @@ export class PositionFinder {
       const end = lastRestorePoint(generation);
       // After a long pause the log may not reach back to the mark.
       const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
-      if (end === undefined || !(isKnown || (await hasMoment(member, end, clock)))) continue;
+      if (end === undefined || !(isKnown || (await hasRestorePoint(member, end, clock)))) continue;
       // Only the newest own generation may grow: lineage.ts does not look at earlier ones.
       return generation.name.key === keyId ? generation : undefined;
     }

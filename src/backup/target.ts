@@ -1,4 +1,4 @@
-/** Which objects bring back a moment that somebody asks for. */
+/** Selects the objects that restore a requested revision or point in time. */
 import {
   chainFrom,
   latestChain,
@@ -13,11 +13,11 @@ import { JUMP_TOLERANCE_MS, type Stamp } from './clock-records.ts';
 import { IDLE_MS_MAX, locateTime, type Located, type Undecided } from './locate-time.ts';
 import { lastTimeMs, timelineOf, type Segment, type Timeline } from './timeline.ts';
 
-/** At most one of `revision` and `timeMs`; none: the newest state there is. */
+/** At most one of `revision` and `timeMs` is set. With neither, the target is the newest state. */
 export interface Target {
   readonly revision?: number | undefined;
   readonly timeMs?: number | undefined;
-  /** The name of a generation, or its beginning; without, findTarget() chooses. */
+  /** A generation's name or a prefix of it. If absent, findTarget() chooses the generation. */
   readonly generation?: string | undefined;
 }
 
@@ -147,8 +147,8 @@ export function clockWarnings({ generation, cut }: Chain): string[] {
 }
 
 /**
- * What other generations have for the same target, the newest first, where that may be what was meant: the same revision, a higher one, or a
- * state of the time in which the generation of `taken` was already there. Clusters that were restored one after the other have none of these.
+ * Other generations' chains that the operator may have meant, newest first. They hold the same revision, a higher one,
+ * or a state from after the generation of `taken` began. Clusters that were restored one after another have none.
  */
 export function otherChoices(generations: readonly Generation[], target: Target, taken: Chain): Chain[] {
   const named = generations.filter(({ text }) => text.startsWith(target.generation ?? ''));
@@ -170,7 +170,7 @@ function whyNone(all: readonly Generation[], named: readonly Generation[], wante
 function chainIn(generation: Generation, { revision, timeMs }: Target): Chain | undefined {
   if (revision === undefined)
     return timeMs === undefined ? newestChain(generation) : matchTime(generation, timeMs)?.chain;
-  // A snapshot of the very revision may have been compacted since: one before it is better.
+  // Prefer an earlier snapshot: one taken at the target revision may include a later compaction.
   const before = generation.snapshots.findLast(({ end }) => end.revision < revision);
   const exact = generation.snapshots.find(({ end }) => end.revision === revision);
   const chains = [before, exact].flatMap((snapshot) => (snapshot === undefined ? [] : chainFrom(generation, snapshot)));
@@ -194,7 +194,7 @@ function timeText(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }
 
-/** The highest revision that the backup knows of, whatever became of it: clients may have seen it. */
+/** The highest revision in any object, restorable or not. Clients may have seen it. */
 export function highestRevision(generations: readonly Generation[]): number {
   const ends = generations.flatMap(({ snapshots, logs }) => [...snapshots, ...logs]).map(({ end }) => end.revision);
   return ends.reduce((highest, revision) => Math.max(highest, revision), 0);
