@@ -61,7 +61,7 @@ export async function findMutations(from: number, runs: number, only: string): P
   const seeds = Array.from({ length: runs }, (_, at) => from + at);
   for (const mutation of ALL_MUTATIONS.filter(({ name }) => name.includes(only))) {
     const before = found[mutation.name];
-    const { plan, message } = await findMutation(mutation, typeof before === 'string' ? [before, ...seeds] : seeds);
+    const { plan, message } = await findMutation(mutation, before === undefined ? seeds : [before, ...seeds]);
     if (plan === undefined) missed++;
     else found[mutation.name] = plan;
     const text = plan === undefined ? `NOT FOUND in ${runs} runs` : `found by ${plan}: ${brief(message)}`;
