@@ -4,7 +4,8 @@ import { varsHandler } from '../http/debug/vars.ts';
 import type { Routes } from '../http/routes.ts';
 import { descriptorLimit } from '../observability/process-metrics.ts';
 import type { LocalMember } from '../member/local-member.ts';
-import { redactArguments } from './redact-arguments.ts';
+import { redactUrl, redactUrlsIn } from '../base/redact-url.ts';
+import { findOption } from '../config/options.ts';
 
 export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfiles: boolean): void {
   const commandLine = (): readonly string[] => redactArguments(process.argv);
@@ -18,4 +19,26 @@ export function addDebugEndpoints(routes: Routes, member: LocalMember, withProfi
   if (!withProfiles) return;
   const load = async () => new (await import('../observability/inspector-profiler.ts')).InspectorProfiler();
   addProfiles(routes, load, commandLine);
+}
+
+// The command line as /debug/vars and /debug/pprof/cmdline serve it. Both are readable without authentication.
+
+const FLAG = /^(--?([\w-]+))(?:=(.*))?$/s;
+const URL_FLAGS: ReadonlySet<string> = new Set(['backup-to', 'restore-from']);
+
+export function redactArguments(argv: readonly string[]): string[] {
+  return argv.map((argument, at) => {
+    const [, , previousName = '', previousValue] = FLAG.exec(argv[at - 1] ?? '') ?? [];
+    if (previousValue === undefined && isSensitive(previousName)) return redactValue(previousName, argument);
+    const [, flag, name = '', value] = FLAG.exec(argument) ?? [];
+    return value !== undefined && isSensitive(name) ? `${flag}=${redactValue(name, value)}` : redactUrlsIn(argument);
+  });
+}
+
+function isSensitive(name: string): boolean {
+  return URL_FLAGS.has(name) || findOption(name)?.spec.secret === true;
+}
+
+function redactValue(name: string, value: string): string {
+  return URL_FLAGS.has(name) ? redactUrl(value) : '***';
 }

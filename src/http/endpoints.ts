@@ -1,14 +1,10 @@
 /** The HTTP endpoints of the client port and of the metrics listeners (etcd-behaviour §5.2). */
 
-import { withAccessControl } from './access.ts';
-import type { AccessOptions } from './access.ts';
+import { withAccessControl, type AccessOptions } from './access.ts';
 import { addHealthChecks } from './health-checks.ts';
-import { healthHandler } from './health.ts';
-import type { HealthOptions } from './health.ts';
-import type { HttpHandler, HttpResponse } from './http-message.ts';
+import { healthHandler, type HealthOptions } from './health.ts';
+import { type HttpHandler, type HttpResponse, goJson, methodNotAllowed } from './http-message.ts';
 import { Routes } from './routes.ts';
-import { versionHandler } from './version.ts';
-import type { VersionSource } from './version.ts';
 
 export interface MetricsSource {
   readonly contentType: string;
@@ -49,4 +45,27 @@ function addMonitoring(routes: Routes, { health, metrics }: EndpointOptions): vo
     headers: { 'Content-Type': metrics.contentType },
     body: await metrics.expose(),
   }));
+}
+
+// GET /version (etcd-behaviour §5.2).
+
+export interface VersionSource {
+  /** The etcd version this server is compatible with, like `3.6.14`. */
+  readonly serverVersion: string;
+  /** Like `3.6.0`; undefined until the cluster has decided. */
+  clusterVersion(): string | undefined;
+  /** Like `3.6.0`; undefined when unknown. */
+  storageVersion(): string | undefined;
+}
+
+function versionHandler(source: VersionSource): HttpHandler {
+  return (request) => {
+    if (request.method !== 'GET') return methodNotAllowed('GET');
+    const body = goJson({
+      etcdserver: source.serverVersion,
+      etcdcluster: source.clusterVersion() ?? 'not_decided',
+      storage: source.storageVersion() ?? 'unknown',
+    });
+    return { status: 200, headers: { 'Content-Type': 'application/json' }, body };
+  };
 }

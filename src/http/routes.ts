@@ -1,8 +1,6 @@
 /** Maps paths to HTTP handlers. */
 
-import { cleanPath } from './clean-path.ts';
-import { movedTo, notFound } from './http-message.ts';
-import type { HttpHandler, HttpRequest, HttpResponse } from './http-message.ts';
+import { movedTo, notFound, type HttpHandler, type HttpRequest, type HttpResponse } from './http-message.ts';
 
 export class Routes {
   readonly #exact = new Map<string, HttpHandler>();
@@ -25,4 +23,19 @@ export class Routes {
     const handler = this.#exact.get(request.path) ?? this.#prefixes.find(([p]) => request.path.startsWith(p))?.[1];
     return handler === undefined ? notFound() : handler(request);
   }
+}
+
+// Normalizes paths with doubled slashes or dot segments, which careless base URLs produce.
+
+/** Removes empty and dot segments as Go's net/http does. A trailing slash is kept. */
+export function cleanPath(path: string): string {
+  if (path.startsWith('/') && !/\/(?:\/|\.{1,2}(?:\/|$))/.test(path)) return path;
+  const kept: string[] = [];
+  const segments = path.split('/');
+  for (const segment of segments) {
+    if (segment === '..') kept.pop();
+    else if (segment !== '' && segment !== '.') kept.push(segment);
+  }
+  const isOpen = segments.at(-1) === '' && kept.length > 0;
+  return `/${kept.join('/')}${isOpen ? '/' : ''}`;
 }

@@ -1,5 +1,5 @@
 /** Step 2 of building a member: the client-facing services and the background tasks. */
-import { join } from 'node:path';
+import { join, dirname } from 'node:path';
 import type { AuthDeps } from '../apply/auth-command.ts';
 import { ETCD_COMPAT_VERSION } from '../config/version.ts';
 import { sha1 } from '../platform/sha1.ts';
@@ -13,7 +13,7 @@ import { JobRunner } from '../server/job-runner.ts';
 import { BackgroundTasks } from '../server/background/background-tasks.ts';
 import { LeaseApi } from '../server/api/lease-api.ts';
 import { SimpleTokenProvider, type TokenProvider } from '../server/callers/token-provider.ts';
-import type { VolumeGuard } from '../server/state/volume-guard.ts';
+import { VolumeGuard } from '../server/state/volume-guard.ts';
 import { WorkerHistory } from '../server/state/worker-history.ts';
 import { WatchDriver } from '../server/state/watch-driver.ts';
 import { WatchSource } from '../server/state/watch-source.ts';
@@ -22,9 +22,11 @@ import { DEFAULT_WATCH_HUB_OPTIONS, WatchHub } from '../watch/watch-hub.ts';
 import { authParts, type AuthPlatform } from './auth.ts';
 import { newRandom, type Consensus } from './consensus.ts';
 import type { MemberDeps } from './member-deps.ts';
-import type { MemberState } from '../bootstrap/member-state.ts';
+import type { MemberState, Platform } from '../bootstrap/member-state.ts';
 import { coreLimits, backgroundTaskOptions, requestMs } from './raft-settings.ts';
-import { volumeGuard } from './volumes.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Logger } from '../ports/logger.ts';
+import type { StatVolume } from '../ports/volume.ts';
 
 /** Twice the transport's drain threshold, so that a stream that was full always gets a drain notification. */
 const STREAM_BACKLOG_BYTES_MIN = 256 * 1024;
@@ -158,4 +160,25 @@ function makeHub(
   // A compaction may be waiting for watchers to receive the history that it removes.
   hub.onDelivered = () => clock.soon(() => applyLoop.resume());
   return hub;
+}
+
+// Selects the volumes whose free space a member checks before it accepts writes.
+
+/** undefined if the platform does not report free space. */
+function volumeGuard(
+  { volume }: Platform,
+  { databaseDir, backend, buffer, store }: MemberState,
+  walDir: string,
+  parts: { readonly clock: Clock; readonly logger: Logger },
+): VolumeGuard | undefined {
+  if (volume === undefined) return undefined;
+  // A WAL beside the database is taken to be on the same volume.
+  const dirs = dirname(walDir) === dirname(databaseDir) ? [databaseDir] : [databaseDir, walDir];
+  return new VolumeGuard({
+    ...parts,
+    volumes: new Map(dirs.map((dir): [string, StatVolume] => [dir, () => volume(dir)])),
+    pendingBytes: () => buffer.bytes + buffer.flushingBytes,
+    liveKeys: () => store.liveKeys(),
+    reusableBytes: () => Math.max(0, backend.sizeBytes() - backend.sizeInUseBytes()),
+  });
 }

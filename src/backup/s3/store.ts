@@ -1,11 +1,9 @@
 /** An ObjectStore under a prefix of a bucket, on Amazon S3 or a compatible server: `s3://bucket/prefix`. */
-import { DeleteObjectCommand } from '@aws-sdk/client-s3';
-import type { ListCall, ObjectStore, StoreCall, StoredObject } from '../object-store.ts';
-import type { OpenStore } from '../object-store.ts';
+import { DeleteObjectCommand, AbortMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
+import type { ListCall, ObjectStore, StoreCall, StoredObject, OpenStore } from '../object-store.ts';
 import { openClient } from './client.ts';
 import { requireConditionalWrites } from './conditional-writes.ts';
 import { download } from './download.ts';
-import { removeLeftUploads } from './left-uploads.ts';
 import { listObjects } from './listing.ts';
 import { S3Error, S3Requests } from './requests.ts';
 import { readS3Settings } from './settings.ts';
@@ -72,5 +70,28 @@ class S3Store implements ObjectStore {
     if (this.#isConditional) return;
     await requireConditionalWrites(this.#requests, name, signal);
     this.#isConditional = true;
+  }
+}
+
+// Cleans up abandoned multipart uploads. Their parts are not listed as objects, but are still billed.
+
+/** An upload older than this is considered abandoned. */
+const LEFT_MS = 24 * 3600 * 1000;
+
+/** Aborts the uploads older than `leftMs`, among the first 1,000 below the prefix. */
+export async function removeLeftUploads(
+  requests: S3Requests,
+  signal: AbortSignal,
+  leftMs: number = LEFT_MS,
+): Promise<void> {
+  const { Bucket, Key: Prefix } = requests.target('');
+  const { Uploads: uploads = [] } = await requests.send('', { signal }, (client, options) =>
+    client.send(new ListMultipartUploadsCommand({ Bucket, Prefix }), options),
+  );
+  for (const { Key, UploadId, Initiated: begun } of uploads) {
+    // Some servers ignore the prefix and list the whole bucket.
+    if (Key?.startsWith(Prefix) !== true || begun === undefined || Date.now() - begun.getTime() < leftMs) continue;
+    const command = new AbortMultipartUploadCommand({ Bucket, Key, UploadId });
+    await requests.send('', { signal }, (client, options) => client.send(command, options));
   }
 }

@@ -13,13 +13,16 @@ import {
   type BackupSource,
 } from '../../backup/read-chain.ts';
 import { clockWarnings, highestRevision, otherChoices, type Target } from '../../backup/target.ts';
-import type { Member } from '../../membership/member.ts';
+import { type Member, decodeMember } from '../../membership/member.ts';
 import { NodeFileSystem } from '../../platform/node-file-system.ts';
 import type { DirectoryAccess, LoggedEntry } from '../../ports/directory-access.ts';
 import { planRestore, type Shortfall } from './restore-plan.ts';
 import { BACKUP_WORK } from '../../storage/restore-work.ts';
 import { checkRestorable, removeIfEmpty, removeUnfinished, restore, type RestoreOptions } from './restore.ts';
-import { readRaftState } from './restored-raft-state.ts';
+import { getUint64BE } from '../../base/bytes.ts';
+import { APPLIED } from '../../mvcc/meta.ts';
+import type { DatabaseRow } from '../../storage/bbolt/database-reader.ts';
+import { withDatabase } from './snapshot-file.ts';
 
 /**
  * Added to the backup's highest revision, to exceed any revision that clients saw after the backup ended. At 10,000
@@ -206,4 +209,26 @@ async function download(source: BackupSource, { snapshot }: Chain, path: string)
   } finally {
     file.close();
   }
+}
+
+// The Raft state in a database that is about to be restored. The restore replaces it.
+
+export interface RaftState {
+  readonly appliedIndex: number;
+  readonly voters: readonly Member[];
+}
+
+function readRaftState(file: string): Promise<RaftState> {
+  return withDatabase(file, (reader) => {
+    const rowsOf = (name: string): Iterable<DatabaseRow> => {
+      const bucket = reader.buckets().get(name);
+      return bucket === undefined ? [] : reader.rows(bucket);
+    };
+    let appliedIndex = 0;
+    for (const { key, value } of rowsOf('meta')) {
+      if (Buffer.from(key).toString('latin1') === APPLIED.index) appliedIndex = getUint64BE(value, 0);
+    }
+    const members = Array.from(rowsOf('members'), ({ value }) => decodeMember(value));
+    return Promise.resolve({ appliedIndex, voters: members.filter(({ isLearner }) => !isLearner) });
+  });
 }

@@ -8,11 +8,10 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest
 import type { ObjectStore } from '../../../src/backup/object-store.ts';
 import { openObjectStore } from '../../../src/backup/open-store.ts';
 import { openClient } from '../../../src/backup/s3/client.ts';
-import { removeLeftUploads } from '../../../src/backup/s3/left-uploads.ts';
-import { PART_BYTES } from '../../../src/backup/s3/parts.ts';
+import { removeLeftUploads, s3StoreOpener } from '../../../src/backup/s3/store.ts';
+import { PART_BYTES } from '../../../src/backup/s3/upload.ts';
 import { S3Requests } from '../../../src/backup/s3/requests.ts';
 import { readS3Settings } from '../../../src/backup/s3/settings.ts';
-import { s3StoreOpener } from '../../../src/backup/s3/store.ts';
 import { CUT, S3Proxy, SILENCE, type Answer, type Handler, type PassingRequest } from '../../support/s3-proxy.ts';
 import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
 import { bytesOf, call, chunksOf, namesOf, textOf } from './objects.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { goYamlNumber } from '../../../src/config/yaml-numbers.ts';
+import { goYamlNumber } from '../../../src/config/config-file.ts';
 import { config, fileFailure, fromFile, warnings } from './run.ts';
 
 describe('numbers of a configuration file', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { redactArguments } from '../../../src/frontend/redact-arguments.ts';
+import { redactArguments } from '../../../src/frontend/debug-endpoints.ts';
 
 test.each([
   ['--backup-to s3://id:SEC/RET@b/p', '--backup-to s3://***@b/p'],

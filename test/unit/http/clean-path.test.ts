@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { cleanPath } from '../../../src/http/clean-path.ts';
+import { cleanPath } from '../../../src/http/routes.ts';
 
 test.each([
   ['/health', '/health'],

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Command } from '../../../src/apply/command.ts';
-import { ApplyObserver } from '../../../src/member/metrics/apply-observer.ts';
-import { requestText } from '../../../src/member/metrics/request-text.ts';
+import { ApplyObserver, requestText } from '../../../src/member/metrics/apply-observer.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
 import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseUrlAddress } from '../../../src/config/url-address.ts';
 import type { ServerConfig } from '../../../src/config/server-config.ts';
-import { memberLocalAddress } from '../../../src/member/member-local-address.ts';
+import { memberLocalAddress } from '../../../src/member/peer-network.ts';
 import type { Logger } from '../../../src/ports/logger.ts';
 
 function found(isOn: boolean, ...urls: string[]): [string | undefined, string[]] {

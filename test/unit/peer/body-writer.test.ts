@@ -3,7 +3,7 @@ import { createServer, get, type ServerResponse } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { writeBodyPart } from '../../../src/peer/body-writer.ts';
+import { writeBodyPart } from '../../../src/peer/stream-writer.ts';
 
 /** Short parts and long ones take different ways to the socket, and a chunk without bytes would end the body. */
 const PARTS = [1, 0, 15, 16, 4000, 4001, 2, 3_000_000, 3, 256].map((length, i) => String(i).repeat(length));

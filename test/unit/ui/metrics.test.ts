@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { buckets, parseMetrics, total } from '../../../src/ui/metrics-text.ts';
-import { increase, quantile, rate } from '../../../src/ui/rates.ts';
+import { increase, quantile, rate } from '../../../src/ui/readings.ts';
 
 describe('the text format of metrics', () => {
   test('is read: labels with escapes, exponents, infinities, time stamps', () => {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { inParts, PART_BYTES } from '../../../../src/backup/s3/parts.ts';
+import { inParts, PART_BYTES } from '../../../../src/backup/s3/upload.ts';
 
 const { signal } = new AbortController();
 
