@@ -149,7 +149,7 @@ function parseBatch(bytes: Uint8Array): Batch {
     if (start > bytes.length) throw new BatchError('an entry is cut short');
     const type = bytes[at] as number;
     const end = start + getUint32BE(bytes, at + 9);
-    if (type > TYPE_MAX || end > bytes.length) throw new BatchError('an entry that cannot be');
+    if (type > TYPE_MAX || end > bytes.length) throw new BatchError('invalid entry');
     const term = safe(getUint64BE(bytes, at + 1));
     entries.push({ type, term, index: safe(first + entries.length), data: bytes.subarray(start, end) });
     at = end;

@@ -26,9 +26,7 @@ export async function storeOpener(text: string): Promise<OpenStore> {
   const kind = url === null ? undefined : KINDS[url.protocol];
   if (url === null || kind === undefined) {
     const known = Object.keys(KINDS).map((name) => `${name}//`);
-    throw new Error(
-      `${JSON.stringify(redactUrl(text))} names no place for backups: it has to begin with ${known.join(' or ')}`,
-    );
+    throw new Error(`${JSON.stringify(redactUrl(text))} is not a backup URL: it must begin with ${known.join(' or ')}`);
   }
   return kind(url);
 }

@@ -99,7 +99,7 @@ export class PositionFinder {
     logger.info('going on with the backup', { generation: generation.text, from: end.index });
     const number = nextNumber(generations);
     if (generation.name.number < number - 1) {
-      logger.warn('another cluster has begun a backup in the same place', { number });
+      logger.warn('another cluster has begun a backup at the same destination', { number });
     }
     const nowMs = clock.monotonicMs();
     const age = GenerationAge.own(generation);

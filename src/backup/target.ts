@@ -161,7 +161,7 @@ export function otherChoices(generations: readonly Generation[], target: Target,
 }
 
 function whyNone(all: readonly Generation[], named: readonly Generation[], wanted: string): string {
-  if (all.length === 0) return 'there is no backup in this place';
+  if (all.length === 0) return 'no backup found: check the URL, or list its contents with `quorate backups`';
   if (named.length === 0) return `there is no generation ${wanted}`;
   return 'the first snapshot is not complete yet: nothing can be restored';
 }

@@ -437,7 +437,7 @@ export class BackupWriter {
     this.#noteListing(unlisted);
     if (unlisted !== undefined || restorableTo >= writtenTo) return;
     position.base = undefined;
-    logger.warn('parts of the backup have vanished from its place: it needs a new snapshot', {
+    logger.warn('objects of the backup are missing: writing a new snapshot', {
       writtenTo,
       restorableTo,
     });

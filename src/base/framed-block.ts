@@ -23,7 +23,7 @@ export class FramedBlock {
   /** The total payload length. */
   readonly length: number;
   /** True while a socket may still read the gaps. No other sender may write to them meanwhile. */
-  isLent = false;
+  isInFlight = false;
 
   constructor(bytes: Uint8Array) {
     const { buffer, byteOffset, length } = bytes;

@@ -11,13 +11,13 @@ export function reuseAfterwards({ buffer }: Uint8Array, reuse: (buffer: ArrayBuf
   reusers.set(buffer, reuse);
 }
 
-/** Sets the number of users of the segment's buffer. Each user calls letGo once for the whole buffer. */
+/** Sets the number of users of the segment's buffer. Each user calls releaseShared once for the whole buffer. */
 export function shareAmong({ buffer }: Uint8Array, count: number): void {
   users.set(buffer, count);
 }
 
 /** Releases the caller's reference to the segment's buffer. Without shareAmong, the caller is the only user. */
-export function letGo({ buffer }: Uint8Array): void {
+export function releaseShared({ buffer }: Uint8Array): void {
   const left = (users.get(buffer) ?? 1) - 1;
   if (left > 0) return void users.set(buffer, left);
   const reuse = reusers.get(buffer);

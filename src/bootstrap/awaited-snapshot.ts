@@ -4,7 +4,7 @@ import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { Member } from '../membership/member.ts';
 import { openWal } from '../storage/wal/open.ts';
 import type { WalOptions } from '../storage/wal/wal-options.ts';
-import { markTaken, type OpenedLog } from './open-log.ts';
+import { markSnapshotInWal, type OpenedLog } from './open-log.ts';
 
 /**
  * Opens the log for further appends. `contacts` are the members listed in the snapshot. Up to `bytesMax` of the entries
@@ -16,7 +16,7 @@ export async function openLogAtSnapshot(
   contacts: readonly Member[],
   bytesMax: number,
 ): Promise<OpenedLog> {
-  await markTaken(options, snapshot);
+  await markSnapshotInWal(options, snapshot);
   const { wal, log } = openWal(options, snapshot.index, { bytesMax });
   const { nodeID, clusterID } = log.metadata;
   const { index, term = index === snapshot.index ? snapshot.term : undefined } = log.start;

@@ -33,7 +33,7 @@ import {
   type IncomingDeps,
 } from '../snapshot/incoming-snapshot.ts';
 import { refuseLostDatabase } from './lost-database.ts';
-import { markTaken, openLog, type OpenedLog } from './open-log.ts';
+import { markSnapshotInWal, openLog, type OpenedLog } from './open-log.ts';
 import { StartTraces } from './start-traces.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import { rejoiningMark } from './rejoining-mark.ts';
@@ -248,7 +248,7 @@ async function storedSnapshot(
   removeLeftovers(files, dir);
   const stored = incomingMetadata(files, dir);
   if (stored === undefined || stored.index > applied.index) return stored;
-  await markTaken(walOptions, stored);
+  await markSnapshotInWal(walOptions, stored);
   discardIncoming(files, dir, stored);
   return undefined;
 }

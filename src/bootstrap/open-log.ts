@@ -102,7 +102,10 @@ async function forced(opened: OpenedLog, config: ServerConfig, applied: AppliedS
 }
 
 /** Marks a leader's snapshot in the WAL, unless it is marked already, so that the log continues from it. */
-export async function markTaken(options: WalOptions, { index, term, confState }: SnapshotMetadata): Promise<void> {
+export async function markSnapshotInWal(
+  options: WalOptions,
+  { index, term, confState }: SnapshotMetadata,
+): Promise<void> {
   const { wal, log } = openWal(options, undefined);
   const { term: current, vote, commit } = log.hardState;
   // A vote is valid only in its term. Entries after the snapshot that arrived before the shutdown are kept.

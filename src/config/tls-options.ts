@@ -78,7 +78,7 @@ function sideWarnings(values: OptionValues, side: Side, urls: readonly UrlAddres
   if (isAuto && !hasFiles) {
     for (const name of [side.certAuth, side.ca, side.crl, side.allowedHostname] as const) {
       if (!values.isSet(name) || values.text(name) === '' || values.text(name) === 'false') continue;
-      const message = `ignoring a flag since --${side.auto} makes a certificate that nobody can verify`;
+      const message = `ignoring a flag since --${side.auto} generates a self-signed certificate`;
       warnings.push({ message, fields: { flag: `--${name}` } });
     }
   }

@@ -114,7 +114,7 @@ function onNoSpaceChange(
     logger.error('the disk still does not take the database; it is full or broken', { error: error.message, after });
     return;
   }
-  logger.warn('the disk does not take the database; waiting for room', { error: error.message });
+  logger.warn('cannot write the database; retrying until the disk has space', { error: error.message });
   // This disk is full, so a member with free space should lead.
   void handOver(server);
 }

@@ -42,7 +42,7 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
       rejoining.look();
     },
     isBlocked: () => flusher.isFull,
-    takeRestMs: () => throttle.takeRestMs(),
+    takePauseMs: () => throttle.takePauseMs(),
     raiseNoSpace: () => core.raiseNoSpace(),
     applySeconds: (command, seconds, success) => observer.applied(command, seconds, success),
   };

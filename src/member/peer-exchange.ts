@@ -208,18 +208,18 @@ function reloadFromSnapshot(
  */
 function peerAdmission(
   state: MemberState,
-  deps: Omit<PeerAdmissionDeps, 'memberId' | 'others' | 'isRestored' | 'isUnheard' | 'isOver'>,
+  deps: Omit<PeerAdmissionDeps, 'memberId' | 'others' | 'isRestored' | 'hasNeverSeenLeader' | 'isOver'>,
 ): PeerAdmission | undefined {
   const { memberId, logStart, applied, hardState, awaited, entries } = state;
-  const isUnheard = hardState.term === BOOTSTRAP_TERM;
+  const hasNeverSeenLeader = hardState.term === BOOTSTRAP_TERM;
   const isRestored = state.isRestored && applied.index === logStart.index && awaited === undefined;
-  const isFounding = isUnheard && applied.index === 0 && entries.length > 0;
-  if (!isRestored && !isFounding) return undefined;
+  const isBootstrapping = hasNeverSeenLeader && applied.index === 0 && entries.length > 0;
+  if (!isRestored && !isBootstrapping) return undefined;
   const others = isRestored ? membersInDatabase(state) : membersInLog(state);
   others.delete(memberId);
   if (others.size === 0) return undefined;
   const isOver = (): boolean => isRestored && deps.appliedIndex() > logStart.index;
-  return new PeerAdmission({ ...deps, memberId, others, isRestored, isUnheard, isOver });
+  return new PeerAdmission({ ...deps, memberId, others, isRestored, hasNeverSeenLeader, isOver });
 }
 
 function membersInDatabase({ cluster }: MemberState): Map<bigint, readonly string[]> {

@@ -181,7 +181,7 @@ export interface Backend {
    * the background, and `done` then gets an error. Returns false if it is too late to abort, or aborting is not
    * possible.
    */
-  giveUpDefragment?(): boolean;
+  abortDefragment?(): boolean;
   /** After every view is closed. */
   close(): void;
 }

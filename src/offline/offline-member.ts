@@ -154,7 +154,7 @@ function lockIdle(paths: LockPaths): DirectoryLock {
     return new DirectoryLock(paths);
   } catch (error) {
     if (!(error instanceof DirectoryInUseError)) throw error;
-    throw new Error(`${error.message}: ask that one for a snapshot (--endpoints)`, { cause: error });
+    throw new Error(`${error.message}: get a snapshot from the running server with --endpoints`, { cause: error });
   }
 }
 

@@ -87,8 +87,6 @@ export class HttpPeerTransport implements PeerTransport, PeerDirectory {
     metrics.knownPeers.with(hexId(self.id), hexId(self.id)).set(1);
     const raft = new RaftEndpoints(context, this);
     const members = new MemberEndpoints(context);
-    // A member counts itself, as in etcd.
-    metrics.knownPeers.with(hexId(self.id), hexId(self.id)).set(1);
     for (const { id, urls } of this.#waiting) this.addPeer(id, urls);
     this.#waiting = [];
     this.#server.serve([raft.serve.bind(raft), members.serve.bind(members)]);

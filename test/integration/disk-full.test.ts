@@ -184,7 +184,7 @@ it(
       const client = new RawClient(server.endpoint);
       const { acked, error } = await putUntilFull(client);
       expect(String(error)).toContain(NO_SPACE);
-      await expect.poll(() => server.logTail(), { timeout: 20_000 }).toContain('the disk does not take the database');
+      await expect.poll(() => server.logTail(), { timeout: 20_000 }).toContain('cannot write the database');
       await expectAll(client, acked);
 
       expect(mount('-o', `remount,size=${VOLUME_BYTES * 10}`, dir).ok).toBe(true);

@@ -173,14 +173,14 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   }),
   mutation('a restored member listens to others before it has compared data', {
     file: 'src/member/peer-exchange.ts',
-    before: 'if (!isRestored && !isFounding) return undefined;',
-    after: 'if (!isFounding) return undefined;',
+    before: 'if (!isRestored && !isBootstrapping) return undefined;',
+    after: 'if (!isBootstrapping) return undefined;',
   }),
   mutation(
     'a founder that lost its data founds the cluster again',
     {
       file: 'src/member/peer-exchange.ts',
-      before: 'if (!isRestored && !isFounding) return undefined;',
+      before: 'if (!isRestored && !isBootstrapping) return undefined;',
       after: 'if (!isRestored) return undefined;',
     },
     {

@@ -25,7 +25,7 @@ export function readS3Settings(url: URL, environment: NodeJS.ProcessEnv): S3Sett
   const { hostname: bucket, username, password, port, hash, searchParams } = url;
   const location = redactUrl(url.href);
   if (bucket === '' || `${username}${password}${port}${hash}` !== '') {
-    throw new Error(`${location}: a place in a bucket is written as s3://bucket/prefix`);
+    throw new Error(`${location}: a bucket URL is written as s3://bucket/prefix`);
   }
   const unknown = [...searchParams.keys()].find((name) => !PARAMETERS.has(name));
   if (unknown !== undefined) {

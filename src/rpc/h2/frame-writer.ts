@@ -7,7 +7,7 @@
 
 import type { Socket } from 'node:net';
 import { type FramedBlock, STRIDE_BYTES } from '../../base/framed-block.ts';
-import { letGo } from '../../base/shared-memory.ts';
+import { releaseShared } from '../../base/shared-memory.ts';
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './protocol.ts';
 import type { ErrorCode } from './protocol.ts';
 import { LARGE_TLS_WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES } from './socket-capacity.ts';
@@ -115,14 +115,14 @@ export class FrameWriter {
 
   /**
    * Writes DATA frame headers into the gaps of block[start, end) and adds that range to the output without copying. The
-   * block stays marked `isLent` until the socket is empty, so that no other stream overwrites these headers.
+   * block stays marked `isInFlight` until the socket is empty, so that no other stream overwrites these headers.
    */
   lend(streamId: number, block: FramedBlock, start: number, end: number): void {
     const { bytes } = block;
     for (let at = start; at < end; at += STRIDE_BYTES) {
       putHeader(bytes, at, FrameType.Data, 0, streamId, Math.min(STRIDE_BYTES, end - at) - FRAME_HEADER_BYTES);
     }
-    block.isLent = true;
+    block.isInFlight = true;
     this.#blocks.push(block);
     this.#addPart(Buffer.from(bytes.buffer, start, end - start));
   }
@@ -208,8 +208,8 @@ export class FrameWriter {
   /** Releases the memory of earlier flushes. Call only when the socket is empty, that is, the kernel has all bytes. */
   releaseInFlight(): void {
     for (const chunk of this.#inFlightChunks) release(chunk);
-    for (const block of this.#inFlightBlocks) block.isLent = false;
-    for (const segment of this.#inFlightSegments) letGo(segment);
+    for (const block of this.#inFlightBlocks) block.isInFlight = false;
+    for (const segment of this.#inFlightSegments) releaseShared(segment);
     this.#forgetInFlight();
   }
 

@@ -93,7 +93,7 @@ export class Outbound {
     writer: Pick<FrameWriter, 'lendableBytes' | 'lend' | 'freeAfterWrite'>,
   ): number {
     const block = this.#segments.peek();
-    if (!(block instanceof FramedBlock) || block.isLent || this.#offset % PAYLOAD_BYTES !== 0) return 0;
+    if (!(block instanceof FramedBlock) || block.isInFlight || this.#offset % PAYLOAD_BYTES !== 0) return 0;
     const bytesMax = Math.min(windowBytes, writer.lendableBytes);
     const rest = block.length - this.#offset;
     const bytes = rest <= bytesMax ? rest : bytesMax - (bytesMax % PAYLOAD_BYTES);

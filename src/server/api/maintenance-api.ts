@@ -181,7 +181,7 @@ export class MaintenanceApi {
         });
       };
       // If the writes during the copy outgrow the write buffer, abort the defragmentation in their favour.
-      const giveUp = (): boolean => backend.giveUpDefragment?.() === true;
+      const giveUp = (): boolean => backend.abortDefragment?.() === true;
       this.#flusher.flush(() => this.#flusher.hold(work, giveUp));
     });
   }

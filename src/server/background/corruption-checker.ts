@@ -61,7 +61,7 @@ export class CorruptionChecker {
       logger.error('found different data on other members', { others: different.map(hex), hashRevision, hash });
       throw new Error(`${hex(memberId)} found data inconsistency with peers`);
     }
-    const responded = peers.filter(({ answer }) => answer !== undefined).length;
+    const responded = peers.filter(({ response }) => response !== undefined).length;
     logger.info('initial corruption check passed', { revision: own.hashRevision, 'members-asked': responded });
   }
 
@@ -86,7 +86,7 @@ export class CorruptionChecker {
     await this.#core.linearizable();
     const after = await this.#hash();
     const suspect = suspectOf(memberId, before, after, peers);
-    const responded = peers.filter(({ answer }) => answer !== undefined).length;
+    const responded = peers.filter(({ response }) => response !== undefined).length;
     logger.debug('compared the data of the members', { revision: before.hashRevision, 'members-asked': responded });
     if (suspect !== undefined) await this.#raiseAlarm(suspect, before.hashRevision);
   }
@@ -137,10 +137,10 @@ export class CorruptionChecker {
       others.map(async ({ id, peerURLs }) => {
         try {
           const { header, ...hash } = await this.#within(timeoutMs, calls.hashKv(peerURLs, revision));
-          return { id, answer: { ...hash, revision: header?.revision ?? 0 } };
+          return { id, response: { ...hash, revision: header?.revision ?? 0 } };
         } catch (error) {
           logger.warn('cannot compare with a member', { id: hex(id), revision, error: String(error) });
-          return { id, answer: undefined };
+          return { id, response: undefined };
         }
       }),
     );

@@ -5,16 +5,16 @@ import type { CompactionHash, HashKv } from '../../mvcc/hash-kv.ts';
 export interface PeerHash {
   readonly id: bigint;
   /** undefined if the peer did not respond, or does not have that revision. */
-  readonly answer: (CompactionHash & { /** Current revision. */ readonly revision: number }) | undefined;
+  readonly response: (CompactionHash & { /** Current revision. */ readonly revision: number }) | undefined;
 }
 
 /** The member ID in an alarm when hashes differ but the corrupt member cannot be identified. */
-export const SOMEBODY = 0n;
+export const UNKNOWN_MEMBER = 0n;
 
 /** The peers that report a different hash for the same revision and compact revision. */
 export function differing(own: CompactionHash, peers: readonly PeerHash[]): bigint[] {
   return peers
-    .filter(({ answer }) => answer?.compactRevision === own.compactRevision && !agree(own, answer.hash))
+    .filter(({ response }) => response?.compactRevision === own.compactRevision && !agree(own, response.hash))
     .map(({ id }) => id);
 }
 
@@ -34,16 +34,16 @@ export function suspectOf(self: bigint, before: HashKv, after: HashKv, peers: re
   const isSameHistory = before.hashRevision === after.hashRevision && before.compactRevision === after.compactRevision;
   if (isSameHistory && before.hash !== after.hash) return self;
   const different = new Set(differing(before, peers));
-  return peers.find(({ id, answer }) => {
-    if (answer === undefined) return false;
+  return peers.find(({ id, response }) => {
+    if (response === undefined) return false;
     // No peer can have applied more than the leader has by now.
-    const isAhead = answer.revision > after.revision || answer.compactRevision > after.compactRevision;
+    const isAhead = response.revision > after.revision || response.compactRevision > after.compactRevision;
     return isAhead || different.has(id);
   })?.id;
 }
 
 export interface CompactionVerdict {
-  /** The members to raise an alarm for; SOMEBODY if no hash has a majority. */
+  /** The members to raise an alarm for; UNKNOWN_MEMBER if no hash has a majority. */
   readonly corrupt: readonly bigint[];
   /** Corruption was found or every member agreed, so earlier compactions need no check. */
   readonly isConclusive: boolean;
@@ -55,10 +55,10 @@ export interface CompactionVerdict {
 export function compactionVerdict(self: bigint, own: CompactionHash, peers: readonly PeerHash[]): CompactionVerdict {
   const idsByHash = new Map([[own.hash, [self]]]);
   let responded = 0;
-  for (const { id, answer } of peers) {
-    if (answer?.compactRevision !== own.compactRevision) continue;
+  for (const { id, response } of peers) {
+    if (response?.compactRevision !== own.compactRevision) continue;
     responded++;
-    const hash = agree(own, answer.hash) ? own.hash : answer.hash;
+    const hash = agree(own, response.hash) ? own.hash : response.hash;
     const ids = idsByHash.get(hash);
     if (ids === undefined) idsByHash.set(hash, [id]);
     else ids.push(id);
@@ -67,6 +67,6 @@ export function compactionVerdict(self: bigint, own: CompactionHash, peers: read
   const quorum = Math.floor((peers.length + 1) / 2) + 1;
   const groups = [...idsByHash.values()];
   const most = groups.find((ids) => ids.length >= quorum);
-  const corrupt = most === undefined ? [SOMEBODY] : groups.filter((ids) => ids !== most).flat();
+  const corrupt = most === undefined ? [UNKNOWN_MEMBER] : groups.filter((ids) => ids !== most).flat();
   return { corrupt, isConclusive: true };
 }

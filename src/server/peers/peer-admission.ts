@@ -30,7 +30,7 @@ export interface PeerAdmissionDeps {
   /** Whether this member started from a restored snapshot. */
   readonly isRestored: boolean;
   /** Whether this member has never seen a leader. If so, a peer that lists its client URLs proves an earlier run. */
-  readonly isUnheard: boolean;
+  readonly hasNeverSeenLeader: boolean;
   readonly appliedIndex: () => number;
   /** Whether this member has applied an entry beyond its initial state. */
   readonly isOver: () => boolean;
@@ -83,7 +83,7 @@ export class PeerAdmission {
   constructor(deps: PeerAdmissionDeps) {
     this.#deps = deps;
     this.#dataLossCheck = new DataLossCheck(deps);
-    this.#isNew = !deps.isUnheard;
+    this.#isNew = !deps.hasNeverSeenLeader;
     for (const id of deps.others.keys()) {
       this.#others.set(id, { isAdmitted: false, held: [], comparison: undefined, nextMs: 0 });
     }
@@ -174,7 +174,7 @@ export class PeerAdmission {
     const { clock, logger } = this.#deps;
     if (clock.monotonicMs() < this.#nextWarningMs) return;
     this.#nextWarningMs = clock.monotonicMs() + WARN_INTERVAL_MS;
-    logger.warn('waits for more members to tell whether this one has lost its data: it does not take part before');
+    logger.warn('waiting for more initial members to confirm that this member has never run');
   }
 
   #admitOrCompare(id: bigint, other: PeerState): void {
@@ -216,8 +216,8 @@ export class PeerAdmission {
     const own = await this.#hash;
     try {
       const { header, ...hash } = await calls.hashKv(others.get(id) ?? [], own.hashRevision);
-      const answer = { ...hash, revision: header?.revision ?? 0 };
-      return differing(own, [{ id, answer }]).length > 0
+      const response = { ...hash, revision: header?.revision ?? 0 };
+      return differing(own, [{ id, response }]).length > 0
         ? 'the peer has different data at the same revision'
         : undefined;
     } catch (error) {

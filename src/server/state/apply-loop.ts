@@ -50,7 +50,7 @@ export interface EntryHandler {
   /**
    * Backpressure: how long to pause after the entries just applied, because the write buffer is filling. 0: no pause.
    */
-  readonly takeRestMs?: (() => number) | undefined;
+  readonly takePauseMs?: (() => number) | undefined;
   /** Resolves once the NOSPACE alarm is raised, or the attempt has failed. */
   readonly raiseNoSpace: () => Promise<void>;
   readonly applySeconds: (command: Command, seconds: number, success: boolean) => void;
@@ -209,8 +209,8 @@ export class ApplyLoop {
 
   #scheduleNext(): void {
     const { clock, slices } = this.#deps;
-    const { isBlocked, takeRestMs } = this.#running();
-    const restMs = this.#large === undefined ? (takeRestMs?.() ?? 0) : 0;
+    const { isBlocked, takePauseMs } = this.#running();
+    const restMs = this.#large === undefined ? (takePauseMs?.() ?? 0) : 0;
     const proceed = (): void => {
       this.#cancelPause = undefined;
       this.#scheduled = false;

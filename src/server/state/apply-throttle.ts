@@ -30,7 +30,7 @@ export class ApplyThrottle {
   }
 
   /** Returns how long to pause for the bytes added since the last pause. 0: no pause. */
-  takeRestMs(): number {
+  takePauseMs(): number {
     const { freeBytes, bytesMax } = this.#options;
     const bytes = this.#pendingBytes();
     if (bytes <= freeBytes) {

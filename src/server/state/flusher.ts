@@ -79,12 +79,12 @@ export class Flusher {
   /** The database file is being rewritten or replaced: commits wait until that is over. */
   #held = false;
   /** Asks the current holder whether commits may continue before it calls release(). */
-  #letGo: (() => boolean) | undefined;
-  #isLetGo = false;
+  #tryResume: (() => boolean) | undefined;
+  #hasResumed = false;
   /** Completes finish() once the holder has called release(), even if the holder has allowed commits. */
   #whenReleased: (() => void) | undefined;
   /** Callers of hold() that wait for the running commit, or for an earlier holder. */
-  readonly #holders: { readonly ready: () => void; readonly letGo: (() => boolean) | undefined }[] = [];
+  readonly #holders: { readonly ready: () => void; readonly tryResume: (() => boolean) | undefined }[] = [];
   #again = false;
   /** The backend failed, or the member stops: nothing is stored any more. */
   #isStopped = false;
@@ -133,11 +133,11 @@ export class Flusher {
   }
 
   /**
-   * Suspends commits until release(), and calls `ready` once no commit is running. If the buffer grows large, `letGo`
+   * Suspends commits until release(), and calls `ready` once no commit is running. If the buffer grows large, `tryResume`
    * is called, and commits continue if it returns true. Other holders and finish() wait for release() in either case.
    */
-  hold(ready: () => void, letGo?: () => boolean): void {
-    this.#holders.push({ ready, letGo });
+  hold(ready: () => void, tryResume?: () => boolean): void {
+    this.#holders.push({ ready, tryResume });
     this.#beginHold();
   }
 
@@ -147,8 +147,8 @@ export class Flusher {
     const holder = this.#holders.shift();
     if (holder === undefined) return false;
     this.#held = true;
-    this.#letGo = holder.letGo;
-    this.#isLetGo = false;
+    this.#tryResume = holder.tryResume;
+    this.#hasResumed = false;
     holder.ready();
     return true;
   }
@@ -185,8 +185,8 @@ export class Flusher {
     if (!this.#held) return false;
     if (this.#isLast) return true;
     const isCrowded = this.#deps.buffer.bytes >= this.#options.pendingBytesMax * HELD_SHARE;
-    if (!this.#isLetGo && isCrowded) this.#isLetGo = this.#letGo?.() === true;
-    return !this.#isLetGo;
+    if (!this.#hasResumed && isCrowded) this.#hasResumed = this.#tryResume?.() === true;
+    return !this.#hasResumed;
   }
 
   /** Whether a commit may be tried now. */

@@ -148,7 +148,7 @@ export class LmdbBackend implements StoredBackend {
     });
   }
 
-  giveUpDefragment(): boolean {
+  abortDefragment(): boolean {
     const rewriting = this.#rewriting;
     if (rewriting === undefined || rewriting.isInstalled) return false;
     if (!rewriting.isGivenUp) this.#state = 'ready';

@@ -95,7 +95,7 @@ export function rewriteDataFile(
     done(new Error(`cannot rewrite ${path}: ${reason.message}`, { cause: reason }));
   };
   const outOfDate = (): Error | undefined =>
-    rewriting.isGivenUp ? new Error('more was written meanwhile than may wait in memory') : undefined;
+    rewriting.isGivenUp ? new Error('the writes during the defragmentation exceeded the write buffer') : undefined;
   environment.copyCompact(temporary, (copyError) => {
     const error = copyError ?? outOfDate();
     if (error !== undefined) return fail(error);

@@ -20,8 +20,8 @@ test('a folder whose parent is missing is not made: the disk may not be mounted'
 });
 
 test('what is no place for backups', async () => {
-  await expect(openObjectStore('/mnt/backup')).rejects.toThrow('names no place for backups');
-  await expect(openObjectStore('ftp://host/x')).rejects.toThrow('names no place for backups');
+  await expect(openObjectStore('/mnt/backup')).rejects.toThrow('is not a backup URL');
+  await expect(openObjectStore('ftp://host/x')).rejects.toThrow('is not a backup URL');
   await expect(openObjectStore('file://mnt/backup')).rejects.toThrow('three slashes');
 });
 

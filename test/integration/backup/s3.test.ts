@@ -55,7 +55,7 @@ test('a member writes its backup into a bucket, and comes back from it', async (
 
 test('a place that no bucket can have is refused at once', async () => {
   const flags = ['--backup-to=s3://minio:9000/backups'];
-  await expect(startQuorate({ flags })).rejects.toThrow('a place in a bucket is written as s3://bucket/prefix');
+  await expect(startQuorate({ flags })).rejects.toThrow('a bucket URL is written as s3://bucket/prefix');
   const { exitCode, error } = await runQuorate('backups', 's3://bucket/x?endpoint=minio');
   expect([exitCode, error]).toEqual([1, expect.stringContaining('does not begin with http://') as string]);
 });

@@ -15,15 +15,15 @@ it('makes the bytes that the codec makes, and leaves earlier responses alone', (
     answers.begin(header);
     // A read that fails is followed by another one's beginning.
     if (random.below(10) === 0) answers.begin(header);
-    const isLent = random.below(2) === 0;
-    if (isLent) {
+    const isInFlight = random.below(2) === 0;
+    if (isInFlight) {
       const lent = new Uint8Array(size + 2);
       lent.set(kv, 1);
       answers.take(lent, 1, size + 1);
       lent.fill(0xee);
     }
     const [count, more] = [random.below(2), random.below(2) === 0];
-    const bytes = answers.finish({ kvs: isLent ? [] : [kv], count, more, revision: header.revision });
+    const bytes = answers.finish({ kvs: isInFlight ? [] : [kv], count, more, revision: header.revision });
     return { bytes, expected: encodeRangeResponse({ header, kvs: [kv], count, more }) };
   });
   for (const { bytes, expected } of made) expect(Buffer.compare(bytes, expected)).toBe(0);

@@ -82,19 +82,19 @@ test('makes no object of a source that fails', async () => {
 test('gives up at once when it is told to, and lets go of the source', async () => {
   archive = await ArchiveThread.open({ url, key: undefined });
   const abort = new AbortController();
-  let letGo = (): void => {};
-  const isLetGo = new Promise<void>((resolve) => (letGo = resolve));
+  let release = (): void => {};
+  const hasResumed = new Promise<void>((resolve) => (release = resolve));
   const slow = async function* (): AsyncGenerator<Uint8Array> {
     try {
       yield piece(1);
       abort.abort(new Error('the server stops'));
       for (;;) yield await new Promise<Uint8Array>((resolve) => setTimeout(() => resolve(piece(2)), 5));
     } finally {
-      letGo();
+      release();
     }
   };
   await expect(archive.write(name(1), slow(), abort.signal)).rejects.toThrow('the server stops');
-  await isLetGo;
+  await hasResumed;
   expect(await archive.list(never)).toEqual([]);
   await expect(archive.list(abort.signal)).rejects.toThrow('the server stops');
 });
@@ -113,7 +113,9 @@ test('goes on with another thread when one ends', async () => {
 });
 
 test('rejects with what is wrong with the place', async () => {
-  await expect(ArchiveThread.open({ url: 'ftp://host/x', key: undefined })).rejects.toThrow(/"ftp:.*names no place/);
+  await expect(ArchiveThread.open({ url: 'ftp://host/x', key: undefined })).rejects.toThrow(
+    /"ftp:.*is not a backup URL/,
+  );
   archive = await ArchiveThread.open({ url: pathToFileURL(join(dir, 'no', 'such')).href, key: undefined });
   await expect(archive.write(name(1), [piece(1)], never)).rejects.toThrow(/there is no folder .*no$/);
   expect(await readdir(dir)).toEqual([]);

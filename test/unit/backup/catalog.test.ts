@@ -116,7 +116,7 @@ describe('what can be restored', () => {
   test('a generation without a snapshot is passed over', () => {
     expect(findTarget(catalog('s10', '2:l1-9'), {}).generation.name.number).toBe(1);
     expect(() => findTarget(catalog('2:l1-9'), {})).toThrow('not complete yet');
-    expect(() => findTarget([], {})).toThrow('no backup in this place');
+    expect(() => findTarget([], {})).toThrow('no backup found');
   });
 });
 

@@ -105,7 +105,7 @@ test.each(['/snapshot-', '/log-', ''])('a new snapshot makes up for objects with
   await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 2), WAIT_MS);
   await write('more', history, member, () => true);
   await until('its end in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
-  expect(lines.filter((line) => line.includes('vanished'))).toHaveLength(1);
+  expect(lines.filter((line) => line.includes('objects of the backup are missing'))).toHaveLength(1);
   expect(writer.totals.snapshots).toBe(2);
   await writer.stop();
 });

@@ -5,7 +5,7 @@ import { BlockWriter } from '../../../src/base/block-writer.ts';
 import { BLOCK_BYTES, FramedBlock, PAYLOAD_BYTES } from '../../../src/base/framed-block.ts';
 import { SegmentWriter } from '../../../src/base/segment-writer.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { letGo, reuseAfterwards, shareAmong } from '../../../src/base/shared-memory.ts';
+import { releaseShared, reuseAfterwards, shareAmong } from '../../../src/base/shared-memory.ts';
 import { piecesOf } from '../../support/blocks.ts';
 
 const TAG = 0x12;
@@ -58,9 +58,9 @@ test('memory is used again only when all have let go of it, and they cannot look
   const block = pool.take().fill(7);
   reuseAfterwards(block, (buffer) => pool.give(buffer));
   shareAmong(block, 2);
-  letGo(block);
+  releaseShared(block);
   expect([pool.size, block.length]).toEqual([0, BLOCK_BYTES]);
-  letGo(block);
+  releaseShared(block);
   expect([pool.size, block.length]).toEqual([1, 0]);
   expect(pool.take()[0]).toBe(7);
 });

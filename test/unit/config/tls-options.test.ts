@@ -147,8 +147,8 @@ test('what means nothing is warned about', () => {
   ]);
   expect(messages(`${CLIENT} ${PAIR} --auto-tls`)).toEqual(['ignoring client auto TLS since certs given']);
   expect(messages(`${CLIENT} --auto-tls --client-cert-auth --trusted-ca-file=ca`)).toEqual([
-    'ignoring a flag since --auto-tls makes a certificate that nobody can verify',
-    'ignoring a flag since --auto-tls makes a certificate that nobody can verify',
+    'ignoring a flag since --auto-tls generates a self-signed certificate',
+    'ignoring a flag since --auto-tls generates a self-signed certificate',
   ]);
   expect(messages(PEER_PAIR)).toEqual(['scheme is http or unix while key and cert files are present; ignoring them']);
 });

@@ -3,7 +3,7 @@ import { expect, describe, test } from 'vitest';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { MemberState } from '../../../src/bootstrap/member-state.ts';
-import { markTaken } from '../../../src/bootstrap/open-log.ts';
+import { markSnapshotInWal } from '../../../src/bootstrap/open-log.ts';
 import { ConfChangeType, encodeConfChange, type ConfState, type EntryInit } from '../../../src/gen/raftpb.ts';
 import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
 import { encodeMember } from '../../../src/membership/member.ts';
@@ -109,7 +109,7 @@ async function withReceivedSnapshot(): Promise<DataDirectory> {
   );
   const options = { fs: directory.files, dir: WAL_DIR, clock: new ManualClock(), logger: silentLogger };
   const mark = { index: 10, term: 3, confState: confStateOf(1n, 2n, 3n) };
-  await markTaken({ ...options, segmentBytes: 1 << 16, fillAhead: false }, mark);
+  await markSnapshotInWal({ ...options, segmentBytes: 1 << 16, fillAhead: false }, mark);
   return directory;
 }
 

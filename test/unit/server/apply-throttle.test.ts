@@ -17,26 +17,26 @@ describe('ApplyThrottle', () => {
   test('slows nothing down while little is pending', () => {
     let bytes = 0;
     const pace = new ApplyThrottle(OPTIONS, () => bytes);
-    for (; bytes < 24 * MB; bytes += MB) expect(pace.takeRestMs()).toBe(0);
+    for (; bytes < 24 * MB; bytes += MB) expect(pace.takePauseMs()).toBe(0);
   });
 
   test('asks for more rest the less room there is, and for none twice', () => {
     let bytes = 24 * MB;
     const pace = new ApplyThrottle(OPTIONS, () => bytes);
     const rests: number[] = [];
-    for (; bytes < 90 * MB; bytes += MB) rests.push(pace.takeRestMs(), pace.takeRestMs());
+    for (; bytes < 90 * MB; bytes += MB) rests.push(pace.takePauseMs(), pace.takePauseMs());
     expect(rests[2]).toBeCloseTo(5000 / 71, 0);
     expect(rests.at(-2)).toBeCloseTo(5000 / 7, 0);
     expect(rests.filter((_, i) => i % 2 === 1).every((ms) => ms === 0)).toBe(true);
     bytes = 0;
-    expect(pace.takeRestMs()).toBe(0);
+    expect(pace.takePauseMs()).toBe(0);
   });
 
   test('puts short rests together', () => {
     let bytes = 24 * MB;
     const pace = new ApplyThrottle(OPTIONS, () => bytes);
     let restMs = 0;
-    for (let i = 0; i < 10_000; i++, bytes += 100) restMs += pace.takeRestMs();
+    for (let i = 0; i < 10_000; i++, bytes += 100) restMs += pace.takePauseMs();
     expect(restMs).toBeGreaterThan(60);
     expect(restMs).toBeLessThan(75);
   });
@@ -65,7 +65,7 @@ class Writers {
       onTermBegun: () => {},
       onApplied: () => {},
       isBlocked: () => this.bytes >= (pace ? OPTIONS.bytesMax : OPTIONS.freeBytes),
-      takeRestMs: pace ? () => rests.takeRestMs() : undefined,
+      takePauseMs: pace ? () => rests.takePauseMs() : undefined,
       raiseNoSpace: () => Promise.resolve(),
       applySeconds: () => {},
     });

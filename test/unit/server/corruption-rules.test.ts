@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import {
   compactionVerdict,
   differing,
-  SOMEBODY,
+  UNKNOWN_MEMBER,
   suspectOf,
   type PeerHash,
 } from '../../../src/server/background/corruption-rules.ts';
@@ -10,11 +10,11 @@ import {
 const SELF = 1n;
 const own = { hash: 7, hashRevision: 10, compactRevision: 4, revision: 10 };
 
-function peer(id: bigint, answer: Partial<NonNullable<PeerHash['answer']>> = {}): PeerHash {
-  return { id, answer: { ...own, ...answer } };
+function peer(id: bigint, response: Partial<NonNullable<PeerHash['response']>> = {}): PeerHash {
+  return { id, response: { ...own, ...response } };
 }
 
-const silent = (id: bigint): PeerHash => ({ id, answer: undefined });
+const silent = (id: bigint): PeerHash => ({ id, response: undefined });
 
 describe('before serving', () => {
   test('only another hash of the same history is another hash', () => {
@@ -83,12 +83,16 @@ describe('the hashes of a compaction', () => {
       [peer(2n), peer(3n), peer(4n, { hash: 8 }), peer(5n, { hash: 9 })],
       { corrupt: [4n, 5n], isConclusive: true },
     ],
-    ['one of two', [peer(2n, { hash: 8 })], { corrupt: [SOMEBODY], isConclusive: true }],
+    ['one of two', [peer(2n, { hash: 8 })], { corrupt: [UNKNOWN_MEMBER], isConclusive: true }],
     [
       'one of those that answered, which are no majority with it',
       [peer(2n, { hash: 8 }), silent(3n)],
-      { corrupt: [SOMEBODY], isConclusive: true },
+      { corrupt: [UNKNOWN_MEMBER], isConclusive: true },
     ],
-    ['nobody agrees', [peer(2n, { hash: 8 }), peer(3n, { hash: 9 })], { corrupt: [SOMEBODY], isConclusive: true }],
+    [
+      'nobody agrees',
+      [peer(2n, { hash: 8 }), peer(3n, { hash: 9 })],
+      { corrupt: [UNKNOWN_MEMBER], isConclusive: true },
+    ],
   ])('%s', (_, peers, verdict) => expect(compactionVerdict(SELF, own, peers)).toEqual(verdict));
 });

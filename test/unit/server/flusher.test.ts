@@ -214,11 +214,11 @@ describe('Flusher', () => {
     const { clock, flusher, flushed, apply } = setUp();
     let asked = 0;
     let mayGo = false;
-    const letGo = (): boolean => {
+    const tryResume = (): boolean => {
       asked++;
       return mayGo;
     };
-    flusher.hold(() => {}, letGo);
+    flusher.hold(() => {}, tryResume);
     let isNextReady = false;
     flusher.hold(() => {
       isNextReady = true;

@@ -45,7 +45,7 @@ function founder(answers: Record<number, Answer>, logTerm?: number, applied: Rec
     others: new Map([2, 3].map((id) => [BigInt(id), [`http://m${id}:2380`]])),
     laterUrls: (id) => (id > 3n ? [`http://m${id}:2380`] : undefined),
     isRestored: false,
-    isUnheard: true,
+    hasNeverSeenLeader: true,
     appliedIndex: () => state.appliedIndex,
     isOver: () => false,
     hash: () => Promise.reject(new Error('not restored')),

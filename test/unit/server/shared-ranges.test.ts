@@ -1,6 +1,6 @@
 /** Who asks for what is being read already gets the same answer, unless something was written since. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { letGo } from '../../../src/base/shared-memory.ts';
+import { releaseShared } from '../../../src/base/shared-memory.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import { decodeRangeRequest, encodeRangeRequest } from '../../../src/gen/rpc.ts';
 import type { Caller } from '../../../src/server/callers/caller.ts';
@@ -105,10 +105,10 @@ describe('ranges that several ask for', () => {
     const answers = [ask(), ask(), ask()];
     reads[0]?.resolve(answerOf(5, [piece]));
     await Promise.all(answers);
-    letGo(piece);
-    letGo(piece);
+    releaseShared(piece);
+    releaseShared(piece);
     expect(piece.length).toBe(100);
-    letGo(piece);
+    releaseShared(piece);
     expect(piece.length).toBe(0);
   });
 });

@@ -166,7 +166,7 @@ test('a defragmentation that is given up lets commits go on, and never takes the
   const backend = openLmdbBackend({ path });
   for (let round = 0; round < 5; round++) await fill(backend, 5000, 1000);
   const { ino } = statSync(path);
-  expect(backend.giveUpDefragment()).toBe(false);
+  expect(backend.abortDefragment()).toBe(false);
   let isOver = false;
   const outcome = defragment(backend).then(
     () => 'done',
@@ -175,13 +175,13 @@ test('a defragmentation that is given up lets commits go on, and never takes the
       return String(error);
     },
   );
-  expect(backend.giveUpDefragment()).toBe(true);
+  expect(backend.abortDefragment()).toBe(true);
   let commits = 0;
   while (!isOver || commits < 2) {
     await commit(backend, (batch) => batch.put('cur', Buffer.from(`during ${commits}`), new Uint8Array(1000)));
     commits++;
   }
-  expect(await outcome).toContain('more was written meanwhile than may wait in memory');
+  expect(await outcome).toContain('the writes during the defragmentation exceeded the write buffer');
   expect(statSync(path).ino).toBe(ino);
   expect(readdirSync(dir).sort()).toEqual(['data.mdb', 'data.mdb-lock']);
   await defragment(backend);
