@@ -11,7 +11,7 @@ import type { Command } from './command.ts';
 const ATTRIBUTES_PATH = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/;
 const VERSION_PATH = '/0/version';
 
-/** undefined where there is nothing to do. */
+/** Returns undefined for any other v2 request, and for data that is not a v2 request. */
 export function legacyCommandOf(data: Uint8Array): Command | undefined {
   const request = decoded(data);
   if (request?.method !== 'PUT') return undefined;

@@ -30,7 +30,7 @@ export interface AuthTables {
 
 /** What a login is checked against. */
 export interface Credentials {
-  /** bcrypt. */
+  /** A bcrypt hash. */
   readonly passwordHash: Uint8Array;
   readonly hasNoPassword: boolean;
 }
@@ -189,7 +189,7 @@ export class AuthStore {
     return [...this.#user(username).roles];
   }
 
-  /** `passwordHash` undefined: a user without a password. Throws UserEmpty or UserAlreadyExist. */
+  /** Without `passwordHash`, the user has no password. Throws UserEmpty or UserAlreadyExist. */
   addUser(username: string, passwordHash: Uint8Array | undefined): void {
     if (username === '') throw etcdError('UserEmpty');
     if (this.#users.has(username)) throw etcdError('UserAlreadyExist');
@@ -272,8 +272,9 @@ export class AuthStore {
   }
 
   /**
-   * If the role has this range already, its type is replaced; but only if it is the first range that begins with this key, as in etcd.
-   * Otherwise the permission is added, and the role then has both. Throws PermissionNotGiven, InvalidAuthMgmt or RoleNotFound.
+   * As in etcd, only the role's first permission with this start key is compared. If it has the same range, it is
+   * replaced. Otherwise the new permission is added, even if a later one has the same range.
+   * Throws PermissionNotGiven, InvalidAuthMgmt or RoleNotFound.
    */
   grantPermission(role: string, given: Permission | undefined): void {
     if (given === undefined) throw etcdError('PermissionNotGiven');

@@ -139,7 +139,8 @@ class FolderStore implements ObjectStore {
 
 /**
  * Allows one file system call at a time. A call on an unreachable network mount blocks a thread of Node's pool, and WAL
- * syncs need that pool. A caller that times out must therefore not block another thread.
+ * syncs need that pool. The lock is therefore held until the call returns, even if its caller has timed out, so a hung
+ * mount occupies at most one thread.
  */
 class FileCallLock {
   #isTaken = false;

@@ -22,7 +22,10 @@ export function readBackupKey(path: string): BackupKey {
   return { bytes, id: createHash('sha256').update(new Uint8Array(id)).digest('hex').slice(0, 16) };
 }
 
-/** Reads a key for new backups. An empty key protects nothing; readBackupKey accepts one only so that existing backups stay readable. */
+/**
+ * Reads a key for new backups. Rejects a file of nothing but line ends, which yields an empty key. readBackupKey accepts
+ * such a file only so that existing backups stay readable.
+ */
 export function readEncryptionKey(path: string): BackupKey {
   const key = readBackupKey(path);
   if (key.bytes.length > 0) return key;

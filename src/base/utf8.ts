@@ -1,5 +1,5 @@
 /**
- * UTF-8, both ways, without TextEncoder/TextDecoder (the core has only the language's own library).
+ * Encodes and decodes UTF-8 without TextEncoder and TextDecoder, because levels 0 to 4 use only ECMAScript built-ins.
  * Decoding is strict: overlong forms, surrogates, values above U+10FFFF and truncated sequences are refused.
  */
 
@@ -85,7 +85,7 @@ export function utf8IsValid(buf: Uint8Array, start = 0, end = buf.length): boole
   return true;
 }
 
-/** The code point at UTF-16 index `i`; a lone surrogate reads as U+FFFD, as TextEncoder has it. */
+/** The code point at UTF-16 index `i`; a lone surrogate reads as U+FFFD, as in TextEncoder. */
 function scalarAt(text: string, i: number): number {
   const code = text.codePointAt(i) as number;
   return code >= 0xd800 && code <= 0xdfff ? REPLACEMENT : code;

@@ -272,7 +272,7 @@ export class WireReader {
 }
 
 const INITIAL_BYTES = 1024;
-/** A writer that once held something large gives the memory back instead of keeping it for ever. */
+/** A writer whose buffer has grown beyond this size releases it instead of reusing it. */
 const RETAINED_BYTES_MAX = 4 << 20;
 /** From this size on, finish() may return the writer's buffer instead of a copy. */
 const GIVEN_BYTES_MIN = 64 << 10;

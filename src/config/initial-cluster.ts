@@ -29,7 +29,7 @@ export function readInitialCluster(values: OptionValues, memberExists: boolean):
   }
 }
 
-/** The default value follows --name, even if it was passed explicitly. */
+/** With a custom --name, the default --initial-cluster means this member alone, even if it was passed explicitly. */
 function clusterText(name: string, advertised: readonly UrlAddress[], given: string): string {
   if (name === DEFAULT_NAME || given !== DEFAULT_CLUSTER) return given;
   return advertised.map((url) => `${name}=${url.text}`).join(',');

@@ -38,7 +38,7 @@ export class OptionValues {
   }
 
   get<N extends OptionName>(name: N): OptionValue<N> {
-    // The table's types match valueFromText(); option-value.test.ts checks this.
+    // The table's types match valueFromText(); test/unit/config/option-table.test.ts checks this.
     return (this.#settings.get(name)?.value ?? defaultOf(name)) as OptionValue<N>;
   }
 

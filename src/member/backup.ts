@@ -35,11 +35,11 @@ export function finishBackupMs({ backup, restoreFrom, initialCluster }: ServerCo
 }
 
 /**
- * Most servers write none, and do not load what it takes. Rejects where the URL names no place, and where the key cannot be used: without it
- * nothing may leave this machine.
+ * Opens the backup destination, if one is configured. The backup modules are loaded only then. Rejects if the URL is
+ * invalid, or if the encryption key is unusable, because data must not leave this machine unencrypted in that case.
  *
- * Whatever this process wants of the place goes through one archive. A folder that does not answer any more then keeps one thread of Node's
- * pool, and the log's syncs have the others.
+ * All access to the destination goes through one archive. A hung folder therefore blocks only one thread of libuv's
+ * pool, and leaves the others for WAL syncs.
  */
 export async function openBackup(
   config: ServerConfig,
@@ -52,7 +52,7 @@ export async function openBackup(
   const { keyId, readEncryptionKey } = await import('../backup/key.ts');
   const { registerBackupMetrics } = await import('../observability/backup-metrics.ts');
   const key = backup.keyFile === '' ? undefined : readEncryptionKey(backup.keyFile);
-  // Now, when nobody is served yet, and not when this member begins to lead.
+  // Start the thread before any client is served, rather than when this member becomes the leader.
   const archive = await ArchiveThread.open({ url: backup.to, key });
   const writerLogger = logger.child('backup');
   const makeWriter = (member: BackedUpMember): BackupWriter => {

@@ -20,7 +20,8 @@ export interface AdoptDeps {
   readonly config: ServerConfig;
   readonly logger: Logger;
   /**
-   * The newest mark at or before the database's applied index. Undefined if the log starts at the cluster's bootstrap.
+   * The WAL's newest snapshot record at or before the database's applied index.
+   * Undefined if the log starts at the cluster's bootstrap.
    */
   readonly mark: SnapshotMark | undefined;
   /** The conf changes after `mark`, up to the database's applied index. */
@@ -56,7 +57,7 @@ function machinesOf(buffer: WriteBuffer, config: ServerConfig): { cluster: Clust
 
 function confStateOf(cluster: Cluster, { mark, changes }: AdoptDeps): ConfState {
   const known = mark === undefined || mark.index === 0 ? NO_MEMBERS : mark.confState;
-  // Up to etcd 3.4, a mark has no conf state.
+  // Up to etcd 3.4, a snapshot record has no conf state.
   const base = known ?? {
     ...NO_MEMBERS,
     voters: cluster.voters().map(({ id }) => id),

@@ -20,7 +20,7 @@ import { copySparseInSteps, linkOrCopy, readFileBytes, writeFileAtomic } from '.
 
 const ASIDE = 'etcd-original';
 const DIR_MODE = 0o700;
-/** The snapshot files that etcd keeps next to its database for the marks in the WAL. */
+/** The snapshot files that etcd keeps next to its database for the WAL's snapshot records. */
 const SNAP_FILE = /\.snap(\.db|\.broken)?$/;
 
 export interface AsideDeps {

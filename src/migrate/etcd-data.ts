@@ -60,7 +60,7 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
   }
   try {
     await importDatabase(deps);
-    // From here on, only a full disk can make the migration fail.
+    // The data has been validated. From here on, only an I/O error such as a full disk can make the migration fail.
     await runWithPauses(deps, copyAside(deps));
   } catch (error) {
     removeImport(deps);
@@ -118,7 +118,7 @@ async function runWithPauses<T>({ pause }: EtcdDataDeps, steps: Work<T>): Promis
   }
 }
 
-/** Returns the effective marks, oldest first. Also verifies every record of the WAL. */
+/** Returns the WAL's snapshot records (marks) that the commit index has reached, oldest first. Verifies every record. */
 function* readMarks(files: FileSystem, walDir: string): Work<readonly SnapshotMark[]> {
   const oldest = listSegments(files, walDir)[0]?.index ?? 0;
   const window = { through: Infinity, bytesMax: KEPT_BYTES_MAX };
@@ -127,7 +127,7 @@ function* readMarks(files: FileSystem, walDir: string): Work<readonly SnapshotMa
 
 /**
  * Returns the database to import. If etcd crashed while installing a snapshot from its leader, its own database is
- * older than the newest mark, and the snapshot's database is next to it.
+ * older than the WAL's newest snapshot record, and the snapshot's database is next to it.
  */
 function databasePath({ files, dir }: EtcdDataDeps, markIndex: number): string {
   const path = join(dir, ETCDS);

@@ -1,7 +1,7 @@
 /**
  * Counts the live keys of an interval without scanning them, because every page of a paginated LIST reports the total.
- * The live keys are partitioned into runs. The index holds each run's first key and length, in memory and in table
- * `blocks`.
+ * The live keys are partitioned into runs of consecutive keys (type `Block`). The index holds each run's start key and
+ * length, in memory and in table `blocks`.
  */
 import { assert, must } from '../base/assert.ts';
 import { compareBytes, copyBytes, getUint32BE, putUint32BE } from '../base/bytes.ts';
@@ -14,7 +14,7 @@ const BLOCK_KEYS_MAX = 128;
 const BLOCK_KEYS_MIN = 16;
 const JOINED_KEYS_MAX = 96;
 
-/** How many creates and deletes are remembered, to count at past revisions. */
+/** Recent creates and deletes are kept, to count at past revisions. At twice this number, the older half is dropped. */
 const DELTAS_MAX = 8192;
 const DELTA_KEYS = new Slab(16_384, 1024);
 
@@ -28,7 +28,7 @@ interface Block {
   /** Keys of the run sort at or after it, and before the start of the next. */
   readonly start: Uint8Array;
   count: number;
-  /** The only index that may change the run. Those that fork() made share the run until they copy it. */
+  /** Identifies the only CountIndex that may change the run. A fork shares the run, and copies it before a change. */
   readonly owner: object;
 }
 
@@ -81,7 +81,7 @@ interface Delta {
   readonly change: number;
 }
 
-/** The end of an interval, from a key on. */
+/** A suffix of an interval: the keys at or after `from`. */
 export interface Tail {
   readonly from: Uint8Array;
   /** The live keys in it. */
@@ -98,7 +98,7 @@ export class CountIndex {
   /** Starts of runs that are gone, though the table may still have them. */
   #gone: Uint8Array[] = [];
   #total = 0;
-  /** By main revision. */
+  /** In ascending order of main revision. */
   #deltas: Delta[] = [];
   /** All creates and deletes after this main revision are in #deltas. */
   #deltasSince: number;
@@ -157,7 +157,7 @@ export class CountIndex {
     return count === 0 ? 0 : (bytes / count) * this.#total;
   }
 
-  /** After `key` became live at `main` and has its row in `cur`. */
+  /** Call after `key` became live at `main` and has its row in `cur`. */
   add(reader: ScanReader, key: Uint8Array, main: number): void {
     const at = this.#blockOf(key);
     const block = this.#own(at);
@@ -168,7 +168,7 @@ export class CountIndex {
     this.#remember(main, key, 1);
   }
 
-  /** After `key` ceased to be live at `main`. */
+  /** Call after `key` ceased to be live at `main`. */
   remove(key: Uint8Array, main: number): void {
     const at = this.#blockOf(key);
     const block = this.#own(at);
@@ -198,7 +198,7 @@ export class CountIndex {
 
   /**
    * Returns a suffix of [start, end) with at least `keys` live keys and not many more, or the entire interval if it has
-   * fewer. A descending range with a limit can then skip the keys before it. undefined as for count.
+   * fewer. A descending range with a limit can then skip the keys before it. Returns undefined if count() does.
    */
   tail(
     reader: ScanReader,
@@ -259,7 +259,7 @@ export class CountIndex {
     return { all, inside };
   }
 
-  /** Writes what changed since the last time into the table, at most `rowsMax` rows of it; true when nothing is left. */
+  /** Writes up to `rowsMax` unsaved changes to the table. Returns true if none remain. */
   save(table: BlockWriter, rowsMax = Infinity): boolean {
     let left = rowsMax;
     for (; left > 0 && this.#gone.length > 0; left--) table.delete('blocks', this.#gone.pop() as Uint8Array);

@@ -11,22 +11,22 @@ export const APPLIED = {
   storageVersion: 'storageVersion',
 } as const;
 
-/** The compaction accepted last; not finished while finishedCompactRev is below it. As in etcd. */
+/** The revision of the latest compaction, as in etcd. That compaction is unfinished while finishedCompactRev is lower. */
 export const SCHEDULED_COMPACT_REV = utf8Encode('scheduledCompactRev');
 export const FINISHED_COMPACT_REV = utf8Encode('finishedCompactRev');
 /**
- * The current revision, which etcd takes from the newest row of `rev`. Not part of etcd's format: it keeps the revision from
- * ever going back, whatever compaction leaves of the rows.
+ * The current revision. etcd has no such row and derives the revision from the newest row of `rev`. Storing it keeps the
+ * revision from decreasing when a compaction deletes that row.
  */
 export const CURRENT_REVISION = utf8Encode('currentRevision');
 
 /**
- * The ids of the member and the cluster that own the database, 8 bytes big endian each. Not part of etcd's format
+ * The IDs of the member and the cluster that own the database, 8 bytes big endian each. Not part of etcd's format
  * either.
  */
 export const MEMBER_IDENTITY = utf8Encode('quorateMember');
 
-/** Revisions in `meta` are revision keys with sub 0. */
+/** Revisions in `meta` are revision keys with sub-revision 0. */
 export function encodeMetaRevision(main: number): Uint8Array {
   return encodeRevision(main, 0);
 }

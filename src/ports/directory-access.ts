@@ -28,7 +28,7 @@ export interface DirectorySummary {
   readonly members: readonly string[];
 }
 
-/** An entry of the log, as Raft has it. */
+/** A Raft log entry. */
 export interface LoggedEntry {
   readonly type: number;
   readonly term: number;

@@ -50,7 +50,10 @@ export class ReadOnly {
     this.#acknowledged.set(self, this.#round);
   }
 
-  /** The heartbeat context. It is set while reads wait (or `always`), so the next heartbeat replaces a lost one. */
+  /**
+   * The heartbeat context: the current round number, or empty if no read waits and `always` is false. Every heartbeat
+   * repeats it, so a lost heartbeat only delays the reads.
+   */
   context(always: boolean): Uint8Array {
     if (this.#queue.size === 0 && !always) return EMPTY;
     const context = new Uint8Array(8);

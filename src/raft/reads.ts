@@ -41,9 +41,9 @@ export function serveEarlyReads(state: RaftState): void {
 }
 
 /**
- * A follower's ReadIndex request counts as its heartbeat response. When it sent the request it followed this leader or
- * an earlier one, so it had helped no later leader. If the two are a quorum, no later leader can have committed
- * anything by then, and no heartbeat round is needed.
+ * A follower's ReadIndex request counts as its heartbeat response. When the follower sent the request, it followed this
+ * leader or an earlier one, so it had neither voted nor acknowledged entries in a later term. If this leader and that
+ * follower are a quorum, no later leader had committed anything when the read began, and no heartbeat round is needed.
  */
 function confirm(state: RaftState, read: PendingRead): void {
   if (state.tracker.isQuorum(state.id, read.from)) respond(state, read);

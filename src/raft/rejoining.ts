@@ -5,8 +5,9 @@
  * could elect a leader that lacks a committed entry. So until it has caught up:
  *
  * - It does not campaign, and grants no vote. The exception is the other of two voters; see mayVoteFor().
- * - It follows only a leader that was elected without its vote after its return. That leader's quorum contains a holder
- *   of every entry committed with this member's help, and the leader starts with no record of this member's progress.
+ * - It follows only a leader that was elected without its vote after its return. For every entry committed with this
+ *   member's acknowledgement, one of that leader's voters holds the entry, so the leader does too. A new leader also
+ *   starts with no record of this member's progress.
  * - It makes any other leader step down by responding with a higher term.
  *
  * It has caught up once it holds an entry of such a leader's term. A refused vote is recorded as a vote for itself, so
@@ -82,8 +83,8 @@ export class Rejoining {
 
   /**
    * Whether a vote request from the other of two voters must be refused for its term. This member may have voted in the
-   * term of the first request before it lost its log. It therefore responds with the next term, and grants the vote in
-   * the term after that.
+   * term of the first request before it lost its log. If that term is T, it therefore responds with term T + 1, and
+   * grants its vote from term T + 2 on.
    */
   isTooEarly({ type, from, term }: Message): boolean {
     if (type !== MessageType.MsgVote || from !== this.#otherOfTwo) return false;
@@ -136,7 +137,7 @@ export function noticeLoss(state: RejoiningState & LossState, message: Message):
   const { newcomer, term } = state;
   if (newcomer === undefined) state.onRollback?.(term);
   else newcomer.onCertain?.();
-  // A voter among more than two is the role that permits least, so it is safe until the peers have reported the real one.
+  // Until the peers report this member's role, assume the most restricted one: a voter among more than two voters.
   state.rejoining = new Rejoining(newcomer ?? { isLearner: false, otherOfTwo: undefined, rollbackTerm: term });
   state.newcomer = undefined;
 }

@@ -65,7 +65,7 @@ export function figures(before: Reading | undefined, now: Reading): Figures {
   };
 }
 
-/** Entries of the log that the member has still to apply; undefined if it does not answer. */
+/** The number of log entries that the member has not applied yet. Undefined if it does not respond. */
 export function lag({ members }: ClusterView, { status }: MemberView): number | undefined {
   if (status === undefined) return undefined;
   const committed = Math.max(...members.map((member) => member.status?.raftIndex ?? 0));

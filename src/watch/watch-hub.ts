@@ -1,5 +1,5 @@
 /**
- * Watches: every applied change goes to whoever watches its key.
+ * Delivers each applied change to the watchers of its key.
  *
  * What a watcher can rely on (test/unit/watch/guarantees.test.ts has a test for each):
  *
@@ -9,17 +9,16 @@
  * - **Atomic**: the events of one revision come in one response (or in the fragments of one).
  * - **Resumable**: a new watch that starts one after the last revision seen (of an event, or of any response's header)
  *   continues without a gap.
- * - **Reliable**: no event between the first and the last seen is missing. A watcher that can not be served in full any
- *   more, because of a compaction, is cancelled and told so.
+ * - **Reliable**: no event between the first and the last seen is missing. If a compaction removes events that a watcher
+ *   still needs, the watcher is cancelled and its client is notified.
  * - **Bookmarkable**: a progress notice at revision R comes after every event up to R.
  * - **prev_kv exact**: what an event carries is the value just before it, whenever that revision is still readable.
  * - **Create and modify exact**: an event's create_revision, mod_revision and version are those of its own revision.
  *
- * How: a **synced** watcher has everything up to `currentRev` in its stream's sink and gets new events as they are applied.
- * Any other has a position, `nextRev`, and is served from history until it is level. The step between the two loses and
- * doubles nothing because both happen between two applied revisions: a revision is either before the position, or read
- * from history, or notified. A slow client costs its sink's limit and no more: its watchers stall at the exact revision
- * that was not sent and go on from history when the sink has drained.
+ * A **synced** watcher has all events up to `currentRev` in its stream's sink, and gets new ones as they are applied. Any
+ * other watcher reads history from its position, `nextRev`, until it has caught up. A watcher changes state only between
+ * two applied revisions, so no event is lost or duplicated. A slow client uses no more memory than its sink's limit: its
+ * watchers stall at the first unsent revision, and resume from history once the sink has drained.
  *
  * Behaviour: etcd, section Watch.
  */

@@ -5,7 +5,7 @@ import type { Matched } from './matched.ts';
  * synced: has every event up to the current revision that it asked for; gets new ones as they are applied.
  * unsynced: is given events from history.
  * stalled: its stream is over its limit; waits, outside of every index, until the stream has drained.
- * compacted: was told that its next event is gone; gets nothing any more, but keeps its id until the client cancels it.
+ * compacted: its next event was compacted and the client was notified; gets no events, but keeps its ID until cancelled.
  * closed: gets nothing any more.
  */
 export type WatcherState = 'synced' | 'unsynced' | 'stalled' | 'compacted' | 'closed';
@@ -13,7 +13,7 @@ export type WatcherState = 'synced' | 'unsynced' | 'stalled' | 'compacted' | 'cl
 export interface WatcherOptions {
   readonly id: bigint;
   readonly key: Uint8Array;
-  /** undefined: exactly `key`; empty: every key from `key` on; otherwise up to but without it. */
+  /** undefined: exactly `key`; empty: every key from `key` on; otherwise the exclusive end of the range. */
   readonly end: Uint8Array | undefined;
   /** As the client gave it: 0 is "from now on". */
   readonly startRev: number;

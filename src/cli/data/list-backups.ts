@@ -33,7 +33,7 @@ export interface ClockJump {
 export interface ListBackupsOptions {
   readonly store: ObjectStore;
   readonly key: BackupKey | undefined;
-  /** Keys of other generations; undefined accepts an unencrypted one. */
+  /** Encryption keys of other generations. An undefined element allows unencrypted generations to be checked. */
   readonly otherKeys?: readonly (BackupKey | undefined)[];
   /** Called for each generation whose newest objects cannot be restored. No line shows these objects. */
   readonly warn?: (problem: string) => void;

@@ -1,6 +1,6 @@
 /**
- * The KV service: Range, Put, DeleteRange, Txn and Compact. Write requests arrive with their encoded bytes, for the
- * log.
+ * The KV service: Range, Put, DeleteRange, Txn and Compact. Write requests keep their encoded bytes, which go into the
+ * Raft log unchanged.
  */
 import type { Responses } from '../../apply/applier.ts';
 import { authorizeTxn } from '../../apply/authorize.ts';
@@ -28,7 +28,7 @@ import { planRange, planTxn, type RangePlan, type ReadPlan } from './read-plan.t
 import { SharedRanges, type OnBegun, type ReadRange } from './shared-ranges.ts';
 import { TxnResponseJob, encodeTxnResult } from './txn-response-job.ts';
 
-/** Attempts to write a compaction mark, in case other writes raise NOSPACE again in between. */
+/** Attempts at kube-apiserver's compaction txn, because other writes may raise NOSPACE again before it applies. */
 const MARK_ATTEMPTS = 5;
 
 export type KvApiDeps = Pick<
@@ -57,7 +57,8 @@ export class KvApi {
   }
 
   /**
-   * A single-key read returns synchronously where possible. Nothing may run between the read and building its header.
+   * A single-key read returns synchronously where possible. Its header is built in the same step, so that no write can
+   * change the revision in between.
    */
   range(caller: Caller, request: RangeRequest): Uint8Array[] | Promise<Uint8Array[]> {
     validateRange(request);
@@ -99,9 +100,9 @@ export class KvApi {
   }
 
   /**
-   * Writes a compaction mark (see isCompactionMark) despite NOSPACE. No member, quorate or etcd, applies a put under
-   * the alarm, so the alarm is first cleared through the log. Other writes may raise it again before the txn, which
-   * then has no effect and is retried.
+   * Proposes the txn that kube-apiserver writes before it compacts (see isCompactionMark), despite NOSPACE. No member,
+   * quorate or etcd, applies a put under the alarm, so the alarm is first cleared through the log. Other writes may
+   * raise it again before the txn, which then has no effect and is retried.
    */
   async #proposeMark(caller: Caller, txn: Proposal<'txn'>): Promise<Responses['txn']> {
     for (let attempt = 1; ; attempt++) {

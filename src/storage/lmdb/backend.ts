@@ -21,7 +21,7 @@ import { adoptDataFile, cutDataFile, fileBytes, openDataFile, rewriteDataFile } 
 import type { DataFileOptions, Rewriting, RewrittenFile } from './data-file.ts';
 
 export interface LmdbBackendOptions {
-  /** The data file. Its directory is created if need be; the lock file and temporary files stand next to it. */
+  /** The data file. Its directory is created if missing, and also holds the lock file and temporary files. */
   readonly path: string;
   readonly mapSizeBytes?: number;
   /** Commits are reported before they are durable: for tests. */
@@ -50,7 +50,7 @@ export class LmdbBackend implements StoredBackend {
   readonly imageForm = `lmdb${FORMAT_VERSION}-tables${TABLES_VERSION}-${process.arch}`;
   readonly #options: DataFileOptions;
   #environment: Environment;
-  /** How many files came before that of #environment. */
+  /** Identifies the current data file. Incremented whenever the file is replaced. */
   #file = 0;
   #committer: Committer;
   #state: State = 'ready';
@@ -63,12 +63,12 @@ export class LmdbBackend implements StoredBackend {
   readonly #views = new Set<LmdbView>();
   /** Replaced environments that still have open views, each with the file that replaced it. */
   readonly #formers = new Map<Environment, RewrittenFile>();
-  /** Reads the file that the last defragmentation made into memory. */
+  /** Loads the data file into the page cache after it was replaced. */
   #warmUp: WarmUp | undefined;
-  /** undefined: to be read again. */
+  /** Cached sizes. Undefined once a commit or a new file has invalidated them. */
   #sizeBytes: number | undefined;
   #sizeInUseBytes: number | undefined;
-  /** The length of the file when it was opened, or after the last failed commit. undefined: to be read again. */
+  /** The file's length at the last stat. A successful commit keeps it as a lower bound; other changes clear it. */
   #fileBytes: number | undefined;
   #rewriting: Rewriting | undefined;
 
@@ -181,14 +181,17 @@ export class LmdbBackend implements StoredBackend {
     return sharePages(this.#options.path, this.#file, () => this.view());
   }
 
-  /** A commit only extends the file to its last page, so the common case needs no stat, which blocks on a hung network volume. */
+  /**
+   * Avoids stat, which blocks on a hung network volume. A successful commit can only extend the file to the end of the
+   * database, so the size is the larger of that end and the last known length.
+   */
   sizeBytes(): number {
     this.#fileBytes ??= fileBytes(this.#options.path);
     if (this.#state === 'failed' || this.#state === 'closed') return this.#sizeBytes ?? this.#fileBytes;
     return (this.#sizeBytes ??= Math.max(this.#fileBytes, this.#environment.endBytes()));
   }
 
-  /** Costs some 30 µs once per commit. */
+  /** The first call after a commit takes about 30 µs. The result is cached. */
   sizeInUseBytes(): number {
     this.#assertUsable();
     return (this.#sizeInUseBytes ??= this.#environment.bytesInUse());
@@ -203,7 +206,7 @@ export class LmdbBackend implements StoredBackend {
     assert(this.#rewriting === undefined, 'backend closed while its file is copied');
     assert(this.#views.size === 0, 'backend closed under open views', { views: this.#views.size });
     assert(this.#state === 'ready' || this.#state === 'failed', `backend closed while ${this.#state}`);
-    // After a failure the writer may still hold LMDB's lock, and closing would wait for it for ever.
+    // After a failure the writer may still hold LMDB's lock, and closing would wait for it forever.
     if (this.#state === 'ready') this.#environment.close();
     this.#state = 'closed';
   }

@@ -1,6 +1,6 @@
 /**
- * Reads a new data file into the page cache, off this thread. LMDB writes its copies with O_DIRECT and reads through a
- * mapping, so each uncached page would block the event loop for a disk read.
+ * Reads a new data file into the page cache, off this thread. LMDB writes a compacted copy with O_DIRECT, which
+ * bypasses the cache. It reads through a memory map, so each uncached page would block the event loop for a disk read.
  */
 import { close, fstat, open, read } from 'node:fs';
 

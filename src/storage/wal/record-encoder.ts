@@ -3,7 +3,7 @@ import { crc32cOfView } from '../../base/crc32c.ts';
 import { FRAME_HEADER_BYTES, RecordType, paddingOf } from './format.ts';
 
 const INITIAL_BYTES = 64 << 10;
-/** A buffer that once held a huge group is not kept for ever. */
+/** A buffer that has grown beyond this size is released instead of reused. */
 const RETAINED_BYTES_MAX = 4 << 20;
 /** Record type and its tag, tag and longest value of the crc, tag and longest length of the data, padding. */
 const OVERHEAD_BYTES_MAX = FRAME_HEADER_BYTES + 2 + 6 + 11 + 7;

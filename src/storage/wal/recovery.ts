@@ -50,8 +50,8 @@ export function listSegments(fs: FileSystem, dir: string): SegmentName[] {
 
 /**
  * Reads the log without changing anything on disk. With `from`, reading starts at the file that holds this index, and
- * only later entries are returned. Without it, all files are read, and the entries start after the newest effective
- * mark. `window` limits the entries that are kept.
+ * only later entries are returned. Without it, all files are read, and the entries start after the newest snapshot
+ * record (mark) that the commit index has reached. `window` limits the entries that are kept.
  *
  * Memory holds the returned entries and a window of the file; without `from`, also the entries between two marks.
  */
