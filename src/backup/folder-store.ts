@@ -55,7 +55,7 @@ class FolderStore implements ObjectStore {
     };
     const file = await this.#lock.take(signal, () => this.#open(temporary, dir), cleanUp);
     try {
-      for await (const chunk of chunks) await call(() => writeFileAtomic(file, chunk));
+      for await (const chunk of chunks) await call(() => writeAll(file, chunk));
       await call(async () => {
         await file.sync();
         await file.close();
@@ -193,7 +193,7 @@ class FileCallLock {
   }
 }
 
-async function writeFileAtomic(file: FileHandle, chunk: Uint8Array): Promise<void> {
+async function writeAll(file: FileHandle, chunk: Uint8Array): Promise<void> {
   for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at, chunk.length - at)).bytesWritten;
 }
 

@@ -115,7 +115,7 @@ function makeStallDetector(deps: MemberDeps, state: MemberState, commits: WriteP
     wal: state.walProgress,
     commits,
     commitBytes: () => state.buffer.flushingBytes,
-    probe: (done) => probeDisk(deps.platform.files, probePath, done),
+    probe: (onStep) => probeDisk(deps.platform.files, probePath, onStep),
   });
 }
 

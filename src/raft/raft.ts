@@ -510,7 +510,9 @@ export class Raft {
       case MessageType.MsgTransferLeader:
         return this.transferLeader(message.from);
       case MessageType.MsgTimeoutNow:
-        if (state.role === 'follower' && state.diskHealth === 'healthy') campaign(state, 'transfer');
+        if (state.diskHealth !== 'healthy')
+          state.logger.warn('declined a leadership transfer: the disk is slow or stalled');
+        else if (state.role === 'follower') campaign(state, 'transfer');
         return;
       default:
         return;

@@ -69,9 +69,13 @@ export class UnaryCall extends CallBase implements CallReceiver {
     );
   }
 
-  /** A stall expires all pending requests. The lock and election services would report that timeout as Unknown, which clients do not retry. */
+  /**
+   * A stall expires all pending requests. The lock and election services would report that timeout as Unknown, which
+   * clients do not retry. Other calls keep etcd's timeout error, which says that the write may have been applied.
+   */
   #isEndedByStall(error: unknown): boolean {
-    return error instanceof EtcdError && error.message === TIMED_OUT && this.env.member.isUnavailable?.() === true;
+    const isUnknown = error instanceof EtcdError && error.code === Code.Unknown && error.message === TIMED_OUT;
+    return isUnknown && this.env.member.isUnavailable?.() === true;
   }
 
   #respondOrFail(response: UnaryResponse): void {

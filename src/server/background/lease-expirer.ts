@@ -14,13 +14,15 @@ const PERIOD_MS = 500;
 const REVOKES_PER_ROUND = 1000;
 const CHECKPOINTS_PER_ENTRY = 1000;
 
-export type LeaseExpirerDeps = Pick<Server, 'core' | 'clock' | 'lessor' | 'logger' | 'node'>;
+export type LeaseExpirerDeps = Pick<Server, 'core' | 'clock' | 'disk' | 'lessor' | 'limits' | 'logger' | 'node'>;
 
 export class LeaseExpirer {
   readonly #core: ServerCore;
   readonly #deps: LeaseExpirerDeps;
   #cancel: (() => void) | undefined;
   #revoking = false;
+  /** The disk stalled, and the leases have not been extended since. */
+  #hasStalled = false;
 
   constructor(deps: LeaseExpirerDeps) {
     this.#core = deps.core;
@@ -47,13 +49,27 @@ export class LeaseExpirer {
     try {
       const { lessor, clock } = this.#deps;
       for (;;) {
-        const expired = this.#isPrimary() ? lessor.expired(clock.monotonicMs(), REVOKES_PER_ROUND) : [];
+        const expired =
+          this.#isPrimary() && this.#mayExpire() ? lessor.expired(clock.monotonicMs(), REVOKES_PER_ROUND) : [];
         if (expired.length === 0 || this.#cancel === undefined) return;
         await Promise.all(expired.map((ID) => this.#revoke(ID)));
       }
     } finally {
       this.#revoking = false;
     }
+  }
+
+  /**
+   * Renewals can wait for the disk, but the followers would commit a revocation without it. So no lease expires while the
+   * WAL hangs, and a member that still leads after a stall extends all leases as a new leader does.
+   */
+  #mayExpire(): boolean {
+    const { disk, lessor, limits, clock } = this.#deps;
+    this.#hasStalled ||= disk.isStalled;
+    if (disk.isStalled || disk.isWalWaiting) return false;
+    if (this.#hasStalled) lessor.promote(limits.electionMs, clock.monotonicMs());
+    this.#hasStalled = false;
+    return true;
   }
 
   /** Raft may have stepped down before the lessor is demoted. */

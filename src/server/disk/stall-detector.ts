@@ -14,8 +14,8 @@ const POLL_MS = 200;
 /** The most that one poll counts. After a pause of the process, timers run before the disk's completions are delivered. */
 const POLL_CREDIT_MS_MAX = 2 * POLL_MS;
 const STALL_TIMEOUT_MS_MIN = 3000;
-/** A commit is probed once it has shown no progress for this long. */
-const PROBE_AFTER_MS = 400;
+/** A write without progress for this long is suspect: a commit is probed, and lease expiry waits for the WAL. */
+const SUSPECT_AFTER_MS = 400;
 /**
  * Successful probes count as progress for this many timeouts, plus the commit's size at this rate. The limit exists
  * because a single file can hang on a disk that responds.
@@ -37,8 +37,8 @@ export interface StallDetectorDeps {
   readonly commits: WriteProgress;
   /** Size of the pending commit. */
   readonly commitBytes: () => number;
-  /** Makes a small durable write beside the database; calls back when the disk has responded, even with an error. */
-  readonly probe: (done: () => void) => void;
+  /** Makes a small durable write beside the database; calls back after each step that the disk completes, even with an error. */
+  readonly probe: (onStep: (isDone?: boolean) => void) => void;
 }
 
 export class StallDetector {
@@ -55,6 +55,7 @@ export class StallDetector {
   /** Time since a probe returned or the pending commit began, whichever was later. */
   #sinceProbeMs = 0;
   #isProbing = false;
+  #walWaitedMs = 0;
   #polledMs = 0;
   #slowUntilMs = -Infinity;
   #stalledAtMs = 0;
@@ -74,6 +75,11 @@ export class StallDetector {
 
   get isStalled(): boolean {
     return this.#health === 'stalled';
+  }
+
+  /** A WAL write has made no progress for some polls. It may yet turn out to be a stall. */
+  get isWalWaiting(): boolean {
+    return this.#walWaitedMs >= SUSPECT_AFTER_MS;
   }
 
   hasStalled(writer: DiskWriter): boolean {
@@ -107,6 +113,7 @@ export class StallDetector {
     const elapsedMs = Math.min(nowMs - this.#polledMs, POLL_CREDIT_MS_MAX);
     this.#polledMs = nowMs;
     const waitedMs = { wal: this.#wal.poll(elapsedMs), database: this.#pollDatabase(elapsedMs) };
+    this.#walWaitedMs = waitedMs.wal;
     if (Math.max(waitedMs.wal, waitedMs.database) >= this.timeoutMs / 2) {
       this.#slowUntilMs = nowMs + SLOW_FOR_TIMEOUTS * this.timeoutMs;
     }
@@ -125,10 +132,10 @@ export class StallDetector {
     const commitMs = this.#commit.poll(elapsedMs);
     this.#sinceProbeMs = Math.min(this.#sinceProbeMs + elapsedMs, commitMs);
     if (commitMs > COMMIT_TIMEOUTS * this.timeoutMs + commitBytes() / COMMIT_BYTES_PER_MS_MIN) return commitMs;
-    if (this.#sinceProbeMs >= PROBE_AFTER_MS && !this.#isProbing) {
+    if (this.#sinceProbeMs >= SUSPECT_AFTER_MS && !this.#isProbing) {
       this.#isProbing = true;
-      probe(() => {
-        this.#isProbing = false;
+      probe((isDone = true) => {
+        this.#isProbing = !isDone;
         this.#sinceProbeMs = 0;
       });
     }
