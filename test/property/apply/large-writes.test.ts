@@ -6,7 +6,6 @@ import { responseBytes } from '../../../src/apply/segmented-response.ts';
 import { SimpleTokens } from '../../../src/auth/simple-tokens.ts';
 import { EMPTY, fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import type { ServerConfig } from '../../../src/config/server-config.ts';
 import { readStateMachines } from '../../../src/server/state/state-machines.ts';
 import {
   decodeTxnRequest,
@@ -34,7 +33,7 @@ class Side {
   readonly machines = readStateMachines(this.#buffer, {
     electionMs: 1000,
     leaseCheckpointMs: 0,
-    featureGates: { LeaseCheckpointPersist: false } as ServerConfig['featureGates'],
+    featureGates: { LeaseCheckpointPersist: false },
   });
   readonly #applier: Applier;
   readonly #random: SeededRandom;
