@@ -59,6 +59,8 @@ function locateBetween({ segments, elapsedMs }: Timeline, timeMs: number): Locat
     // A later clock says that the segment after the gap began earlier, perhaps before the time.
     if (i > at + 1) return other.fromMs > timeMs && other.fromMs < nextMs - JUMP_TOLERANCE_MS;
     if (i >= at || wrong.has(i) || other.toMs <= toMs + JUMP_TOLERANCE_MS) return false;
+    // On an earlier clock, the time precedes what the backup holds. The later clock counts only if the time is near it and far from the earlier one.
+    if (timeMs < other.fromMs) return other.fromMs - timeMs <= IDLE_MS_MAX || timeMs - toMs > IDLE_MS_MAX;
     // On an earlier clock, the entries that followed it were committed around the time.
     const followingMs = elapsedMs - (segments[i + 1] as Segment).elapsedBeforeMs;
     return other.toMs < timeMs && (nextMs < Infinity || timeMs <= other.toMs + followingMs);

@@ -125,7 +125,11 @@ export class BackupBook {
     const generations = this.#catalog();
     for (const generation of generations) {
       const ranges = rangesOf(generation);
-      const names = new Set(generation.logs.filter(({ end }) => holds(ranges, end.index)).map(({ name }) => name));
+      // An object that ends at the first snapshot's index is in no chain, and its time expires with it.
+      const chained = generation.logs.filter(({ end }) =>
+        ranges.some(([from, to]) => from < end.index && end.index <= to),
+      );
+      const names = new Set(chained.map(({ name }) => name));
       for (const written of this.#written) written.wasRestorable ||= names.has(written.name);
     }
     const stored = this.#written.filter(({ wasRestorable }) => wasRestorable);

@@ -63,6 +63,19 @@ describe.each(JUMPS_MS)('a clock that is off by %i ms for a while', (offsetMs) =
   });
 });
 
+test.each([
+  ['just before', -30 * SECOND_MS, 10 * SECOND_MS],
+  ['days before', -30 * DAY_MS, 10 * DAY_MS],
+])('a time %s the oldest state is refused after the clock went back over it', async (_, offsetMs, earlierMs) => {
+  const [rig, machine] = [new ClockRig(SECOND_MS), { offsetMs: 0 }];
+  const timeMs = rig.nowMs - earlierMs;
+  rig.lead(machine);
+  await rig.write(5 * SECOND_MS);
+  machine.offsetMs = offsetMs;
+  await rig.write(5 * SECOND_MS);
+  expect(() => rig.restore({ timeMs })).toThrow('is ambiguous');
+});
+
 describe('retention', () => {
   const oldestIndex = (rig: ClockRig): number | undefined => rig.generations[0]?.snapshots[0]?.end.index;
 
