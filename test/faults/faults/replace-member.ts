@@ -6,6 +6,7 @@ import type { FaultCluster, Member } from '../cluster.ts';
 import { type Fault, others, type Scene, victim } from './fault.ts';
 
 const PATIENCE_MS = 30_000;
+const PEERS_UNREACHABLE = /no member answered GET|its members say (unknown, )+this one/;
 
 /** A member is lost with its disk: it is removed, and an empty one is added and joins. */
 export const replaceMember: Fault = {
@@ -19,7 +20,7 @@ export const replaceMember: Fault = {
     await add(cluster, fresh);
     cluster.members.push(fresh);
     note(`${fresh.name} joins`);
-    await cluster.launch(fresh, 'existing');
+    await launchJoining(scene, fresh);
   },
 };
 
@@ -33,7 +34,7 @@ export const readdMember: Fault = {
     await rm(join(member.dataDir, 'member'), { recursive: true });
     await add(cluster, member);
     note(`${member.name} joins again`);
-    await cluster.launch(member, 'existing');
+    await launchJoining(scene, member);
   },
 };
 
@@ -47,6 +48,19 @@ async function removeVictim(scene: Scene): Promise<Member> {
     member.client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: lost.id }, { timeoutMs: 5000 }),
   );
   return lost;
+}
+
+/** As in etcd, a joining member exits if no peer responds within the dial timeout. A supervisor then starts it again. */
+async function launchJoining({ cluster, note }: Scene, member: Member): Promise<void> {
+  const deadlineMs = performance.now() + PATIENCE_MS;
+  for (;;) {
+    try {
+      return await cluster.launch(member, 'existing');
+    } catch (error) {
+      if (!PEERS_UNREACHABLE.test(String(error)) || performance.now() > deadlineMs) throw error;
+      note(`${member.name} reached no peer in time, and starts again`);
+    }
+  }
 }
 
 function add(cluster: FaultCluster, added: Member): Promise<void> {
