@@ -13,6 +13,8 @@ import {
 export interface Observation {
   readonly index: number;
   readonly agoMs: number;
+  /** The writer's term. */
+  readonly term: number;
 }
 
 export class GenerationAge {
@@ -28,7 +30,10 @@ export class GenerationAge {
   /** For the generation that the caller writes. */
   static own(generation: TimelineSource, observed?: Observation): GenerationAge {
     const timeline = timelineOf(generation);
-    const observedMs = observed === undefined ? 0 : elapsedAtIndex(timeline, observed.index) + observed.agoMs;
+    // A deposed writer's measurement spans the gap before the next term. The timeline omits that gap, so later objects would look older.
+    const isCurrent =
+      observed !== undefined && timeline.segments.every(({ stamps }) => (stamps[0]?.term ?? 0) <= observed.term);
+    const observedMs = isCurrent ? elapsedAtIndex(timeline, observed.index) + observed.agoMs : 0;
     return new GenerationAge(timeline, Math.max(timeline.elapsedMs, observedMs));
   }
 

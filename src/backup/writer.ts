@@ -428,7 +428,7 @@ export class BackupWriter {
       nowMs: clock.wallMs(),
       keepMs,
       keepSnapshots,
-      observed: end && { index: end.index, agoMs: clock.monotonicMs() - endSeenMs },
+      observed: end && { index: end.index, agoMs: clock.monotonicMs() - endSeenMs, term: position.term },
       restorableTo: writtenTo,
       written: [base?.name, lastLog].filter((name) => name !== undefined),
     };

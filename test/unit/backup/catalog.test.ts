@@ -45,7 +45,7 @@ const short = (objects: readonly { readonly name: string }[]): string[] =>
 function expiredWhileRunning(generations: readonly Generation[], own: GenerationName, rules: RetentionRules): string[] {
   const written = generations.find(({ name }) => name.number === own.number);
   const end = written && lastRestorePoint(written);
-  const observed = end && { index: end.index, agoMs: rules.nowMs - end.timeMs };
+  const observed = end && { index: end.index, agoMs: rules.nowMs - end.timeMs, term: end.term };
   return short(expired(generations, own, { ...rules, observed }));
 }
 
