@@ -129,7 +129,7 @@ describe('commands of the tools', () => {
 
   it('what works here has a test, unless no server is asked', () => {
     const untested = all.filter(
-      ({ status, test, note }) => status === 'works' && test === undefined && note !== 'Asks no server.',
+      ({ status, test, note }) => status === 'works' && test === undefined && note !== 'Contacts no server.',
     );
     expect(untested).toEqual([]);
   });
