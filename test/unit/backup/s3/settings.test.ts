@@ -48,7 +48,7 @@ describe('where a bucket is', () => {
   test('what names no bucket', () => {
     expect(() => read('s3:///prefix')).toThrow('s3://bucket/prefix');
     expect(() => read('s3://host:9000/bucket')).toThrow('s3://bucket/prefix');
-    expect(() => read('s3://key:secret@bucket/x')).toThrow(/^s3:\/\/\*\*\*@bucket\/x: a place/);
+    expect(() => read('s3://key:secret@bucket/x')).toThrow(/^s3:\/\/\*\*\*@bucket\/x: a bucket URL/);
     expect(() => read('s3://b', { AWS_ENDPOINT_URL: 'minio:9000' })).toThrow('"minio:9000"');
     expect(() => read('s3://b/p?profile=x')).toThrow('profile is none of the parameters endpoint, region, addressing');
     expect(() => read('s3://b/50%')).toThrow('%25');
