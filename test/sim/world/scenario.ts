@@ -26,6 +26,9 @@ const WATCHES_LEVEL_WITHIN_MS = 5000;
 const LEFT_WITHIN_MS = 15_000;
 /** A lease whose time is over is gone by then: the search for such every 500 ms, one failed try, which is repeated after 7 s. */
 const LEASE_GONE_WITHIN_MS = 9000;
+/** A sync or commit that begins during one of these faults ends up to OUTLASTS_MS after it. */
+const OUTLASTING = new Set(['verySlow', 'databaseVerySlow', 'longCommits']);
+const OUTLASTS_MS = 12_000;
 const POLL_MS = 50;
 const LAST_DOWN_MS = 100;
 
@@ -170,7 +173,14 @@ export class Scenario {
   get #withinMs(): number {
     const { largeWrites } = this.#world.plan.knobs;
     const slowMs = (largeWrites?.pauseMs ?? 0) * SLOW_WRITES_FACTOR_MS;
-    return slowMs + (this.#world.nodes.length === 1 ? SERVES_WITHIN_MS : CLUSTER_SERVES_WITHIN_MS);
+    const wasVerySlow = this.#world.plan.faults.some(
+      (fault) => fault.kind === 'diskTrouble' && OUTLASTING.has(fault.trouble),
+    );
+    return (
+      slowMs +
+      (wasVerySlow ? OUTLASTS_MS : 0) +
+      (this.#world.nodes.length === 1 ? SERVES_WITHIN_MS : CLUSTER_SERVES_WITHIN_MS)
+    );
   }
 
   /** All that can be asked for and compared, once more. */
