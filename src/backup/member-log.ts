@@ -14,6 +14,7 @@ export interface AppliedPoint {
 }
 
 export interface BackedUpMember {
+  readonly clusterId: bigint;
   /**
    * Whether this member leads and has applied all entries of earlier terms. Two members may briefly both report this.
    */

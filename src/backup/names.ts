@@ -30,7 +30,7 @@ export interface RestorePoint {
 export interface GenerationName {
   /** Later generations have higher numbers. */
   readonly number: number;
-  /** 8 hexadecimal digits that distinguish generations with the same number. */
+  /** 8 hexadecimal digits: 4 from the cluster ID, then 4 random ones. Earlier releases chose all 8 at random. */
   readonly tag: string;
   /** The ID of the encryption key, or `plain`. */
   readonly key: string;
@@ -42,11 +42,22 @@ export type ObjectName =
 
 const INDEX_DIGITS = 16;
 const NUMBER_DIGITS = 8;
+const CLUSTER_DIGITS = 4;
 const GENERATION = /^g(\d{8,15})-([0-9a-f]{8})-(plain|[0-9a-f]{16})$/;
 const OBJECT = /^(snapshot|log)-((?:\d{16}-){1,2})(\d+)-(\d+)-(\d+)-(?:none|(\d+)\.([0-9a-f]{16}))$/;
 
 export function generationText({ number, tag, key }: GenerationName): string {
   return `g${String(number).padStart(NUMBER_DIGITS, '0')}-${tag}-${key}`;
+}
+
+/** The tag of a new generation. `random` has 4 hexadecimal digits, which distinguish generations with the same number. */
+export function generationTag(clusterId: bigint, random: string): string {
+  return clusterId.toString(16).padStart(CLUSTER_DIGITS, '0').slice(-CLUSTER_DIGITS) + random;
+}
+
+/** Also true for 1 in 65,536 pairs of unrelated generations. */
+export function haveSameCluster(a: GenerationName, b: GenerationName): boolean {
+  return a.tag.startsWith(b.tag.slice(0, CLUSTER_DIGITS));
 }
 
 export function objectText(name: ObjectName): string {

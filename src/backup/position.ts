@@ -5,7 +5,7 @@ import { GenerationAge } from './ages.ts';
 import { lastRestorePoint, newestChain, type Generation } from './catalog.ts';
 import { JUMP_TOLERANCE_MS } from './clock-records.ts';
 import { hasRestorePoint, type AppliedPoint, type BackedUpMember } from './member-log.ts';
-import { generationText, type GenerationName, type RestorePoint } from './names.ts';
+import { generationTag, generationText, type GenerationName, type RestorePoint } from './names.ts';
 import { StampClock, type Predecessor } from './stamp-clock.ts';
 import { lastTimeMs, timelineOf } from './timeline.ts';
 
@@ -43,7 +43,7 @@ export interface PositionFinderDeps {
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly newTag: () => string;
+  readonly randomTag: () => string;
 }
 
 /** Enough for a leader change at the shortest backup interval. */
@@ -126,8 +126,12 @@ export class PositionFinder {
   }
 
   #begin(generations: readonly Generation[], term: number): BackupPosition {
-    const { keyId, member, clock, logger, newTag } = this.#deps;
-    const generation = { number: nextNumber(generations), tag: newTag(), key: keyId };
+    const { keyId, member, clock, logger, randomTag } = this.#deps;
+    const generation = {
+      number: nextNumber(generations),
+      tag: generationTag(member.clusterId, randomTag()),
+      key: keyId,
+    };
     logger.info('beginning a backup', { generation: generationText(generation) });
     // If an earlier generation ends in the future, a start record makes this one the newer all the same.
     const timeMs = generations.reduce(

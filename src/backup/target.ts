@@ -1,6 +1,7 @@
 /** Selects the objects that restore a requested revision or point in time. */
 import {
   chainFrom,
+  continues,
   latestChain,
   newestChain,
   newestOf,
@@ -80,7 +81,10 @@ function findTime(generations: readonly Generation[], timeMs: number): Chain | u
     });
     if (rival !== undefined) throw undecided([earlier, rival], 'ambiguous', timeMs);
   }
-  const match = covering.at(-1) ?? newestOf(matches);
+  // A deposed leader's late stamps extend its generation over times at which its successor had newer entries.
+  const isContinued = ({ generation }: TimeMatch): boolean =>
+    matches.some((later) => wasRunning(later) && continues(later.generation, generation));
+  const match = covering.findLast((each) => !isContinued(each)) ?? newestOf(matches);
   if (match === undefined || match.kind === 'located') return match?.chain;
   throw undecided([match], match.kind, timeMs);
 }

@@ -46,8 +46,8 @@ export interface BackupWriterDeps {
   readonly member: BackedUpMember;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Generates the tag of a new generation: 8 hexadecimal digits, random by default. */
-  readonly newTag?: () => string;
+  /** Generates the random part of a new generation's tag: 4 hexadecimal digits. */
+  readonly randomTag?: () => string;
 }
 
 /** A log below this size does not trigger an early snapshot, however small the database is. */
@@ -89,9 +89,9 @@ export class BackupWriter {
   readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0 };
 
   constructor(deps: BackupWriterDeps) {
-    const { clock, logger, settings, newTag = () => randomBytes(4).toString('hex') } = deps;
+    const { clock, logger, settings, randomTag = () => randomBytes(2).toString('hex') } = deps;
     this.#deps = deps;
-    this.#finder = new PositionFinder({ ...deps, newTag });
+    this.#finder = new PositionFinder({ ...deps, randomTag });
     const attempts = new Attempts({
       clock,
       logger,

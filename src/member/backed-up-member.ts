@@ -6,7 +6,7 @@ import type { SnapshotSource } from '../server/state/snapshot-source.ts';
 import type { MemberState } from '../bootstrap/member-state.ts';
 
 interface Deps {
-  readonly state: Pick<MemberState, 'log' | 'store'>;
+  readonly state: Pick<MemberState, 'clusterId' | 'log' | 'store'>;
   readonly core: ServerCore;
   readonly snapshots: SnapshotSource;
 }
@@ -15,6 +15,7 @@ interface Deps {
 export function backedUpMember({ state, core, snapshots }: Deps, node: RaftNode, loop: ApplyLoop): BackedUpMember {
   const { log, store } = state;
   return {
+    clusterId: state.clusterId,
     // A leader that has applied an entry of its own term has applied everything that earlier leaders committed.
     get isLeading() {
       return node.isLeader && loop.appliedTerm === node.term;

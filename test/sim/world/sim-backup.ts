@@ -77,7 +77,7 @@ export class SimBackup {
         member: this.#observed(member, process, clock),
         clock,
         logger: this.#loggerOf(process),
-        newTag: () => this.#random.uint32().toString(16).padStart(8, '0'),
+        randomTag: () => this.#random.uint32().toString(16).padStart(8, '0').slice(4),
       });
     };
   }
@@ -113,6 +113,7 @@ export class SimBackup {
   #observed(member: BackedUpMember, process: SimProcess, clock: Clock): BackedUpMember {
     const { reference } = this.#world.log;
     return {
+      clusterId: member.clusterId,
       get isLeading() {
         return member.isLeading && (process.node.serving === process || process.isStopping);
       },

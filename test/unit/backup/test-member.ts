@@ -1,4 +1,5 @@
 /** A member as its backup sees it, without the rest of a server. */
+import { crc32 } from 'node:zlib';
 import { StoreArchive } from '../../../src/backup/archive.ts';
 import { newestChain } from '../../../src/backup/catalog.ts';
 import type { AppliedPoint, BackedUpMember } from '../../../src/backup/member-log.ts';
@@ -23,11 +24,13 @@ const SETTINGS: BackupSettings = {
 /** What a cluster has committed. Each entry brings a revision. */
 export class History {
   readonly entries: Entry[] = [];
+  readonly clusterId: bigint;
   #term = 1;
   readonly #tag: string;
 
   constructor(tag: string) {
     this.#tag = tag;
+    this.clusterId = BigInt(crc32(tag));
   }
 
   get last(): number {
@@ -83,6 +86,10 @@ export class TestMember implements BackedUpMember {
       logger: options.logger ?? silentLogger,
     });
     this.writer.start();
+  }
+
+  get clusterId(): bigint {
+    return this.#history.clusterId;
   }
 
   /** One that stands still does not know that another one was elected, until it applies that. */

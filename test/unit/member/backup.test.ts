@@ -26,6 +26,7 @@ const logger: RootLogger = {
   warn: (text) => void warnings.push(text),
 };
 const follower: BackedUpMember = {
+  clusterId: 1n,
   isLeading: false,
   applied: () => ({ index: 1, term: 1, revision: 1 }),
   catchUp: () => Promise.resolve(),

@@ -1,0 +1,99 @@
+/** Which generation holds the newest state, when a deposed leader writes after its successor has begun another. */
+import { describe, expect, test } from 'vitest';
+import { expired, readCatalog, type Generation } from '../../../src/backup/catalog.ts';
+import { objectText } from '../../../src/backup/names.ts';
+import { findTarget, type Target } from '../../../src/backup/target.ts';
+
+/** A snapshot at `index`, or with `first` a log object. The revision is the index unless it is given. */
+type Written = { first?: number; index: number; term: number; timeMs: number; revision?: number };
+
+function generation(number: number, tag: string, ...objects: readonly Written[]): { name: string; bytes: number }[] {
+  return objects.map(({ first, index, term, timeMs, revision = index }) => {
+    const common = {
+      generation: { number, tag, key: 'plain' },
+      end: { index, term, revision, timeMs, mark: undefined },
+    };
+    const name = objectText(first === undefined ? { kind: 'snapshot', ...common } : { kind: 'log', first, ...common });
+    return { name, bytes: 100 };
+  });
+}
+
+function restoredIndex(generations: readonly Generation[], target: Target = {}): number {
+  const { cut, end } = findTarget(generations, target);
+  return cut?.knownIndex ?? end.index;
+}
+
+/** The first two belong to one cluster. */
+const [OLD, NEW, FOREIGN] = ['c1c10001', 'c1c10002', 'f0f00003'];
+const BEFORE_PAUSE: Written[] = [
+  { index: 21, term: 2, timeMs: 2000 },
+  { first: 22, index: 22, term: 2, timeMs: 3000 },
+];
+const LATE_SNAPSHOT: Written = { index: 22, term: 2, timeMs: 8000 };
+const LATE_LOG: Written = { first: 23, index: 25, term: 2, timeMs: 8000 };
+const SUCCESSOR: Written[] = [
+  { index: 32, term: 4, timeMs: 5000 },
+  { first: 33, index: 33, term: 4, timeMs: 6000 },
+];
+
+describe('a deposed leader writes into the old generation', () => {
+  test.each([
+    ['a snapshot', LATE_SNAPSHOT],
+    ['a log object', LATE_LOG],
+    ['a log object, with a clock that is a year ahead', { ...LATE_LOG, timeMs: 365 * 86_400_000 }],
+  ])("%s: the newest state is the successor's", (_name, late) => {
+    const generations = readCatalog([
+      ...generation(1, OLD, ...BEFORE_PAUSE, late),
+      ...generation(2, NEW, ...SUCCESSOR),
+    ]);
+    expect(restoredIndex(generations)).toBe(33);
+    expect(restoredIndex(generations, { timeMs: 7000 })).toBe(33);
+    expect(restoredIndex(generations, { timeMs: 9000 })).toBe(33);
+    expect(restoredIndex(generations, { timeMs: 3000 })).toBe(22);
+  });
+
+  test('a snapshot, in a backup whose tags do not name the cluster', () => {
+    const old = generation(1, '046d76e0', ...BEFORE_PAUSE, LATE_SNAPSHOT);
+    expect(restoredIndex(readCatalog([...old, ...generation(2, '8a6d1429', ...SUCCESSOR)]))).toBe(33);
+  });
+
+  test('its first snapshot, under the number that the successor also chose', () => {
+    expect(
+      restoredIndex(readCatalog([...generation(1, NEW, LATE_SNAPSHOT), ...generation(1, OLD, ...SUCCESSOR)])),
+    ).toBe(33);
+  });
+
+  test("retention never removes the successor's generation in favour of the old one", () => {
+    const generations = readCatalog([
+      ...generation(1, OLD, ...BEFORE_PAUSE, LATE_LOG),
+      ...generation(2, NEW, ...SUCCESSOR),
+      // Its snapshot is missing, so the second generation still holds the newest restorable state.
+      ...generation(3, FOREIGN, { first: 1, index: 1, term: 1, timeMs: 9000 }),
+    ]);
+    const rules = { nowMs: 99_000, keepMs: 10_000, keepSnapshots: 0, observed: { index: 1, term: 1, agoMs: 90_000 } };
+    const gone = expired(generations, { number: 3, tag: FOREIGN, key: 'plain' }, rules);
+    expect([...new Set(gone.map(({ name }) => name.slice(0, 9)))]).toEqual(['g00000001']);
+  });
+});
+
+describe('a cluster that keeps writing holds the newest state', () => {
+  const running = generation(1, OLD, ...BEFORE_PAUSE, LATE_LOG);
+
+  test('beside another cluster with a higher term and index', () => {
+    expect(restoredIndex(readCatalog([...running, ...generation(2, FOREIGN, ...SUCCESSOR)]))).toBe(25);
+  });
+
+  test.each([
+    ['its log begins anew', { index: 3, term: 2, revision: 22 }],
+    ['it was forced from a copy of the disk', { index: 24, term: 3 }],
+    ['its revision was raised', { index: 32, term: 4, revision: 1_000_000_050 }],
+    ['it began empty', { index: 32, term: 4, revision: 1 }],
+  ])('beside a copy with the same cluster ID: %s', (_name, start) => {
+    expect(restoredIndex(readCatalog([...running, ...generation(2, NEW, { ...start, timeMs: 5000 })]))).toBe(25);
+  });
+});
+
+test('a cluster that was restored under the same ID replaces the lost one, despite its lower term and index', () => {
+  const restored = generation(2, NEW, { index: 3, term: 2, revision: 33, timeMs: 9000 });
+  expect(restoredIndex(readCatalog([...generation(1, OLD, ...SUCCESSOR), ...restored]))).toBe(3);
+});
