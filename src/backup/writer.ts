@@ -341,7 +341,7 @@ export class BackupWriter {
     if (this.#isListingIncomplete) removal.dueMs = Math.min(removal.dueMs, clock.monotonicMs() + RELIST_MS);
     if (this.#position !== position) return;
     if (this.#isSnapshotDue(position)) {
-      await this.#whenDue(snapshot, 0, () => this.#writeSnapshot(position));
+      await this.#whenDue(snapshot, 0, () => this.#writeDueSnapshot(position));
     } else {
       // Another member may have written the one that failed here.
       snapshot.failures = 0;
@@ -362,6 +362,12 @@ export class BackupWriter {
     if (logBytes === 0) return false;
     const ageMs = Math.max(clock.wallMs() - base.timeMs, clock.monotonicMs() - base.monotonicMs);
     return logBytes > Math.max(base.bytes, LOG_BYTES_MIN) || ageMs >= settings.snapshotMs;
+  }
+
+  async #writeDueSnapshot(position: BackupPosition): Promise<void> {
+    // Confirm the term: a generation that a deposed leader begins looks newer than the one that its successor resumed.
+    if (position.base === undefined) await this.#deps.member.catchUp();
+    if (!this.#isStopped && this.#isSnapshotDue(position)) await this.#writeSnapshot(position);
   }
 
   async #writeMissingSnapshot(): Promise<void> {

@@ -3,6 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { expired, readCatalog, type Generation } from '../../../src/backup/catalog.ts';
 import { objectText } from '../../../src/backup/names.ts';
 import { findTarget, type Target } from '../../../src/backup/target.ts';
+import type { Entry } from '../../../src/gen/raftpb.ts';
+import { ClockRig, SECOND_MS } from './clock-rig.ts';
+import type { TestMember } from './test-member.ts';
 
 /** A snapshot at `index`, or with `first` a log object. The revision is the index unless it is given. */
 type Written = { first?: number; index: number; term: number; timeMs: number; revision?: number };
@@ -96,4 +99,40 @@ describe('a cluster that keeps writing holds the newest state', () => {
 test('a cluster that was restored under the same ID replaces the lost one, despite its lower term and index', () => {
   const restored = generation(2, NEW, { index: 3, term: 2, revision: 33, timeMs: 9000 });
   expect(restoredIndex(readCatalog([...generation(1, OLD, ...SUCCESSOR), ...restored]))).toBe(3);
+});
+
+describe('with real writers and correct clocks', () => {
+  /** Elects a member. With `isPurged`, its log does not reach back to the end of the backup. */
+  async function elect(rig: ClockRig, { isPurged = false } = {}): Promise<TestMember> {
+    const member = rig.lead({ offsetMs: 0 });
+    if (isPurged) member.releasedIndex = rig.history.last;
+    await rig.idle(SECOND_MS);
+    return member;
+  }
+
+  test('a deposed leader uploads its last entries after its successor has begun a generation', async () => {
+    const rig = new ClockRig(SECOND_MS);
+    const deposed = await elect(rig);
+    rig.history.commit();
+    await elect(rig, { isPurged: true });
+    await rig.idle(3 * SECOND_MS);
+    const { index, term } = rig.history.entries[2] as Entry;
+    deposed.applyThrough(index);
+    await rig.idle(3 * SECOND_MS);
+    expect(rig.generations).toHaveLength(2);
+    expect(rig.generations[0]?.logs.at(-1)?.end).toMatchObject({ index, term });
+    expect(rig.restore({}).index).toBe(rig.history.last);
+  });
+
+  test('a deposed leader begins no generation after its successor has resumed the old one', async () => {
+    const rig = new ClockRig(SECOND_MS);
+    await rig.stop(await elect(rig));
+    rig.store.refused = 'g00000002';
+    await elect(rig, { isPurged: true });
+    await elect(rig);
+    rig.store.refused = undefined;
+    await rig.idle(20 * SECOND_MS);
+    expect(rig.restore({}).index).toBe(rig.history.last);
+    expect(rig.generations).toHaveLength(1);
+  });
 });

@@ -113,7 +113,11 @@ export class TestMember implements BackedUpMember {
   }
 
   apply(): void {
-    while (this.#applied < this.#history.last) this.writer.applied(this.#history.entries[this.#applied++] as Entry);
+    this.applyThrough(this.#history.last);
+  }
+
+  applyThrough(index: number): void {
+    while (this.#applied < index) this.writer.applied(this.#history.entries[this.#applied++] as Entry);
   }
 
   applied(): AppliedPoint {
