@@ -1,10 +1,12 @@
 /** What a case of the benchmark is. */
-import type { Cluster } from './servers/cluster.ts';
+import type { Cluster, ClusterOptions } from './servers/cluster.ts';
 import type { MemberPlace, Server, ServerKind } from './servers/server.ts';
 import type { Sizes } from './sizes.ts';
 import type { Better } from './statistics.ts';
 
-export type Unit = '/s' | 'ms' | 'MB' | 'µs' | 'times';
+export type Unit = '/s' | 's' | 'ms' | 'µs' | 'MB' | 'MB/s' | 'times' | 'cores' | 'requests' | '%';
+
+export const MB = 1e6;
 
 /** One figure of one round on one server. */
 export interface Measurement {
@@ -17,6 +19,11 @@ export interface Measurement {
   readonly headline?: boolean;
 }
 
+/** A measurement of which less is better. */
+export function cost(name: string, value: number, unit: Unit): Measurement {
+  return { name, unit, better: 'less', value };
+}
+
 export interface StartServer {
   /** Below the case's folder; another name is another, empty data directory. */
   readonly dataDir?: string;
@@ -24,6 +31,8 @@ export interface StartServer {
   readonly probe?: boolean;
   /** Besides those that say where it listens and keeps its data. */
   readonly flags?: readonly string[];
+  /** A command prefix, such as that of a control group. */
+  readonly wrapper?: readonly string[];
 }
 
 /** What a case runs with: one round on one server. */
@@ -39,14 +48,20 @@ export interface CaseContext {
   /** A server of this kind in a place of its own; undefined where the benchmark was told to leave that kind out. */
   startAt(kind: ServerKind, place: MemberPlace, flags?: readonly string[]): Promise<Server> | undefined;
   /** The same for several members that form a cluster, as many as the benchmark was told. */
-  startCluster(): Promise<Cluster>;
+  startCluster(options?: ClusterOptions): Promise<Cluster>;
+  /** Restores a snapshot file into the data directory of this name, with the server's own tool. */
+  restore(snapshotFile: string, options?: Pick<StartServer, 'dataDir' | 'wrapper'>): Promise<void>;
   /** Where start() puts a data directory of this name. */
   dataDir(name?: string): string;
 }
 
 export interface BenchCase {
   readonly name: string;
+  /** A second name for `--only`, where `name` depends on the options. */
+  readonly family?: string;
   readonly title: string;
+  /** Added to the time limit of a round, where the options decide how long the case runs. */
+  readonly extraTimeMs?: number;
   /** Rejects when the server answered wrongly or not at all: there is no figure then. */
   run(context: CaseContext): Promise<readonly Measurement[]>;
 }

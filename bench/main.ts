@@ -1,6 +1,7 @@
 /** `npm run bench`: quorate and a real etcd under the same load, one after the other. See docs/benchmarks.md. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import type { BenchCase } from './case.ts';
 import { allCases, clusterCases } from './cases/all.ts';
 import { h2loadVersion } from './load/h2load.ts';
 import { describeMachine } from './machine.ts';
@@ -23,8 +24,9 @@ const ROOT = join(import.meta.dirname, '..');
 // Servers that still run are killed, and their data removed, when the process exits for whatever reason.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130));
 
-const names = [...new Set(Object.values(SIZES).flatMap((sizes) => allCases(sizes).map(({ name }) => name)))];
-const clusterNames = clusterCases.map(({ name }) => name);
+const nameOf = ({ name, family }: BenchCase): string => family ?? name;
+const names = [...new Set(Object.values(SIZES).flatMap((sizes) => allCases(sizes).map(nameOf)))];
+const clusterNames = clusterCases(SIZES.medium, 3).map(nameOf);
 const options = parseOptions(process.argv.slice(2), names, clusterNames);
 // A case that was not done in time may have left timers and connections behind.
 process.exit(await main());
@@ -32,7 +34,10 @@ process.exit(await main());
 async function main(): Promise<number> {
   const sizes = SIZES[options.size];
   const rounds = options.rounds ?? sizes.rounds;
-  const cases = chooseCases(options.members === 1 ? allCases(sizes) : clusterCases, options.only);
+  const { members, kubernetes } = options;
+  const available = members === 1 ? allCases(sizes, kubernetes) : clusterCases(sizes, members, kubernetes);
+  const cases = chooseCases(available, options.only);
+  const checkout = resolve(options.checkout ?? ROOT);
   // Not in the system's folder for temporary files, which may be memory: there, a sync costs nothing.
   const workDir = join(resolve(options.dir ?? join(ROOT, '.cache', 'bench')), `run-${process.pid}`);
   const removeWork = (): void => rmSync(workDir, { recursive: true, force: true });
@@ -45,9 +50,9 @@ async function main(): Promise<number> {
     const beforeMs = await longestStandstillMs(sizes.standstillMs);
     const flags = options.tls ? await secure(certificates) : [];
     const servers = options.servers
-      .map((kind) => (kind === 'quorate' ? quorateSpec(workDir) : etcdSpec()))
+      .map((kind) => (kind === 'quorate' ? quorateSpec(workDir, checkout) : etcdSpec()))
       .map((spec) => ({ ...spec, flags, hasSecurePeers: options.tls }));
-    const commit = sourceCommit();
+    const commit = sourceCommit(checkout);
     const progress = new Progress(cases.length * rounds * servers.length);
     const endBusy = startBusy(options.busy);
     const runs = await runCases({

@@ -1,4 +1,5 @@
 import yargs from 'yargs';
+import { type KubernetesOptions, PROFILES } from './kubernetes/settings.ts';
 import type { ServerKind } from './servers/server.ts';
 import type { SizeName } from './sizes.ts';
 
@@ -21,7 +22,30 @@ export interface BenchOptions {
   readonly out: string | undefined;
   /** Whether README.md and docs/benchmarks.md show the figures from now on. */
   readonly publish: boolean;
+  /** The checkout of quorate to measure; undefined for this one. */
+  readonly checkout: string | undefined;
+  readonly kubernetes: KubernetesOptions;
 }
+
+const KUBERNETES_OPTIONS = {
+  nodes: { type: 'number', choices: PROFILES.map(({ nodes }) => nodes), describe: 'the profile (default: 5000)' },
+  'object-bytes': { type: 'number', describe: 'size of a pod or node object (default: 5000)' },
+  duration: { type: 'number', describe: 'seconds that each phase measures (default: 60)' },
+  warmup: { type: 'number', describe: 'seconds of load before the first phase (default: 20)' },
+  'disk-limit': {
+    choices: ['off', 'on', 'both'],
+    describe: 'measure without or with a limit of 3,000 write IOPS and 125 MB/s (default: both)',
+  },
+  lists: { type: 'boolean', describe: 'paged LISTs beside the writes (default; --no-lists omits them)' },
+  'memory-gb': { type: 'number', describe: 'memory limit of each server, page cache included' },
+  'ballast-gb': { type: 'number', describe: 'values to preload besides those of the profile' },
+  restart: {
+    choices: ['kill', 'stop'],
+    describe: 'then end the server this way, and restart it with a cold page cache',
+  },
+  restore: { type: 'boolean', describe: 'then save a snapshot, delete the data directory and restore it' },
+  churn: { type: 'number', describe: 'database-size: seconds of updates (default: 30, with --full 180)' },
+} as const;
 
 /** Prints and ends the process for --help, and for what it does not understand. */
 export function parseOptions(
@@ -54,6 +78,24 @@ export function parseOptions(
       default: false,
       describe: 'put the figures into README.md and docs/benchmarks.md',
     })
+    .option('checkout', { type: 'string', describe: 'measure the quorate of another checkout, after npm ci there' })
+    .options(KUBERNETES_OPTIONS)
+    .group(Object.keys(KUBERNETES_OPTIONS), 'The cases kubernetes and database-size:')
+    .check((given) => {
+      for (const name of ['duration', 'warmup', 'memory-gb', 'ballast-gb', 'churn'] as const) {
+        const value = given[name];
+        if (value !== undefined && !(value > 0)) throw new Error(`--${name} must be a number above 0`);
+      }
+      const bytes = given['object-bytes'];
+      if (bytes !== undefined && !(Number.isInteger(bytes) && bytes >= 8 && bytes <= 1e6)) {
+        throw new Error('--object-bytes must be an integer from 8 to 1000000');
+      }
+      if (given.members > 1 && (given.restart !== undefined || given.restore === true)) {
+        throw new Error('--restart and --restore are for one member');
+      }
+      if (given.publish && given.checkout !== undefined) throw new Error('--publish is for this checkout');
+      return true;
+    })
     .check(({ rounds, smoke, full, members, busy, publish, server }) => {
       if (!(Number.isInteger(members) && members >= 1 && members <= 7)) throw new Error(`${members} members: 1 to 7`);
       if (members === 2) throw new Error('2 members serve no more without their leader: 1, or from 3 on');
@@ -79,18 +121,32 @@ export function parseOptions(
     dir: parsed.dir,
     out: parsed.out,
     publish: parsed.publish,
+    checkout: parsed.checkout,
+    kubernetes: {
+      nodes: parsed.nodes,
+      objectBytes: parsed.objectBytes,
+      durationSeconds: parsed.duration,
+      warmupSeconds: parsed.warmup,
+      diskLimit: parsed.diskLimit,
+      lists: parsed.lists,
+      memoryGB: parsed.memoryGb,
+      ballastGB: parsed.ballastGb,
+      restart: parsed.restart,
+      restore: parsed.restore,
+      churnSeconds: parsed.churn,
+    },
   };
 }
 
 /** The chosen ones, in their own order; throws for a name that there is not. */
-export function chooseCases<Case extends { readonly name: string }>(
+export function chooseCases<Case extends { readonly name: string; readonly family?: string }>(
   cases: readonly Case[],
   only: readonly string[] | undefined,
 ): readonly Case[] {
   if (only === undefined) return cases;
-  const unknown = only.filter((name) => !cases.some((one) => one.name === name));
+  const unknown = only.filter((name) => !cases.some((one) => one.name === name || one.family === name));
   if (unknown.length > 0) {
     throw new Error(`no such case: ${unknown.join(', ')}; there are ${cases.map(({ name }) => name).join(', ')}`);
   }
-  return cases.filter(({ name }) => only.includes(name));
+  return cases.filter(({ name, family }) => only.includes(name) || only.includes(family ?? name));
 }

@@ -3,6 +3,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BenchCase, CaseContext, Measurement } from './case.ts';
 import { Cluster } from './servers/cluster.ts';
+import { restoreSnapshot } from './servers/restore.ts';
 import { Server, type ServerKind, type ServerSpec } from './servers/server.ts';
 import type { Sizes } from './sizes.ts';
 
@@ -69,6 +70,7 @@ async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Pr
         logFile: join(dir, 'server.log'),
         probe: options.probe ?? false,
         flags: options.flags ?? [],
+        wrapper: options.wrapper ?? [],
       });
       started.push(server);
       return server;
@@ -83,14 +85,15 @@ async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Pr
         return server;
       });
     },
-    startCluster: async () => {
-      const cluster = await Cluster.start(spec, dir, parts.members);
+    restore: (file, options = {}) => restoreSnapshot(spec, file, dataDir(options.dataDir), options.wrapper ?? []),
+    startCluster: async (options) => {
+      const cluster = await Cluster.start(spec, dir, parts.members, options);
       started.push(cluster);
       return cluster;
     },
   };
   try {
-    return await withinTime(one.run(context), parts.sizes.stepTimeoutMs);
+    return await withinTime(one.run(context), parts.sizes.stepTimeoutMs + (one.extraTimeMs ?? 0));
   } finally {
     for (const server of started) await server.stop();
     await rm(dir, { recursive: true, force: true });

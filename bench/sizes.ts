@@ -25,6 +25,7 @@ export interface Sizes {
   readonly joinObjects: number;
   /** How often the leader of a cluster is ended in one round. */
   readonly leaderEnds: number;
+  readonly kubernetes: KubernetesSizes;
   /** A case that takes longer has failed. */
   readonly stepTimeoutMs: number;
 }
@@ -39,6 +40,21 @@ export interface PauseSizes {
   readonly baselineMs: number;
   /** Keys that one delete takes, and one lease. */
   readonly deleted: number;
+}
+
+/** Defaults of the cases `kubernetes` and `database-size`. */
+export interface KubernetesSizes {
+  /** Multiplies the numbers of objects and the rates. */
+  readonly scale: number;
+  readonly durationMs: number;
+  /** Two compaction intervals, because the first compaction finds nothing to remove. */
+  readonly warmupMs: number;
+  readonly compactionMs: number;
+  /** How long the load runs after a restart. */
+  readonly afterRestartMs: number;
+  /** A server has settled when its writes, or its database size, stand still for this long. */
+  readonly quietMs: number;
+  readonly churnMs: number;
 }
 
 export type SizeName = 'smoke' | 'medium' | 'full';
@@ -60,6 +76,15 @@ const MEDIUM: Sizes = {
   pauses: { keys: 100_000, revisions: 300_000, compacted: 200_000, baselineMs: 2000, deleted: 200_000 },
   joinObjects: 100_000,
   leaderEnds: 3,
+  kubernetes: {
+    scale: 1,
+    durationMs: 60_000,
+    warmupMs: 20_000,
+    compactionMs: 10_000,
+    afterRestartMs: 15_000,
+    quietMs: 2000,
+    churnMs: 30_000,
+  },
   stepTimeoutMs: 300_000,
 };
 
@@ -82,6 +107,15 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
     pauses: { keys: 2000, revisions: 6000, compacted: 4000, baselineMs: 100, deleted: 2000 },
     joinObjects: 2000,
     leaderEnds: 1,
+    kubernetes: {
+      scale: 0.02,
+      durationMs: 900,
+      warmupMs: 300,
+      compactionMs: 300,
+      afterRestartMs: 300,
+      quietMs: 100,
+      churnMs: 700,
+    },
     stepTimeoutMs: 60_000,
   },
   medium: MEDIUM,
@@ -91,6 +125,7 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
     joinObjects: 1_000_000,
     restartKeys: [100_000, 1_000_000],
     pauses: { keys: 100_000, revisions: 1_000_000, compacted: 500_000, baselineMs: 3000, deleted: 200_000 },
+    kubernetes: { ...MEDIUM.kubernetes, churnMs: 180_000 },
     stepTimeoutMs: 1_200_000,
   },
 };

@@ -1,9 +1,11 @@
 import type { BenchCase } from '../case.ts';
+import type { KubernetesOptions } from '../kubernetes/settings.ts';
 import type { Sizes } from '../sizes.ts';
 import { backupCase } from './backup.ts';
 import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
 import { clusterUnaryCases } from './cluster-unary.ts';
 import { joinCase } from './join.ts';
+import { kubernetesCase } from './kubernetes.ts';
 import { kubernetesTxnCases } from './kubernetes-txn.ts';
 import { leaseKeepAliveCase } from './lease-keep-alive.ts';
 import { listCases } from './list.ts';
@@ -18,8 +20,9 @@ import { watchCatchUpCase } from './watch-catch-up.ts';
 import { watchFanOutCase } from './watch-fan-out.ts';
 
 /** Every case, in the order in which they run and are shown. */
-export function allCases(sizes: Sizes): readonly BenchCase[] {
+export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonly BenchCase[] {
   return [
+    kubernetesCase(sizes, 1, options),
     ...unaryCases,
     mixedCase,
     ...kubernetesTxnCases,
@@ -37,4 +40,6 @@ export function allCases(sizes: Sizes): readonly BenchCase[] {
 }
 
 /** The cases for several members. */
-export const clusterCases: readonly BenchCase[] = [...clusterUnaryCases, putStepsCase, leaderKillCase, leaderStopCase];
+export function clusterCases(sizes: Sizes, members: number, options: KubernetesOptions = {}): readonly BenchCase[] {
+  return [kubernetesCase(sizes, members, options), ...clusterUnaryCases, putStepsCase, leaderKillCase, leaderStopCase];
+}

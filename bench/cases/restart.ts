@@ -1,5 +1,5 @@
 /** Restart with many keys on the disk, memory and disk space with them. */
-import type { BenchCase, CaseContext, Measurement } from '../case.ts';
+import { type BenchCase, type CaseContext, MB, type Measurement } from '../case.ts';
 import { Client } from '../load/client.ts';
 import { preload } from '../load/preload.ts';
 import { KeySpace, VALUE_BYTES } from '../load/workload.ts';
@@ -7,7 +7,6 @@ import type { Server } from '../servers/server.ts';
 import { diskBytes } from '../servers/proc.ts';
 import { median } from '../statistics.ts';
 
-const MB = 1e6;
 const KEYS = new KeySpace('/bench/restart/');
 /** Written right before a kill: what recovery has to find in the log. */
 const RECENT = new KeySpace('/bench/recent/');

@@ -1,13 +1,10 @@
 /** One key written, many watchers of it: how many events per second reach them, and how old an event is on arrival. */
 import { getUint32BE } from '../../src/base/bytes.ts';
-import { WireReader } from '../../src/base/wire.ts';
-import { decodeEvent } from '../../src/gen/mvccpb.ts';
-import { encodePutRequest, encodeWatchRequest } from '../../src/gen/rpc.ts';
-import { KeyValueHead } from '../../src/mvcc/key-value.ts';
+import { encodePutRequest } from '../../src/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
-import type { CallHandler } from '../load/client-stream.ts';
-import { CallError, type Client, PATH } from '../load/client.ts';
+import { type Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';
+import { Watcher } from '../load/watcher.ts';
 import { KeySpace, VALUE_BYTES } from '../load/workload.ts';
 import { withClients } from './clients.ts';
 
@@ -21,11 +18,6 @@ const PACED_PUTS_PER_SECOND_MAX = 200;
 const ARRIVAL_DEADLINE_MS = 60_000;
 
 const KEY = new KeySpace('/bench/watched/').key(0);
-/** The tags of WatchResponse.created, canceled and events. */
-const CREATED_TAG = 0x18;
-const CANCELED_TAG = 0x20;
-const EVENTS_TAG = 0x5a;
-const HEAD = new KeyValueHead();
 
 export function watchFanOutCase(watchers: number): BenchCase {
   return {
@@ -44,7 +36,14 @@ async function run({ sizes }: CaseContext, clients: readonly Client[], count: nu
   const [writer, ...readers] = clients as [Client, ...Client[]];
   const arrivals = new Arrivals();
   const watchers = Array.from({ length: count }, (_, i) => {
-    return new Watcher(readers[i % readers.length] as Client, arrivals);
+    return new Watcher(
+      readers[i % readers.length] as Client,
+      { key: KEY },
+      {
+        onEvent: (kv, head) => arrivals.arrived(getUint32BE(kv, head.valueStart)),
+        onFailure: (error) => arrivals.fail(error),
+      },
+    );
   });
   await Promise.all(watchers.map((watcher) => watcher.created));
 
@@ -137,59 +136,5 @@ class Arrivals {
 
   fail(error: Error): void {
     this.#settle?.reject(error);
-  }
-}
-
-/** One watch on a stream of its own: each event once, in order. */
-class Watcher implements CallHandler {
-  readonly collect = true;
-  readonly created: Promise<void>;
-  readonly #arrivals: Arrivals;
-  #modRevision = 0;
-  #onCreated: { resolve: () => void; reject: (error: Error) => void } | undefined;
-
-  constructor(client: Client, arrivals: Arrivals) {
-    this.#arrivals = arrivals;
-    this.created = new Promise((resolve, reject) => {
-      this.#onCreated = { resolve, reject };
-    });
-    const stream = client.open(PATH.watch, this);
-    client.send(stream, encodeWatchRequest({ createRequest: { key: KEY } }));
-  }
-
-  onMessage(message: Uint8Array): void {
-    // The header is skipped. With its 64-bit ids this client would need more for an event than the server does.
-    const reader = new WireReader(message);
-    let created = false;
-    let canceled = false;
-    while (reader.more()) {
-      const tag = reader.tag();
-      if (tag === EVENTS_TAG) this.#onEvent(reader.bytes());
-      else if (tag === CREATED_TAG) created = reader.bool();
-      else if (tag === CANCELED_TAG) canceled = reader.bool();
-      else reader.skip(tag);
-    }
-    if (canceled) this.#fail(new Error('a watch was cancelled'));
-    if (created) this.#onCreated?.resolve();
-  }
-
-  #onEvent(bytes: Uint8Array): void {
-    const { kv } = decodeEvent(bytes);
-    if (kv === undefined) throw new Error('an event without a key');
-    HEAD.read(kv, 0, kv.length);
-    const { modRevision } = HEAD;
-    if (modRevision <= this.#modRevision) throw new Error(`revision ${modRevision} after ${this.#modRevision}`);
-    this.#modRevision = modRevision;
-    // The key has no lease, so the value is the last field.
-    this.#arrivals.arrived(getUint32BE(kv, kv.length - VALUE_BYTES));
-  }
-
-  onEnd(status: number, text: string): void {
-    this.#fail(new CallError(PATH.watch, status, text));
-  }
-
-  #fail(error: Error): void {
-    this.#onCreated?.reject(error);
-    this.#arrivals.fail(error);
   }
 }

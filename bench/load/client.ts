@@ -17,6 +17,7 @@ export const PATH = {
   hashKv: '/etcdserverpb.Maintenance/HashKV',
   snapshot: '/etcdserverpb.Maintenance/Snapshot',
   defragment: '/etcdserverpb.Maintenance/Defragment',
+  alarm: '/etcdserverpb.Maintenance/Alarm',
   status: '/etcdserverpb.Maintenance/Status',
   memberAdd: '/etcdserverpb.Cluster/MemberAdd',
 } as const;
@@ -25,10 +26,13 @@ export const PATH = {
 export class CallError extends Error {
   override readonly name = 'CallError';
   readonly status: number;
+  /** The message without the path. */
+  readonly text: string;
 
   constructor(path: string, status: number, text: string) {
     super(`${path}: ${text}`);
     this.status = status;
+    this.text = text;
   }
 }
 
@@ -110,6 +114,10 @@ export class Client {
 
   async leaseGrant(request: rpc.LeaseGrantRequestInit): Promise<bigint> {
     return rpc.decodeLeaseGrantResponse(await this.unary(PATH.leaseGrant, rpc.encodeLeaseGrantRequest(request))).ID;
+  }
+
+  async status(): Promise<rpc.StatusResponse> {
+    return rpc.decodeStatusResponse(await this.unary(PATH.status, rpc.encodeStatusRequest({})));
   }
 
   /** The store's revision. */

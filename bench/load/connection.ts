@@ -1,12 +1,12 @@
 /**
  * One HTTP/2 connection that carries gRPC calls, lean enough that the load generator is not what is measured: frames are
  * written into one buffer per turn of the event loop, responses are cut out of the socket's buffer, and nothing but
- * grpc-status is looked at in headers.
+ * grpc-status and an error's grpc-message are read from headers.
  */
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { trustedAuthority } from './client-tls.ts';
-import { grpcStatusOf, HeaderEncoder, STATUS_UNKNOWN } from './hpack.ts';
+import { grpcMessageOf, grpcStatusOf, HeaderEncoder, STATUS_UNKNOWN } from './hpack.ts';
 import { OutBuffer } from './out-buffer.ts';
 import { FLAG, FRAME, FRAME_HEADER_BYTES, SETTING } from './frames.ts';
 import { type CallHandler, ClientStream } from './client-stream.ts';
@@ -256,7 +256,8 @@ export class Connection {
     if ((flags & FLAG.endStream) === 0) return;
     const status = grpcStatusOf(block);
     if (status === undefined) this.#end(id, STATUS_UNKNOWN, 'trailers without grpc-status');
-    else this.#end(id, status, `grpc-status ${status}`);
+    else if (status === 0) this.#end(id, status, 'grpc-status 0');
+    else this.#end(id, status, `grpc-status ${status} ${grpcMessageOf(block)}`.trimEnd());
   }
 
   #end(id: number, status: number, text: string): void {

@@ -1,8 +1,9 @@
 /**
  * The little of HPACK (RFC 7541) that a load generator needs. Requests use the dynamic table, as real clients do: after the
  * first request of a path a header is one byte. Responses may not use one (the client announces a table of 0 bytes), so
- * that a block can be read without its predecessors, and only for grpc-status.
+ * that a block can be read without its predecessors, and only for grpc-status and grpc-message.
  */
+import { huffmanDecode, huffmanDecodedMax } from '../../src/rpc/h2/huffman.ts';
 
 const STATIC_ENTRIES = 61;
 const METHOD_POST = 0x83;
@@ -73,4 +74,25 @@ export function grpcStatusOf(block: Uint8Array): number | undefined {
     return /^\d+$/.test(digits) ? Number(digits) : STATUS_UNKNOWN;
   }
   return undefined;
+}
+
+const MESSAGE_NAMES = [
+  Buffer.concat([Buffer.of(12), Buffer.from('grpc-message')]),
+  Buffer.of(0x89, 0x9a, 0xca, 0xc8, 0xb5, 0x25, 0x42, 0x07, 0x31, 0x7f),
+];
+const HUFFMAN = 0x80;
+
+/** The value of grpc-message in such a block; empty when it has none, or one of more than 126 encoded bytes. */
+export function grpcMessageOf(block: Buffer): string {
+  for (const name of MESSAGE_NAMES) {
+    const at = block.indexOf(name);
+    if (at < 0) continue;
+    const prefix = block[at + name.length] ?? 0;
+    const [start, length] = [at + name.length + 1, prefix & ~HUFFMAN];
+    if (length > LENGTH_MAX || start + length > block.length) return '';
+    if ((prefix & HUFFMAN) === 0) return block.toString('latin1', start, start + length);
+    const text = Buffer.alloc(huffmanDecodedMax(length));
+    return text.toString('latin1', 0, Math.max(0, huffmanDecode(block, start, start + length, text)));
+  }
+  return '';
 }

@@ -1,9 +1,11 @@
-import { encodeTxnRequest } from '../../src/gen/rpc.ts';
+import { decodeTxnResponse, encodeTxnRequest } from '../../src/gen/rpc.ts';
 import { Client, PATH } from './client.ts';
-import { type KeySpace, putsOf, seededRandom, valueOf } from './workload.ts';
+import { type KeySpace, putsOf, seededRandom, shuffled, valueOf } from './workload.ts';
 
 /** etcd's default of --max-txn-ops. */
 const PUTS_PER_TXN = 128;
+/** Below the default of --max-request-bytes. */
+const TXN_VALUE_BYTES = 1_400_000;
 const CONNECTIONS = 2;
 const TXNS_PER_CONNECTION = 8;
 /** Values are picked from this many: making a million different ones would take longer than writing them. */
@@ -18,27 +20,35 @@ export interface Preload {
   readonly lease?: bigint;
   /** One at a time and in no order, as Kubernetes writes its objects: neighbours in a LIST are then far apart on the disk. */
   readonly isScattered?: boolean;
+  /** Receives the mod revision of each key. */
+  readonly onWritten?: (number: number, revision: number) => void;
 }
 
 /** Writes keys 0 .. count-1, as fast as the server takes them, and checks that they are there. */
 export async function preload(port: number, wanted: Preload): Promise<void> {
-  const { keys, count, valueBytes, seed = 1, lease = 0n, isScattered = false } = wanted;
+  const { keys, count, valueBytes, seed = 1, lease = 0n, isScattered = false, onWritten } = wanted;
   const random = seededRandom(seed);
   const values = Array.from({ length: VALUES }, () => valueOf(valueBytes, random));
   const order = isScattered ? shuffled(count, random) : undefined;
   let next = 0;
-  const nextTxn = (): Uint8Array | undefined => {
-    if (next >= count) return undefined;
+  const putsPerTxn = isScattered ? 1 : Math.max(1, Math.min(PUTS_PER_TXN, Math.floor(TXN_VALUE_BYTES / valueBytes)));
+  const writeTxn = async (client: Client): Promise<void> => {
+    const numbers: number[] = [];
     const puts: [Uint8Array, Uint8Array][] = [];
-    for (let i = 0; i < (isScattered ? 1 : PUTS_PER_TXN) && next < count; i++, next++) {
-      puts.push([keys.key(order?.[next] ?? next), values[next % VALUES] as Uint8Array]);
+    for (; puts.length < putsPerTxn && next < count; next++) {
+      const number = order?.[next] ?? next;
+      numbers.push(number);
+      puts.push([keys.key(number), values[next % VALUES] as Uint8Array]);
     }
-    return encodeTxnRequest(putsOf(puts, lease));
+    const response = await client.unary(PATH.txn, encodeTxnRequest(putsOf(puts, lease)));
+    if (onWritten === undefined) return;
+    const revision = decodeTxnResponse(response).header?.revision ?? 0;
+    for (const number of numbers) onWritten(number, revision);
   };
   const clients = await Promise.all(Array.from({ length: CONNECTIONS }, () => Client.open(port)));
   try {
     const write = async (client: Client): Promise<void> => {
-      for (let txn = nextTxn(); txn !== undefined; txn = nextTxn()) await client.unary(PATH.txn, txn);
+      while (next < count) await writeTxn(client);
     };
     await Promise.all(clients.flatMap((client) => Array.from({ length: TXNS_PER_CONNECTION }, () => write(client))));
     const [client] = clients as [Client];
@@ -47,9 +57,4 @@ export async function preload(port: number, wanted: Preload): Promise<void> {
   } finally {
     for (const client of clients) client.close();
   }
-}
-
-function shuffled(count: number, random: () => number): number[] {
-  const places = Array.from({ length: count }, random);
-  return [...places.keys()].sort((a, b) => (places[a] as number) - (places[b] as number));
 }

@@ -9,14 +9,17 @@ const KEY_DIGITS = 10;
 export class KeySpace {
   readonly prefix: Uint8Array;
   readonly #prefix: string;
+  readonly #nameOf: (number: number) => string;
 
-  constructor(prefix: string) {
+  /** `nameOf` gives the part after the prefix. By default, keys sort by their numbers. */
+  constructor(prefix: string, nameOf = (number: number): string => String(number).padStart(KEY_DIGITS, '0')) {
+    this.#nameOf = nameOf;
     this.#prefix = prefix;
     this.prefix = utf8.encode(prefix);
   }
 
   key(number: number): Uint8Array {
-    return utf8.encode(this.#prefix + String(number).padStart(KEY_DIGITS, '0'));
+    return utf8.encode(this.#prefix + this.#nameOf(number));
   }
 
   /** All of its keys. */
@@ -49,12 +52,27 @@ export function seededRandom(seed: number): () => number {
   };
 }
 
+/** The numbers 0 .. count-1 in random order. */
+export function shuffled(count: number, random: () => number): number[] {
+  const places = Array.from({ length: count }, random);
+  return [...places.keys()].sort((a, b) => (places[a] as number) - (places[b] as number));
+}
+
 /** Kubernetes' create (`modRevision` 0) and guarded update: put if nobody wrote since, else read what is there. */
-export function guardedPut(key: Uint8Array, value: Uint8Array, modRevision: number): TxnRequestInit {
+export function guardedPut(key: Uint8Array, value: Uint8Array, modRevision: number, lease = 0n): TxnRequestInit {
   return {
     compare: [{ result: CompareResult.EQUAL, target: CompareTarget.MOD, key, modRevision }],
-    success: [{ requestPut: { key, value } }],
+    success: [{ requestPut: { key, value, lease } }],
     failure: modRevision === 0 ? [] : [{ requestRange: { key } }],
+  };
+}
+
+/** Kubernetes' delete, under the same guard. */
+export function guardedDelete(key: Uint8Array, modRevision: number): TxnRequestInit {
+  return {
+    compare: [{ result: CompareResult.EQUAL, target: CompareTarget.MOD, key, modRevision }],
+    success: [{ requestDeleteRange: { key } }],
+    failure: [{ requestRange: { key } }],
   };
 }
 

@@ -1,21 +1,29 @@
 /** Members of one cluster under measurement, all on this machine. */
 import { join } from 'node:path';
 import { freePort } from '../../test/support/free-port.ts';
-import { decodeStatusResponse, encodeStatusRequest } from '../../src/gen/rpc.ts';
-import { Client, PATH } from '../load/client.ts';
-import { type MemberPlace, peerUrlOf, Server, type ServerSpec } from './server.ts';
+import { Client } from '../load/client.ts';
+import { type MemberPlace, peerUrlOf, Server, type ServerSpec, type StartOptions } from './server.ts';
 
 const LEADER_DEADLINE_MS = 60_000;
 const LEADER_POLL_MS = 20;
 
+/** How to start the member with this number, counted from 0. */
+export type ClusterOptions = (member: number) => Pick<StartOptions, 'probe' | 'flags' | 'wrapper'>;
+
 export class Cluster {
+  readonly #options: ClusterOptions;
   readonly #spec: ServerSpec;
   readonly #dir: string;
   readonly #places: readonly MemberPlace[];
   readonly #members: (Server | undefined)[] = [];
 
   /** Resolves when every member has answered a linearizable range. */
-  static async start(spec: ServerSpec, dir: string, count: number): Promise<Cluster> {
+  static async start(
+    spec: ServerSpec,
+    dir: string,
+    count: number,
+    options: ClusterOptions = () => ({}),
+  ): Promise<Cluster> {
     const ports: { name: string; port: number; peerPort: number }[] = [];
     for (let i = 1; i <= count; i++) {
       ports.push({ name: `bench${i}`, port: await freePort(), peerPort: await freePort() });
@@ -28,6 +36,7 @@ export class Cluster {
       spec,
       dir,
       ports.map((place) => ({ ...place, initialCluster, hasSecurePeers })),
+      options,
     );
     try {
       await Promise.all(cluster.#places.map((_, i) => cluster.startMember(i)));
@@ -38,7 +47,8 @@ export class Cluster {
     return cluster;
   }
 
-  private constructor(spec: ServerSpec, dir: string, places: readonly MemberPlace[]) {
+  private constructor(spec: ServerSpec, dir: string, places: readonly MemberPlace[], options: ClusterOptions) {
+    this.#options = options;
     this.#spec = spec;
     this.#dir = dir;
     this.#places = places;
@@ -52,6 +62,7 @@ export class Cluster {
   async startMember(number: number): Promise<void> {
     const place = this.#places[number] as MemberPlace;
     this.#members[number] = await Server.start(this.#spec, {
+      ...this.#options(number),
       dataDir: join(this.#dir, place.name),
       logFile: join(this.#dir, `${place.name}.log`),
       place,
@@ -97,7 +108,7 @@ export class Cluster {
 async function status(server: Server): Promise<{ memberId: bigint; leaderId: bigint }> {
   const client = await Client.open(server.port);
   try {
-    const { header, leader } = decodeStatusResponse(await client.unary(PATH.status, encodeStatusRequest({})));
+    const { header, leader } = await client.status();
     return { memberId: header?.memberId ?? 0n, leaderId: leader };
   } finally {
     client.close();

@@ -1,12 +1,32 @@
-/** A control group that gives what runs in it a share of one core, or so much memory, as Kubernetes does with `limits`. */
-import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
+/** A control group that limits the CPU time, the memory or the disk of what runs in it, as Kubernetes or a cloud disk does. */
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type WriteCounters, writesOfBlkio, writesOfIoStat } from './device.ts';
 
 const ROOT = '/sys/fs/cgroup';
+/** Otherwise cgroup v1, which has a tree for each resource. */
+const IS_UNIFIED = existsSync(join(ROOT, 'cgroup.controllers'));
 const PERIOD_US = 100_000;
+/** A killed process leaves its group a moment later. */
+const REMOVE_TRIES = 100;
+const REMOVE_POLL_MS = 100;
+/** Stand for no limit. cgroup v1 counts the requests to a device only while a rule for it exists. */
+const UNLIMITED = { iops: 1e9, bytesPerSecond: 1e12 } as const;
 
-export type Limit = { readonly cpuShare: number } | { readonly memoryBytes: number };
+/** An absent rate is not limited. */
+export interface DiskRates {
+  readonly writeIops?: number;
+  readonly writeBytesPerSecond?: number;
+  readonly readIops?: number;
+}
+
+/** `device` is `major:minor` of a whole disk. */
+export type Limit =
+  { readonly cpuShare: number } | { readonly memoryBytes: number } | ({ readonly device: string } & DiskRates);
+
+const LIVE = new Set<string>();
+let created = 0;
 
 export class ControlGroup {
   readonly #dir: string;
@@ -18,37 +38,80 @@ export class ControlGroup {
     this.wrapper = ['sh', '-c', `echo $$ > ${join(dir, 'cgroup.procs')} && exec "$0" "$@"`];
   }
 
-  /** Returns the reason where there can be none. */
-  static create(limit: Limit): ControlGroup | string {
-    // The second is the older kind, with a tree for each resource.
-    const isUnified = existsSync(join(ROOT, 'cgroup.controllers'));
-    const tree = isUnified ? '' : 'cpuShare' in limit ? 'cpu' : 'memory';
-    const dir = join(ROOT, tree, `quorate-bench-${process.pid}`);
+  /**
+   * Returns the reason where there can be none. Groups that limit different resources of the same process must have the same
+   * `name`, because under cgroup v2 a process is in one group only.
+   */
+  static create(limit: Limit, name = 'server'): ControlGroup | string {
+    const tree = IS_UNIFIED ? '' : 'cpuShare' in limit ? 'cpu' : 'device' in limit ? 'blkio' : 'memory';
+    const dir = join(ROOT, tree, `quorate-bench-${process.pid}-${name}`);
+    const isNew = !LIVE.has(dir);
     try {
-      mkdirSync(dir);
-      for (const [file, value] of filesOf(limit, isUnified)) writeFileSync(join(dir, file), value);
-      return new ControlGroup(dir);
+      if (isNew) mkdirSync(dir);
+      const group = new ControlGroup(dir);
+      group.set(limit);
+      // Registered this late so that it runs after the handler that kills the servers.
+      if (created++ === 0) process.once('exit', removeAll);
+      LIVE.add(dir);
+      return group;
     } catch (error) {
-      if (existsSync(dir)) rmdirSync(dir);
+      if (isNew) tryRemove(dir);
       return `control groups cannot be set up here (${String(error)})`;
     }
   }
 
+  /** Replaces the limit that the group was created with, also while processes run in it. */
+  set(limit: Limit): void {
+    for (const [file, value] of filesOf(limit, IS_UNIFIED)) writeFileSync(join(this.#dir, file), value, { flag: 'r+' });
+  }
+
+  /** The writes charged to a group with a disk limit. cgroup v1 neither charges nor limits the kernel's background writeback. */
+  writes(device: string): WriteCounters {
+    const read = (file: string): string => readFileSync(join(this.#dir, file), 'latin1');
+    if (IS_UNIFIED) return writesOfIoStat(device, read('io.stat'));
+    return writesOfBlkio(device, read('blkio.throttle.io_serviced'), read('blkio.throttle.io_service_bytes'));
+  }
+
   async remove(): Promise<void> {
-    // A killed process leaves its group a moment later.
-    for (let tries = 0; tries < 50; tries++) {
-      try {
-        rmdirSync(this.#dir);
-        return;
-      } catch {
-        await sleep(100);
-      }
-    }
+    for (let tries = 0; tries < REMOVE_TRIES && !tryRemove(this.#dir); tries++) await sleep(REMOVE_POLL_MS);
   }
 }
 
-function filesOf(limit: Limit, isUnified: boolean): readonly (readonly [string, string])[] {
+/** Returns whether the group is gone. */
+function tryRemove(dir: string): boolean {
+  try {
+    rmdirSync(dir);
+  } catch {
+    if (existsSync(dir)) return false;
+  }
+  LIVE.delete(dir);
+  return true;
+}
+
+function removeAll(): void {
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  for (const dir of LIVE) {
+    for (let tries = 0; tries < REMOVE_TRIES && !tryRemove(dir); tries++) Atomics.wait(never, 0, 0, REMOVE_POLL_MS);
+  }
+}
+
+/** The control files that set a limit, with their contents. */
+export function filesOf(limit: Limit, isUnified: boolean): readonly (readonly [string, string])[] {
   if ('memoryBytes' in limit) return [[isUnified ? 'memory.max' : 'memory.limit_in_bytes', String(limit.memoryBytes)]];
+  if ('device' in limit) {
+    const {
+      device,
+      writeIops = UNLIMITED.iops,
+      writeBytesPerSecond = UNLIMITED.bytesPerSecond,
+      readIops = UNLIMITED.iops,
+    } = limit;
+    if (isUnified) return [['io.max', `${device} wiops=${writeIops} wbps=${writeBytesPerSecond} riops=${readIops}`]];
+    return [
+      ['blkio.throttle.write_iops_device', `${device} ${writeIops}`],
+      ['blkio.throttle.write_bps_device', `${device} ${writeBytesPerSecond}`],
+      ['blkio.throttle.read_iops_device', `${device} ${readIops}`],
+    ];
+  }
   const quota = Math.round(limit.cpuShare * PERIOD_US);
   if (isUnified) return [['cpu.max', `${quota} ${PERIOD_US}`]];
   return [

@@ -10,6 +10,11 @@ export async function anonymousBytes(pid: number): Promise<number> {
   return Number(kib) * 1024;
 }
 
+/** `write_bytes`: the page cache that a process has dirtied. It overcounts several times on kernels with large folios. */
+export async function writtenBytes(pid: number): Promise<number> {
+  return Number(/^write_bytes: (\d+)$/m.exec(await readFile(`/proc/${pid}/io`, 'latin1'))?.[1] ?? 0);
+}
+
 const CLOCK_TICKS_PER_SECOND = 100;
 
 /** User and system time of all threads of a process. */
@@ -42,9 +47,13 @@ function timesOf(stat: string): CpuSeconds {
 
 const BLOCK_BYTES = 512;
 
+export async function filesBelow(dir: string): Promise<string[]> {
+  const entries = await readdir(dir, { recursive: true, withFileTypes: true });
+  return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
+}
+
 /** What the files below `dir` take up on disk, preallocated space included, holes not. */
 export async function diskBytes(dir: string): Promise<number> {
-  const entries = await readdir(dir, { recursive: true, withFileTypes: true });
-  const sizes = entries.filter((entry) => entry.isFile()).map((entry) => stat(join(entry.parentPath, entry.name)));
+  const sizes = (await filesBelow(dir)).map((file) => stat(file));
   return (await Promise.all(sizes)).reduce((sum, { blocks }) => sum + blocks * BLOCK_BYTES, 0);
 }

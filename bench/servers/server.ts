@@ -8,7 +8,7 @@ import { CallError, Client } from '../load/client.ts';
 import { clientUrl } from '../load/client-tls.ts';
 import { killAtExit } from './live-children.ts';
 import { type LoopFigures, LoopProbeClient } from './loop-probe-client.ts';
-import { anonymousBytes, type CpuSeconds, cpuSeconds, mainThreadSeconds } from './proc.ts';
+import { anonymousBytes, type CpuSeconds, cpuSeconds, mainThreadSeconds, writtenBytes } from './proc.ts';
 
 export type ServerKind = 'quorate' | 'etcd';
 
@@ -23,6 +23,8 @@ export interface ServerSpec {
   /** Those flags let the members of a cluster talk over TLS. */
   readonly hasSecurePeers?: boolean;
   readonly env: Readonly<Record<string, string>>;
+  /** The command that has the subcommand `snapshot restore`. */
+  readonly restoreTool?: readonly string[];
 }
 
 export interface StartOptions {
@@ -32,6 +34,8 @@ export interface StartOptions {
   /** Called with its process id as soon as it has one. */
   readonly onSpawned?: (pid: number) => void;
   readonly flags?: readonly string[];
+  /** A command prefix that ends in exec, so that the server keeps the process id. */
+  readonly wrapper?: readonly string[];
   /** Its place in a cluster; without, it is alone, on ports that are free. */
   readonly place?: MemberPlace;
 }
@@ -69,9 +73,10 @@ export class Server {
     const log = openSync(options.logFile, 'a');
     const probe = options.probe === true && spec.kind === 'quorate';
     const startedMs = performance.now();
+    const [file = spec.file, ...args] = [...(options.wrapper ?? []), spec.file, ...spec.args(probe)];
     const child = spawn(
-      spec.file,
-      [...spec.args(probe), ...flags(options.dataDir, place), ...(spec.flags ?? []), ...(options.flags ?? [])],
+      file,
+      [...args, ...flags(options.dataDir, place), ...(spec.flags ?? []), ...(options.flags ?? [])],
       {
         stdio: ['ignore', log, log, ...(probe ? ['ipc' as const] : [])],
         env: { ...spec.env, ...withoutEtcdVariables(process.env) },
@@ -124,6 +129,11 @@ export class Server {
   /** User and system time of all its threads since it started. */
   cpuSeconds(): Promise<number> {
     return cpuSeconds(this.#pid);
+  }
+
+  /** Shows whether the server writes. Not a measure of what reaches the device. */
+  writtenBytes(): Promise<number> {
+    return writtenBytes(this.#pid);
   }
 
   mainThreadSeconds(): Promise<CpuSeconds> {
@@ -189,7 +199,7 @@ function flags(dataDir: string, place: MemberPlace): string[] {
 }
 
 /** ETCD_* variables would configure the server behind the benchmark's back. */
-function withoutEtcdVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+export function withoutEtcdVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('ETCD')));
 }
 

@@ -1,35 +1,40 @@
 /** The two servers as they are run: with nothing but names and addresses on their command lines. */
 import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import nodeEnvironment from '../../scripts/node-environment.json' with { type: 'json' };
-import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
-import { QUORATE_VERSION } from '../../src/config/version.ts';
+import { buildSync } from 'esbuild';
 import { etcdBinDir, etcdToolPath } from '../../test/support/real-etcd.ts';
 import type { ServerSpec } from './server.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Bundles the sources as they are now, as for production. */
-export function quorateSpec(workDir: string): ServerSpec {
+/** Bundles the sources of a checkout as they are now, as for production, and runs them with that checkout's Node options. */
+export function quorateSpec(workDir: string, checkout = ROOT): ServerSpec {
+  const modules = join(checkout, 'node_modules');
+  if (!existsSync(modules)) throw new Error(`${checkout} has no node_modules: run npm ci there`);
+  // The bundle loads LMDB from the nearest node_modules.
+  if (!existsSync(join(workDir, 'node_modules'))) symlinkSync(modules, join(workDir, 'node_modules'));
+  const json = (path: string): unknown => JSON.parse(readFileSync(join(checkout, path), 'utf8'));
+  const nodeOptions = json('scripts/node-options.json') as string[];
+  // Loading TypeScript would add Node's type stripper to the server's memory.
+  const probeFile = join(workDir, 'loop-probe.mjs');
+  buildSync({ entryPoints: [join(import.meta.dirname, 'loop-probe.ts')], outfile: probeFile, format: 'esm' });
   const bundle = join(workDir, 'quorate.mjs');
-  run(process.execPath, [join(ROOT, 'scripts/build.ts'), `--outfile=${bundle}`]);
+  run(process.execPath, [join(checkout, 'scripts/build.ts'), `--outfile=${bundle}`]);
   return {
     kind: 'quorate',
-    version: QUORATE_VERSION,
+    version: (json('package.json') as { version: string }).version,
     file: process.execPath,
-    args: (probe) => [
-      ...nodeOptions,
-      ...(probe ? ['--import', join(import.meta.dirname, 'loop-probe.ts')] : []),
-      bundle,
-    ],
-    env: nodeEnvironment,
+    args: (probe) => [...nodeOptions, ...(probe ? ['--import', probeFile] : []), bundle],
+    env: json('scripts/node-environment.json') as Record<string, string>,
+    restoreTool: [process.execPath, ...nodeOptions, bundle],
   };
 }
 
 /** The commit of the checkout, with a + when files of the server were changed since; empty when there is no checkout. */
-export function sourceCommit(): string {
+export function sourceCommit(checkout = ROOT): string {
   const git = (...args: readonly string[]): string =>
-    spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' }).stdout ?? '';
+    spawnSync('git', args, { cwd: checkout, encoding: 'utf8' }).stdout ?? '';
   const commit = git('rev-parse', '--short', 'HEAD').trim();
   const changed = git('status', '--porcelain', '--', 'src', 'package-lock.json') !== '';
   return commit === '' ? '' : `${commit}${changed ? '+' : ''}`;
@@ -42,7 +47,7 @@ export function etcdSpec(): ServerSpec {
   const { stdout } = spawnSync(file, ['--version'], { encoding: 'utf8' });
   const version = /etcd Version: (\S+)/.exec(stdout)?.[1];
   if (version === undefined) throw new Error(`${file} does not tell its version`);
-  return { kind: 'etcd', version, file, args: () => [], env: {} };
+  return { kind: 'etcd', version, file, args: () => [], env: {}, restoreTool: [etcdToolPath('etcdutl')] };
 }
 
 function run(command: string, args: readonly string[]): void {

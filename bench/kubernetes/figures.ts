@@ -1,0 +1,114 @@
+/** The measurements of one phase: what the clients observed, and what the servers consumed. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { cost, MB, type Measurement } from '../case.ts';
+import { withClients } from '../cases/clients.ts';
+import type { Client } from '../load/client.ts';
+import type { Latencies } from '../load/latencies.ts';
+import { deviceWrites, type WriteCounters } from '../servers/device.ts';
+import type { LoopFigures } from '../servers/loop-probe-client.ts';
+import type { Server } from '../servers/server.ts';
+import type { Limits } from './limits.ts';
+import type { Operation, Tally } from './tally.ts';
+
+const MEMORY_SAMPLE_MS = 250;
+
+export function clientFigures(tally: Tally, durationMs: number): Measurement[] {
+  const percentiles = (name: string, latencies: Latencies, percents: readonly number[]): Measurement[] =>
+    latencies.count === 0
+      ? []
+      : percents.map((percent) => cost(`${name} p${percent}`, latencies.percentileMs(percent), 'ms'));
+  return [
+    { name: 'successful writes', unit: '/s', better: 'more', value: (tally.writes.count * 1000) / durationMs },
+    ...percentiles('write', tally.writes, [50, 99, 99.9]),
+    ...failures(tally, 'writes'),
+    cost('share of failed writes', (100 * tally.failed('writes')) / Math.max(1, tally.scheduledWrites), '%'),
+    ...percentiles('watch delay', tally.watchDelays, [50, 99]),
+    ...(tally.podLists.count === 0 ? [] : [cost('LIST of pods, mean', tally.podLists.meanMs, 'ms')]),
+    ...(['LISTs', 'compactions', 'watches'] as const).flatMap((operation) =>
+      tally.failed(operation) === 0 ? [] : failures(tally, operation),
+    ),
+    ...percentiles('load generator lag', tally.generatorLag, [99]),
+  ];
+}
+
+function failures(tally: Tally, operation: Operation): Measurement[] {
+  return [
+    cost(`failed ${operation}`, tally.failed(operation), 'requests'),
+    ...[...tally.failures[operation]].map(([text, count]) => cost(`failed ${operation} (${text})`, count, 'requests')),
+  ];
+}
+
+interface Counters {
+  readonly atMs: number;
+  readonly serverCpuSeconds: number;
+  readonly generatorCpuSeconds: number;
+  readonly device: WriteCounters | undefined;
+  readonly charged: WriteCounters | undefined;
+}
+
+/** Observes the servers for `durationMs`. CPU and writes are sums over the members; the other figures are those of the worst member. */
+export async function serverFigures(
+  servers: readonly Server[],
+  limits: Limits,
+  durationMs: number,
+): Promise<Measurement[]> {
+  const before = await readCounters(servers, limits);
+  const endMs = before.atMs + durationMs;
+  const [after, ...members] = await Promise.all([
+    sleep(durationMs).then(() => readCounters(servers, limits)),
+    ...servers.map((server) => server.loopDuring(() => peakAnonymousBytes(server, endMs))),
+  ]);
+  const statuses = await Promise.all(
+    servers.map(({ port }) => withClients(port, 1, ([client]) => (client as Client).status())),
+  );
+  const seconds = (after.atMs - before.atMs) / 1000;
+  const writes = (name: string, kind: 'device' | 'charged'): Measurement[] => {
+    const [from, to] = [before[kind], after[kind]];
+    if (from === undefined || to === undefined) return [];
+    return [
+      cost(`${name} write requests`, (to.requests - from.requests) / seconds, '/s'),
+      cost(`${name} write bytes`, (to.bytes - from.bytes) / seconds / MB, 'MB/s'),
+    ];
+  };
+  return [
+    ...writes('device', 'device'),
+    ...writes('cgroup', 'charged'),
+    cost('server CPU', (after.serverCpuSeconds - before.serverCpuSeconds) / seconds, 'cores'),
+    cost('load generator CPU', (after.generatorCpuSeconds - before.generatorCpuSeconds) / seconds, 'cores'),
+    cost('peak anonymous memory', Math.max(...members.map(([bytes]) => bytes)) / MB, 'MB'),
+    cost('dbSize', Math.max(...statuses.map(({ dbSize }) => dbSize)) / MB, 'MB'),
+    cost('dbSizeInUse', Math.max(...statuses.map(({ dbSizeInUse }) => dbSizeInUse)) / MB, 'MB'),
+    ...loopFigures(members.flatMap(([, loop]) => loop ?? [])),
+  ];
+}
+
+function loopFigures(loops: readonly LoopFigures[]): Measurement[] {
+  if (loops.length === 0) return [];
+  const worst = (field: keyof LoopFigures): number => Math.max(...loops.map((loop) => loop[field]));
+  return [
+    cost('event-loop delay p99', worst('p99Ms'), 'ms'),
+    cost('event-loop delay max', worst('maxMs'), 'ms'),
+    cost('event-loop delay max, less waiting for a CPU', worst('ownMaxMs'), 'ms'),
+  ];
+}
+
+async function readCounters(servers: readonly Server[], limits: Limits): Promise<Counters> {
+  const cpuSeconds = await Promise.all(servers.map((server) => server.cpuSeconds()));
+  const { user, system } = process.cpuUsage();
+  return {
+    atMs: performance.now(),
+    serverCpuSeconds: cpuSeconds.reduce((sum, seconds) => sum + seconds, 0),
+    generatorCpuSeconds: (user + system) / 1e6,
+    device: limits.device === undefined ? undefined : deviceWrites(limits.device),
+    charged: limits.chargedWrites(),
+  };
+}
+
+async function peakAnonymousBytes(server: Server, endMs: number): Promise<number> {
+  let peak = 0;
+  do {
+    await sleep(Math.max(0, Math.min(MEMORY_SAMPLE_MS, endMs - performance.now())));
+    peak = Math.max(peak, await server.anonymousBytes());
+  } while (performance.now() < endMs);
+  return peak;
+}

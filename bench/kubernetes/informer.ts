@@ -1,0 +1,79 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { CallError, Client } from '../load/client.ts';
+import { Watcher } from '../load/watcher.ts';
+import type { Resource } from './resources.ts';
+import type { Tally } from './tally.ts';
+import { dueMsOf, type Ledger } from './writer.ts';
+
+const CATCH_UP_DEADLINE_MS = 120_000;
+const POLL_MS = 10;
+
+/** An API server's watch of one resource, with `prev_kv`. It measures the delay of events and checks that none is missing. */
+export class Informer {
+  readonly #client: Client;
+  readonly #resource: Resource;
+  readonly #ledger: Ledger;
+  readonly #changesBefore: number;
+  readonly #tally: () => Tally;
+  #watcher: Watcher;
+  #events = 0;
+  #wasCancelled = false;
+  #error: CallError | undefined;
+
+  constructor(client: Client, resource: Resource, ledger: Ledger, tally: () => Tally) {
+    this.#client = client;
+    this.#resource = resource;
+    this.#ledger = ledger;
+    this.#changesBefore = ledger.changes;
+    this.#tally = tally;
+    this.#watcher = this.#watch();
+  }
+
+  get created(): Promise<void> {
+    return this.#watcher.created;
+  }
+
+  /** Waits for the events of all acknowledged writes. Call it when no write is pending. */
+  async verify(): Promise<void> {
+    const ledger = this.#ledger;
+    const expected = ledger.changes - this.#changesBefore;
+    const deadlineMs = performance.now() + CATCH_UP_DEADLINE_MS;
+    const isBehind = (): boolean => expected > 0 && this.#watcher.modRevision < ledger.revision;
+    while (isBehind() && !this.#wasCancelled && this.#error === undefined && performance.now() < deadlineMs)
+      await sleep(POLL_MS);
+    if (this.#error !== undefined) throw this.#error;
+    // A failed write may have been applied, and then has an event too.
+    const isComplete = ledger.uncertain.size === 0 ? this.#events === expected : this.#events >= expected;
+    if (!isComplete && !this.#wasCancelled)
+      throw new Error(`a watch received ${this.#events} events for ${expected} writes`);
+  }
+
+  #watch(): Watcher {
+    const watcher = new Watcher(
+      this.#client,
+      { ...this.#resource.keys.range, prevKv: true },
+      {
+        onEvent: (kv, head) => {
+          this.#events++;
+          // A delete has no value, and so no scheduled time.
+          if (head.version === 0) return;
+          const tally = this.#tally();
+          tally.record(tally.watchDelays, dueMsOf(kv, head.valueStart));
+        },
+        onFailure: (error) => {
+          if (error.status !== 0) {
+            this.#error ??= error;
+            return;
+          }
+          // The watch fell behind a compaction. A new watch keeps the load on the server the same.
+          this.#tally().fail('watches', error.text);
+          this.#wasCancelled = true;
+          this.#watcher = this.#watch();
+        },
+      },
+    );
+    // onFailure handles the failure of a watch that no caller waits for.
+    watcher.created.catch(() => {});
+    return watcher;
+  }
+}

@@ -1,0 +1,74 @@
+/** The profiles of the Kubernetes workload, and the settings that follow from the command line. */
+import type { KubernetesSizes } from '../sizes.ts';
+
+export interface Profile {
+  readonly nodes: number;
+  readonly pods: number;
+  readonly podsReplacedPerSecond: number;
+}
+
+/** The first is the default: the largest cluster that Kubernetes tests. */
+export const PROFILES: readonly [Profile, ...Profile[]] = [
+  { nodes: 5000, pods: 150_000, podsReplacedPerSecond: 100 },
+  { nodes: 30_000, pods: 400_000, podsReplacedPerSecond: 200 },
+  { nodes: 100_000, pods: 900_000, podsReplacedPerSecond: 500 },
+];
+
+export const DEFAULT_OBJECT_BYTES = 5000;
+/** High enough that no run reaches it. */
+export const RAISED_QUOTA_FLAG = `--quota-backend-bytes=${100 * 2 ** 30}`;
+
+/** As given on the command line; undefined for the default. */
+export interface KubernetesOptions {
+  readonly nodes?: number | undefined;
+  readonly objectBytes?: number | undefined;
+  readonly durationSeconds?: number | undefined;
+  readonly warmupSeconds?: number | undefined;
+  readonly diskLimit?: 'off' | 'on' | 'both' | undefined;
+  readonly lists?: boolean | undefined;
+  readonly memoryGB?: number | undefined;
+  readonly ballastGB?: number | undefined;
+  readonly restart?: 'kill' | 'stop' | undefined;
+  readonly restore?: boolean | undefined;
+  readonly churnSeconds?: number | undefined;
+}
+
+export interface Settings extends KubernetesSizes {
+  /** Already multiplied by `scale`. */
+  readonly profile: Profile;
+  /** Of a pod or a node. */
+  readonly objectBytes: number;
+  readonly diskLimit: 'off' | 'on' | 'both';
+  readonly lists: boolean;
+  readonly memoryGB: number | undefined;
+  readonly ballastGB: number;
+  readonly restart: 'kill' | 'stop' | undefined;
+  readonly restore: boolean;
+}
+
+export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): Settings {
+  const profile = PROFILES.find(({ nodes }) => nodes === options.nodes) ?? PROFILES[0];
+  const toMs = (seconds: number | undefined, defaultMs: number): number =>
+    seconds === undefined ? defaultMs : seconds * 1000;
+  // The smoke size runs every phase, to prove that each works.
+  const isSmoke = sizes.scale < 1;
+  return {
+    ...sizes,
+    profile: {
+      nodes: Math.round(profile.nodes * sizes.scale),
+      pods: Math.round(profile.pods * sizes.scale),
+      // Scaled less, so that a run of a second sees whole life cycles.
+      podsReplacedPerSecond: profile.podsReplacedPerSecond * Math.sqrt(sizes.scale),
+    },
+    durationMs: toMs(options.durationSeconds, sizes.durationMs),
+    warmupMs: toMs(options.warmupSeconds, sizes.warmupMs),
+    churnMs: toMs(options.churnSeconds, sizes.churnMs),
+    objectBytes: options.objectBytes ?? DEFAULT_OBJECT_BYTES,
+    diskLimit: options.diskLimit ?? 'both',
+    lists: options.lists ?? true,
+    memoryGB: options.memoryGB,
+    ballastGB: options.ballastGB ?? 0,
+    restart: options.restart ?? (isSmoke ? 'kill' : undefined),
+    restore: options.restore ?? isSmoke,
+  };
+}
