@@ -4,6 +4,7 @@ import type { Sizes } from '../sizes.ts';
 import { backupCase } from './backup.ts';
 import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
 import { clusterUnaryCases } from './cluster-unary.ts';
+import { databaseSizeCase } from './database-size.ts';
 import { joinCase } from './join.ts';
 import { kubernetesCase } from './kubernetes.ts';
 import { kubernetesTxnCases } from './kubernetes-txn.ts';
@@ -23,6 +24,7 @@ import { watchFanOutCase } from './watch-fan-out.ts';
 export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonly BenchCase[] {
   return [
     kubernetesCase(sizes, 1, options),
+    databaseSizeCase(sizes, options),
     ...unaryCases,
     mixedCase,
     ...kubernetesTxnCases,

@@ -14,3 +14,7 @@ export async function withClients<T>(
     for (const client of clients) client.close();
   }
 }
+
+export function withClient<T>(port: number, work: (client: Client) => Promise<T>): Promise<T> {
+  return withClients(port, 1, (clients) => work(clients[0] as Client));
+}

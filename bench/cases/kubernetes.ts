@@ -21,12 +21,11 @@ import {
   settingsOf,
 } from '../kubernetes/settings.ts';
 import { snapshotAndRestore } from '../kubernetes/snapshot-restore.ts';
-import type { Client } from '../load/client.ts';
 import { preload } from '../load/preload.ts';
 import { evictFiles } from '../servers/page-cache.ts';
 import type { Server } from '../servers/server.ts';
 import type { Sizes } from '../sizes.ts';
-import { withClients } from './clients.ts';
+import { withClient } from './clients.ts';
 
 /** The baseline of a general-purpose cloud disk. */
 const CLOUD_DISK = { writeIops: 3000, writeBytesPerSecond: 125e6 } as const;
@@ -136,9 +135,7 @@ class Round {
     const resources = resourcesOf(profile, objectBytes);
     const watched = [resources.pods, resources.nodes, resources.leases];
     for (const resource of watched) await preloadResource(port, resource);
-    resources.events.lease = await withClients(port, 1, ([client]) =>
-      (client as Client).leaseGrant({ TTL: EVENT_TTL_SECONDS }),
-    );
+    resources.events.lease = await withClient(port, (client) => client.leaseGrant({ TTL: EVENT_TTL_SECONDS }));
     return new OpenLoop({
       schedule: new Schedule(kubernetesSeries(profile, resources)),
       compactionMs,

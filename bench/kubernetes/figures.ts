@@ -1,8 +1,7 @@
 /** The measurements of one phase: what the clients observed, and what the servers consumed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cost, MB, type Measurement } from '../case.ts';
-import { withClients } from '../cases/clients.ts';
-import type { Client } from '../load/client.ts';
+import { withClient } from '../cases/clients.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { deviceWrites, type WriteCounters } from '../servers/device.ts';
 import type { LoopFigures } from '../servers/loop-probe-client.ts';
@@ -58,9 +57,7 @@ export async function serverFigures(
     sleep(durationMs).then(() => readCounters(servers, limits)),
     ...servers.map((server) => server.loopDuring(() => peakAnonymousBytes(server, endMs))),
   ]);
-  const statuses = await Promise.all(
-    servers.map(({ port }) => withClients(port, 1, ([client]) => (client as Client).status())),
-  );
+  const statuses = await Promise.all(servers.map(({ port }) => withClient(port, (client) => client.status())));
   const seconds = (after.atMs - before.atMs) / 1000;
   const writes = (name: string, kind: 'device' | 'charged'): Measurement[] => {
     const [from, to] = [before[kind], after[kind]];

@@ -4,7 +4,7 @@ import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeSnapshotResponse, encodeSnapshotRequest } from '../../src/gen/rpc.ts';
 import { type CaseContext, cost, MB, type Measurement, type StartServer } from '../case.ts';
-import { withClients } from '../cases/clients.ts';
+import { withClient } from '../cases/clients.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
 import { grpcFrame } from '../load/grpc-frame.ts';
 import type { Server } from '../servers/server.ts';
@@ -19,7 +19,7 @@ export async function snapshotAndRestore(
 ): Promise<Measurement[]> {
   const file = join(context.dir, 'snapshot.db');
   const before = await contentOf(source);
-  const saveSeconds = await timed(() => withClients(source.port, 1, ([client]) => save(client as Client, file)));
+  const saveSeconds = await timed(() => withClient(source.port, (client) => save(client, file)));
   const { size } = await stat(file);
   await source.kill();
   await rm(source.dataDir, { recursive: true });
@@ -39,8 +39,8 @@ export async function snapshotAndRestore(
 }
 
 function contentOf({ port }: Server): Promise<string> {
-  return withClients(port, 1, async ([client]) => {
-    const { count, header } = await (client as Client).range({ ...ALL_KEYS, countOnly: true });
+  return withClient(port, async (client) => {
+    const { count, header } = await client.range({ ...ALL_KEYS, countOnly: true });
     return `${count} keys at revision ${header?.revision}`;
   });
 }

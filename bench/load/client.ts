@@ -17,7 +17,6 @@ export const PATH = {
   hashKv: '/etcdserverpb.Maintenance/HashKV',
   snapshot: '/etcdserverpb.Maintenance/Snapshot',
   defragment: '/etcdserverpb.Maintenance/Defragment',
-  alarm: '/etcdserverpb.Maintenance/Alarm',
   status: '/etcdserverpb.Maintenance/Status',
   memberAdd: '/etcdserverpb.Cluster/MemberAdd',
 } as const;
