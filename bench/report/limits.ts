@@ -1,4 +1,4 @@
-/** Goals that are figures of quorate alone. */
+/** Goals for quorate's figures: absolute ones, and multiples of etcd's figure in the same run. */
 
 const PAUSE_MS_MAX = 20;
 const RESTART_MS_MAX = 500;
@@ -6,8 +6,31 @@ const MEMORY_MB_MAX = 300;
 /** Beside a server that writes no backup. */
 const BACKUP_TIMES_MAX: Readonly<Record<string, number>> = { 'time per put, 10 x 50': 1.05, 'p99 of single puts': 1.1 };
 
-/** The most that this figure may be; undefined where there is no such goal. */
-export function limitOf(caseName: string, name: string): number | undefined {
+type Goal = { readonly case: RegExp; readonly name: RegExp } & (
+  { readonly max: number } | { readonly timesEtcd: number }
+);
+
+const STORAGE_GOALS: readonly Goal[] = [
+  { case: /^kubernetes-(5|30)k/, name: /(^|: )failed writes$/, max: 0 },
+  { case: /^kubernetes-5k$/, name: /^device write requests$/, timesEtcd: 1.2 },
+  { case: /^kubernetes-5k$/, name: /^device write bytes$/, timesEtcd: 1.5 },
+  { case: /^kubernetes-5k$/, name: /^3,000 IOPS: write p99$/, timesEtcd: 1 },
+  { case: /^kubernetes-5k$/, name: /peak anonymous memory$/, max: 350 },
+  { case: /^kubernetes-5k$/, name: /^cold restart .*: write p99$/, timesEtcd: 2 },
+  { case: /^kubernetes-5k/, name: /^cold restart .*: until healthy$/, max: 2000 },
+  { case: /^kubernetes-30k$/, name: /^write p99$/, timesEtcd: 0.2 },
+  { case: /^database-size$/, name: /: after (loading|churn)$/, timesEtcd: 1.1 },
+  { case: /^database-size$/, name: /: share left after deleting half$/, max: 60 },
+  { case: /^database-size$/, name: /NOSPACE$/, max: 0 },
+];
+
+/** The most that this figure may be; undefined where there is no such goal, or where it depends on etcd, which did not run. */
+export function limitOf(caseName: string, name: string, etcdMedian?: number): number | undefined {
+  const goal = STORAGE_GOALS.find((each) => each.case.test(caseName) && each.name.test(name));
+  if (goal !== undefined) {
+    if ('max' in goal) return goal.max;
+    return etcdMedian === undefined ? undefined : Number((goal.timesEtcd * etcdMedian).toPrecision(4));
+  }
   if (caseName === 'pauses' && name.endsWith(': longest pause of the loop')) return PAUSE_MS_MAX;
   if (caseName === 'backup') return BACKUP_TIMES_MAX[name];
   if (!caseName.startsWith('restart-')) return undefined;

@@ -9,19 +9,22 @@ export function markdown(results: Results): string {
     '',
     ...figureTable(results.rows),
   ];
-  const missed = results.rows.filter(({ limit, quorate }) => limit !== undefined && (quorate?.median ?? 0) > limit);
+  const missed = results.rows.filter((row) => row.limit !== undefined && judged(row) > row.limit);
   if (missed.length > 0) {
     lines.push('', 'Goals missed:', '');
     for (const row of missed) {
-      lines.push(
-        `- ${row.case}, ${row.name}: ${amount(row.quorate?.median ?? 0)} ${row.unit}, goal ${row.limit} ${row.unit}`,
-      );
+      lines.push(`- ${row.case}, ${row.name}: ${amount(judged(row))} ${row.unit}, goal ${row.limit} ${row.unit}`);
     }
   }
   if (results.failures.length > 0) {
     lines.push('', 'Failed:', '', ...results.failures.map((text) => `- ${text.replaceAll('\n', ' ')}`));
   }
   return `${lines.join('\n')}\n`;
+}
+
+/** The value that a goal applies to: the median, but the worst round for failed requests. */
+function judged({ quorate, unit }: Row): number {
+  return (unit === 'requests' ? quorate?.max : quorate?.median) ?? 0;
 }
 
 /** What was measured, on what, and how to read it. */
@@ -62,6 +65,7 @@ function cell(figure: Figure | undefined, { unit }: Row): string {
 
 /** Three digits at least, none that mean nothing. */
 export function amount(value: number): string {
+  if (value === 0) return '0';
   if (value >= 100) return Math.round(value).toLocaleString('en');
   return value >= 10 ? value.toFixed(1) : value.toFixed(2);
 }

@@ -57,7 +57,7 @@ export function rowsOf(run: CaseRun): Row[] {
   return [...names.values()].map(({ name, unit, better, headline }) => {
     const quorate = figureOf(run, 'quorate', name);
     const etcd = figureOf(run, 'etcd', name);
-    const limit = limitOf(run.name, name);
+    const limit = limitOf(run.name, name, etcd?.median);
     return {
       case: run.name,
       title: run.title,

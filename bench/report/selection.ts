@@ -6,10 +6,13 @@ export interface Selection {
   readonly name: string;
   /** How the documents describe the figure. */
   readonly label: string;
+  /** The row is left out while the case has no published result, and its TLS columns may stay empty. */
+  readonly isOptional?: boolean;
 }
 
 /** For README.md. */
 export const HEADLINES: readonly Selection[] = [
+  optional('kubernetes-5k', '3,000 IOPS: write p99', 'Kubernetes, 5,000 nodes, 3,000 IOPS disk: write p99'),
   select('txn-update-10x50', 'rate', 'Kubernetes updates, 500 in flight'),
   select('put-10x50-leader', 'rate', 'puts, 3 members, 500 in flight'),
   select('range-10x50-follower', 'rate', 'linearizable reads, 3 members, 500 in flight'),
@@ -21,6 +24,12 @@ export const HEADLINES: readonly Selection[] = [
 
 /** For docs/benchmarks.md. At most 40 rows: the rest stays in bench/published.json. */
 export const SUMMARY: readonly Selection[] = [
+  optional('kubernetes-5k', '3,000 IOPS: write p99', 'write p99 at 3,000 IOPS'),
+  optional('kubernetes-5k', 'device write requests', 'device write requests'),
+  optional('kubernetes-5k', 'device write bytes', 'device write bytes'),
+  optional('kubernetes-5k', 'peak anonymous memory', 'peak memory'),
+  optional('kubernetes-30k', 'write p99', 'write p99'),
+  optional('database-size', '5 kB: after churn', 'size in use, 5 kB values'),
   select('put-1x1', 'rate', 'throughput'),
   select('put-1x1', 'p99', 'latency, p99'),
   select('range-1x1', 'rate', 'throughput'),
@@ -56,6 +65,10 @@ export const SUMMARY: readonly Selection[] = [
   select('pauses', 'Defragment: slowest put', 'Defragment, slowest put'),
   select('pauses', 'DeleteRange of 200k keys: slowest put', 'delete of 200,000 keys, slowest put'),
 ];
+
+function optional(caseName: string, name: string, label: string): Selection {
+  return { ...select(caseName, name, label), isOptional: true };
+}
 
 function select(caseName: string, name: string, label: string): Selection {
   return { case: caseName, name, label };

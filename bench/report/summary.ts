@@ -10,14 +10,14 @@ interface Measured {
 
 interface Comparison {
   readonly selection: Selection;
-  readonly results: readonly [plaintext: Measured, tls: Measured];
+  readonly results: readonly [plaintext: Measured, tls: Measured | undefined];
 }
 
 const RESULT_COLUMNS = ['quorate', 'etcd', 'ratio', 'quorate, TLS', 'etcd, TLS', 'ratio, TLS'];
 
 /** One table, followed by a paragraph that names its sources. */
 export function headlineTable(runs: readonly Results[], selections: readonly Selection[]): string {
-  const comparisons = selections.map((selection) => compare(runs, selection));
+  const comparisons = selections.flatMap((selection) => compare(runs, selection) ?? []);
   const rows = comparisons.map((each) => [each.selection.label, ...resultCells(each)]);
   const sources = runsOf(comparisons);
   return [
@@ -34,6 +34,7 @@ export function summaryTables(runs: readonly Results[], selections: readonly Sel
   const byMachine = new Map<string, Comparison[]>();
   for (const selection of selections) {
     const comparison = compare(runs, selection);
+    if (comparison === undefined) continue;
     const machine = machinesOf(runsOf([comparison]));
     byMachine.set(machine, [...(byMachine.get(machine) ?? []), comparison]);
   }
@@ -62,16 +63,18 @@ function environment(runs: readonly Results[]): string {
   );
 }
 
-function compare(runs: readonly Results[], selection: Selection): Comparison {
-  return { selection, results: [find(runs, selection, false), find(runs, selection, true)] };
+function compare(runs: readonly Results[], selection: Selection): Comparison | undefined {
+  const plaintext = find(runs, selection, false);
+  return plaintext && { selection, results: [plaintext, find(runs, selection, true)] };
 }
 
-function find(runs: readonly Results[], selection: Selection, isTls: boolean): Measured {
+function find(runs: readonly Results[], selection: Selection, isTls: boolean): Measured | undefined {
   for (const run of runs) {
     if ((run.tls === true) !== isTls) continue;
     const row = run.rows.find((each) => each.case === selection.case && each.name === selection.name);
     if (row !== undefined) return { run, row };
   }
+  if (selection.isOptional === true) return undefined;
   throw new Error(
     `bench/published.json has no ${isTls ? 'TLS' : 'plaintext'} result "${selection.name}" for case ${selection.case}: ` +
       'publish a run of that case, or update bench/report/selection.ts',
@@ -79,7 +82,11 @@ function find(runs: readonly Results[], selection: Selection, isTls: boolean): M
 }
 
 function resultCells({ results }: Comparison): string[] {
-  return results.flatMap(({ row }) => [median(row.quorate, row), median(row.etcd, row), ratio(row)]);
+  return results.flatMap((result) => {
+    if (result === undefined) return ['–', '–', '–'];
+    const { row } = result;
+    return [median(row.quorate, row), median(row.etcd, row), ratio(row)];
+  });
 }
 
 function median(figure: Figure | undefined, { unit }: Row): string {
@@ -101,7 +108,7 @@ function table(textColumns: readonly string[], rows: readonly (readonly string[]
 }
 
 function runsOf(comparisons: readonly Comparison[]): Results[] {
-  return comparisons.flatMap(({ results }) => results.map(({ run }) => run));
+  return comparisons.flatMap(({ results }) => results.flatMap((result) => result?.run ?? []));
 }
 
 function machinesOf(runs: readonly Results[]): string {

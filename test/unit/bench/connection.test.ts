@@ -99,6 +99,12 @@ describe('a call', () => {
     expect((error as CallError).status).toBe(Number(status));
   });
 
+  test.for(['etcdserver: too many requests', '~|~'])('fails with the grpc-message %s', async (message) => {
+    const headers = { ':status': 200, 'grpc-status': '8', 'grpc-message': message };
+    const client = await open(await serve((stream) => stream.respond(headers, { endStream: true })));
+    await expect(client.unary('/a/B', new Uint8Array(0))).rejects.toMatchObject({ text: `grpc-status 8 ${message}` });
+  });
+
   test('fails with the status of a response that is trailers only', async () => {
     const client = await open(
       await serve((stream) => stream.respond({ ':status': 200, 'grpc-status': '8' }, { endStream: true })),

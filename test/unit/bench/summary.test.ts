@@ -55,6 +55,15 @@ test('a missing TLS result is an error, and is not replaced by the plaintext one
   expect(() => headlineTable(RUNS.slice(1), [PUT])).toThrow('no TLS result "rate" for case put');
 });
 
+test('an optional row appears once it is published, also without a TLS result', () => {
+  const optional = { case: 'new', name: 'rate', label: 'news', isOptional: true };
+  expect(headlineTable(RUNS, [optional, PUT])).toBe(headlineTable(RUNS, [PUT]));
+  expect(summaryTables(RUNS, [optional, PUT])).toBe(summaryTables(RUNS, [PUT]));
+  const runs = [run('CPU A', 'ddd', false, [row('new', 400, 200)]), ...RUNS];
+  expect(headlineTable(runs, [optional, PUT])).toContain('| news | 400/s | 200/s | 2.00 | – | – | – |\n| puts |');
+  expect(summaryTables(runs, [optional, PUT])).toContain('| `new` | news | ddd | 400/s |');
+});
+
 test('the published summary has at most 40 rows', () => {
   expect(SUMMARY.length).toBeLessThanOrEqual(40);
 });
