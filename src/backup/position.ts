@@ -54,7 +54,7 @@ export class PositionFinder {
   /** The generation of the last position. */
   #lastGeneration = '';
   /** The last monotonic time at which each index was still the applied one. Ascending. */
-  readonly #samples: { readonly index: number; atMs: number }[] = [];
+  readonly #samples: { readonly index: number; readonly term: number; readonly atMs: number }[] = [];
 
   constructor(deps: PositionFinderDeps) {
     this.#deps = deps;
@@ -62,9 +62,9 @@ export class PositionFinder {
 
   /** Call periodically, also on followers: the samples reveal at a leader change that this member's clock is ahead of the last writer's. */
   sample(): void {
-    const { index } = this.#deps.member.applied();
+    const { index, term } = this.#deps.member.applied();
     if (this.#samples.at(-1)?.index === index) this.#samples.pop();
-    this.#samples.push({ index, atMs: this.#deps.clock.monotonicMs() });
+    this.#samples.push({ index, term, atMs: this.#deps.clock.monotonicMs() });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
   }
 
@@ -110,8 +110,7 @@ export class PositionFinder {
       base = { name, bytes, index: taken.index, timeMs: taken.timeMs, monotonicMs: nowMs - age.of(chain.snapshot) };
     }
     const timeMs = lastTimeMs(age.timeline) ?? end.timeMs;
-    // The last object was stamped after this member had last seen an earlier index applied, unless this member lagged.
-    const elapsedMsMax = nowMs - (this.#samples.findLast(({ index }) => index < end.index)?.atMs ?? -Infinity);
+    const elapsedMsMax = nowMs - this.#lastSeenBeforeMs(end);
     const latestMs = timeMs + elapsedMsMax + JUMP_TOLERANCE_MS;
     const predecessor: Predecessor = { timeMs, earliestMs: timeMs - JUMP_TOLERANCE_MS, latestMs };
     return {
@@ -123,6 +122,14 @@ export class PositionFinder {
       base,
       logBytes: chain?.logs.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0,
     };
+  }
+
+  /** A monotonic time at which `end` was not committed yet, unless this member lagged while it was applying entries. */
+  #lastSeenBeforeMs(end: RestorePoint): number {
+    const at = this.#samples.findLastIndex(({ index }) => index < end.index);
+    // If the next entries came only with a later term, this member may have been cut off from the leader that committed them.
+    const wasFollowing = this.#samples[at + 1]?.term === end.term;
+    return this.#samples[wasFollowing ? at : at - 1]?.atMs ?? -Infinity;
   }
 
   #begin(generations: readonly Generation[], term: number): BackupPosition {

@@ -150,20 +150,20 @@ function split(readings: readonly Reading[]): OpenSegment[] {
   for (const { stamp, jumpMs } of readings) {
     const segment = segments.at(-1);
     const [first, last] = [segment?.stamps[0], segment?.stamps.at(-1)];
-    if (segment === undefined || first === undefined || last === undefined || jumpMs !== undefined) {
+    if (segment === undefined || first === undefined || last === undefined) {
       segments.push({ stamps: [stamp], jumpMs });
       continue;
     }
     const stepMs = stamp.timeMs - last.timeMs;
     const isBack = stepMs < -JUMP_TOLERANCE_MS;
-    if (stamp.term === last.term && !isBack) {
+    if (stamp.term === last.term && !isBack && jumpMs === undefined) {
       segment.stamps.push(stamp);
-    } else if (stamp.term !== last.term && first.timeMs <= stamp.timeMs) {
-      // The new writer recorded no jump, so any later times are from a deposed leader that was still writing.
+    } else if (stamp.term !== last.term && first.timeMs <= stamp.timeMs && (jumpMs ?? 0) >= 0) {
+      // The new writer's clock was not behind the backup, so any later times are from a deposed leader that was still writing.
       segment.stamps = segment.stamps.filter(({ timeMs }) => timeMs <= stamp.timeMs);
-      segments.push({ stamps: [stamp], jumpMs: undefined });
+      segments.push({ stamps: [stamp], jumpMs });
     } else {
-      segments.push({ stamps: [stamp], jumpMs: isBack ? stepMs : undefined });
+      segments.push({ stamps: [stamp], jumpMs: jumpMs ?? (isBack ? stepMs : undefined) });
     }
   }
   return segments;

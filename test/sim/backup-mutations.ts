@@ -27,8 +27,8 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     edits: [
       {
         file: 'src/backup/timeline.ts',
-        before: 'if (stamp.term === last.term && !isBack) {',
-        after: 'if (!isBack) {',
+        before: 'if (stamp.term === last.term && !isBack && jumpMs === undefined) {',
+        after: 'if (!isBack && jumpMs === undefined) {',
       },
     ],
   },
