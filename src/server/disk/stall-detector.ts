@@ -2,8 +2,8 @@
  * Detects that the WAL or the database has stalled: a write is pending and the disk has completed nothing for it within the timeout.
  *
  * The WAL writes in bounded steps, so its own operations show progress. A database commit is one opaque call that may take long on a
- * healthy disk. While it lasts, small probe writes beside the database show whether the disk still responds. A full disk fails writes
- * instead of holding them, so it is no stall.
+ * healthy disk. While it lasts, small probe writes beside the database show whether the disk still responds. The same applies
+ * while a defragmentation or a snapshot installation suspends commits. A full disk fails writes instead of holding them, so it is no stall.
  */
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -52,7 +52,7 @@ export class StallDetector {
   readonly #listeners = new Set<() => void>();
   #stalled: readonly DiskWriter[] = [];
   #health: DiskHealth = 'healthy';
-  /** Time since a probe returned or the pending commit began, whichever was later. */
+  /** Time since a probe returned or the pending commit or hold began, whichever was later. */
   #sinceProbeMs = 0;
   #isProbing = false;
   #walWaitedMs = 0;
@@ -126,11 +126,11 @@ export class StallDetector {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Returns how long the pending commit has gone without a sign of progress. */
+  /** Returns how long the pending commit or hold has gone without a sign of progress. */
   #pollDatabase(elapsedMs: number): number {
-    const { commitBytes, probe } = this.#deps;
+    const { commitBytes, commits, probe } = this.#deps;
     const commitMs = this.#commit.poll(elapsedMs);
-    this.#sinceProbeMs = Math.min(this.#sinceProbeMs + elapsedMs, commitMs);
+    this.#sinceProbeMs = Math.min(this.#sinceProbeMs + elapsedMs, commits.isHeld ? Infinity : commitMs);
     if (commitMs > COMMIT_TIMEOUTS * this.timeoutMs + commitBytes() / COMMIT_BYTES_PER_MS_MIN) return commitMs;
     if (this.#sinceProbeMs >= SUSPECT_AFTER_MS && !this.#isProbing) {
       this.#isProbing = true;

@@ -2,6 +2,8 @@
 export class WriteProgress {
   /** Whether the writer is waiting for the disk. False while it waits for free space. */
   isPending = false;
+  /** Whether writes are suspended while the file is rewritten or replaced, which may take any time. */
+  isHeld = false;
   /** Disk operations that have returned, with or without an error. Only grows. */
   completed = 0;
 

@@ -146,16 +146,22 @@ export class Flusher {
     if (this.#flushing || this.#held) return false;
     const holder = this.#holders.shift();
     if (holder === undefined) return false;
-    this.#held = true;
+    this.#setHeld(true);
     this.#tryResume = holder.tryResume;
     this.#hasResumed = false;
     holder.ready();
     return true;
   }
 
+  #setHeld(isHeld: boolean): void {
+    const { progress } = this.#deps;
+    this.#held = isHeld;
+    if (progress !== undefined) progress.isHeld = isHeld;
+  }
+
   release(): void {
     assert(this.#held, 'flusher not held');
-    this.#held = false;
+    this.#setHeld(false);
     if (this.#whenReleased !== undefined) {
       this.#whenReleased();
       this.#whenReleased = undefined;

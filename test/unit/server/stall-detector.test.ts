@@ -123,3 +123,16 @@ test.each([
   clock.advance(1000);
   expect(detector.hasStalled('database')).toBe(true);
 });
+
+test('a defragmentation may take any time, and has stalled when the probe hangs (seed 2816)', () => {
+  const detector = start();
+  commits.isHeld = true;
+  clock.advance(600_000);
+  expect([detector.health, detector.total]).toEqual(['healthy', 0]);
+  probeMs = 1e9;
+  clock.advance(3400);
+  expect(detector.hasStalled('database')).toBe(true);
+  commits.isHeld = false;
+  clock.advance(200);
+  expect(detector.isStalled).toBe(false);
+});
