@@ -30,7 +30,7 @@ import { NodeClock } from './platform/node-clock.ts';
 import { volumeSpace } from './platform/volume.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
 import { MEMORY_BUDGET_BYTES_MAX, MemoryBudget } from './server/callers/memory-budget.ts';
-import { openLmdbBackend } from './storage/lmdb/backend.ts';
+import { openDatabase } from './storage/database/open.ts';
 
 export type { TransportName } from './frontend/transport-class.ts';
 
@@ -181,7 +181,7 @@ function nodePlatform(): Platform {
   return {
     files: new NodeFileSystem(),
     flockHolder,
-    openBackend: (path, noSync) => openLmdbBackend({ path, noSync }),
+    openBackend: (path, noSync) => openDatabase({ path, noSync }),
     openReaders: openReaderThreads,
     importDatabase: importInThread,
     volume: volumeSpace,

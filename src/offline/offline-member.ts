@@ -19,7 +19,7 @@ import { silentLogger } from '../ports/logger.ts';
 import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockPaths } from '../storage/directory-lock.ts';
-import { openLmdbBackend } from '../storage/lmdb/backend.ts';
+import { openDatabase } from '../storage/database/open.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { MARKER } from '../migrate/foreign-data.ts';
 import { LocalMember } from '../member/local-member.ts';
@@ -162,7 +162,7 @@ function memberDeps(dataDir: string): MemberDeps {
   const files = new NodeFileSystem();
   return {
     config: configFor(dataDir),
-    platform: { files, openBackend: (path) => openLmdbBackend({ path, noSync: true }) },
+    platform: { files, openBackend: (path) => openDatabase({ path, noSync: true }) },
     clock: new NodeClock(),
     installAtOnce: true,
     logger,

@@ -10,7 +10,7 @@ import { flockHolder } from '../platform/flock-holder.ts';
 import type { Logger } from '../ports/logger.ts';
 import { isGuard } from '../storage/bbolt/guard.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../storage/directory-lock.ts';
-import { openLmdbBackend } from '../storage/lmdb/backend.ts';
+import { openDatabase } from '../storage/database/open.ts';
 import { walExists } from '../storage/wal/open.ts';
 import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import { readApplied } from '../server/state/applied-state.ts';
@@ -55,7 +55,7 @@ function isUnused({ dataDir, walDir }: Directories): boolean {
     throw error;
   }
   try {
-    const backend = openLmdbBackend({ path: join(memberDir, 'snap', DATABASE), noSync: true });
+    const backend = openDatabase({ path: join(memberDir, 'snap', DATABASE), noSync: true });
     const buffer = new WriteBuffer(backend);
     const { index } = readApplied(buffer);
     buffer.close();
