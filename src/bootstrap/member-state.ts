@@ -38,6 +38,7 @@ import { StartTraces } from './start-traces.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import { rejoiningMark } from './rejoining-mark.ts';
 import { readStateMachines, type StateMachines } from '../server/state/state-machines.ts';
+import { DATABASE_FILE } from '../storage/database-files.ts';
 
 const DIR_MODE = 0o700;
 const LOG_MEMORY_BYTES = 16 * 1024 ** 2;
@@ -199,7 +200,7 @@ async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberStat
 async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend> {
   const { config, platform, logger, clock } = deps;
   const { files, openBackend } = platform;
-  const path = join(dir, 'quorate.mdb');
+  const path = join(dir, DATABASE_FILE);
   if (hasEtcdData(files, dir, path)) {
     const { migrateEtcdData } = await import('../migrate/etcd-data.ts');
     const monotonicMs = (): number => clock.monotonicMs();
@@ -222,7 +223,7 @@ async function installNow(
   stored: SnapshotMetadata,
 ): Promise<void> {
   const { files } = platform;
-  for (const name of files.list(dir)) if (name.startsWith('quorate.mdb')) files.remove(join(dir, name));
+  for (const name of files.list(dir)) if (name.startsWith(DATABASE_FILE)) files.remove(join(dir, name));
   // This also syncs the removal above: the old database must not reappear after the snapshot is deleted.
   await importIncoming({ files, dir, clock, ...importTools(platform) }, stored, path);
 }

@@ -5,7 +5,7 @@ import { LOCK_FILE } from '../storage/directory-lock.ts';
 import { walExists } from '../storage/wal/open.ts';
 
 /** Database files that are empty, or hold only what another file also holds. */
-const MADE = /^quorate\.mdb/;
+const MADE = /^quorate(-2)?\.mdb/;
 
 export class StartTraces {
   readonly #files: FileSystem;

@@ -29,8 +29,8 @@ import { ETCDS, MARKER } from './foreign-data.ts';
 import type { FillProgress } from '../storage/bbolt/fill-database.ts';
 import type { ImportDatabase } from './import-database.ts';
 import { removeIfThere } from '../storage/atomic-files.ts';
+import { DATABASE_FILE } from '../storage/database-files.ts';
 
-const OWN = 'quorate.mdb';
 const IMPORT = 'import.mdb';
 const PROGRESS_MS = 2000;
 /** Memory limit for entries while the WAL is only being scanned. */
@@ -52,10 +52,10 @@ export interface EtcdDataDeps {
 /** If the data cannot be migrated, rejects with a one-line Error and leaves the directory unchanged. */
 export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
   const { files, dir } = deps;
-  if (files.exists(join(dir, OWN))) return resumeAside(deps);
+  if (files.exists(join(dir, DATABASE_FILE))) return resumeAside(deps);
   if (!files.exists(join(dir, ETCDS))) {
     throw new Error(
-      `found ${join(dir, MARKER)} but neither ${ETCDS} nor ${OWN} beside it: restore this member from a backup, or replace it`,
+      `found ${join(dir, MARKER)} but neither ${ETCDS} nor ${DATABASE_FILE} beside it: restore this member from a backup, or replace it`,
     );
   }
   try {
@@ -67,8 +67,8 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
     throw error;
   }
   removeIfThere(files, join(dir, `${IMPORT}-lock`));
-  removeIfThere(files, join(dir, `${OWN}-lock`));
-  files.rename(join(dir, IMPORT), join(dir, OWN));
+  removeIfThere(files, join(dir, `${DATABASE_FILE}-lock`));
+  files.rename(join(dir, IMPORT), join(dir, DATABASE_FILE));
   files.syncDir(dir);
   finishAside(deps);
 }

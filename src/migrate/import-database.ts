@@ -5,7 +5,7 @@ import { startWorker } from '../platform/start-worker.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
-import { fillDatabase, type EmptyStore, type FillProgress } from '../storage/bbolt/fill-database.ts';
+import { fillDatabase, type FillProgress } from '../storage/bbolt/fill-database.ts';
 
 export interface ImportTask {
   /** The bbolt database. It must not change during the import. */
@@ -76,11 +76,7 @@ export function importHere(files: FileSystem, openBackend: (path: string) => Bac
     try {
       const backend = openBackend(target);
       try {
-        const store: EmptyStore = {
-          commit: (batch, done, onTaken) => backend.commit(batch, done, onTaken),
-          backend: () => backend,
-        };
-        await fillDatabase(new DatabaseReader(file), store, (share) => {
+        await fillDatabase(new DatabaseReader(file), backend, (share) => {
           signal?.throwIfAborted();
           onProgress?.(share);
         });

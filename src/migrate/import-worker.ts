@@ -5,7 +5,7 @@ import { NodeFileSystem } from '../platform/node-file-system.ts';
 import { BackgroundSync } from '../storage/background-sync.ts';
 import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
 import { fillDatabase } from '../storage/bbolt/fill-database.ts';
-import { NewDataFile } from '../storage/lmdb/loader/new-data-file.ts';
+import { openDatabase } from '../storage/database/open.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import type { ImportMessage, ImportTask } from './import-database.ts';
 
@@ -27,7 +27,7 @@ async function importFile(): Promise<void> {
   const files = new NodeFileSystem();
   const file = files.open(source, 'read');
   try {
-    const filled = new NewDataFile(target);
+    const filled = openDatabase({ path: target, noSync: true, noJournal: true });
     const made = files.open(target, 'read');
     try {
       const sync = new BackgroundSync(made);

@@ -27,14 +27,14 @@ import type { MemberDeps } from '../member/member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
+import { DATABASE_FILE } from '../storage/database-files.ts';
 
 const DIR_MODE = 0o700;
-const OWN = 'quorate.mdb';
 /**
- * The files that startup needs if quorate.mdb exists: that database, and a snapshot from the leader that awaits
+ * The files that startup needs if quorate's database exists: that database, and a snapshot from the leader that awaits
  * installation.
  */
-const NEEDED = /^(quorate\.mdb|incoming.*\.(db|mdb|meta))$/;
+const NEEDED = /^(quorate-2\.mdb|incoming.*\.(db|mdb|meta))$/;
 /** Files that startup modifies, and that must therefore be copied instead of linked. */
 const IS_OPENED = /\.mdb$/;
 const UNFINISHED = /\.tmp$|-lock$|^import\./;
@@ -129,7 +129,7 @@ function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
     const to = { snap: join(workDir, 'member/snap'), wal: join(workDir, 'member/wal') };
     for (const dir of Object.values(to)) mkdirSync(dir, { recursive: true, mode: DIR_MODE });
     const names = files.exists(from.snap) ? files.list(from.snap) : [];
-    const isOurs = names.includes(OWN);
+    const isOurs = names.includes(DATABASE_FILE);
     for (const name of names.filter((each) =>
       isOurs ? NEEDED.test(each) : each !== MARKER && !UNFINISHED.test(each),
     )) {

@@ -16,12 +16,12 @@ import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 import { ETCDS } from '../migrate/foreign-data.ts';
 import { refuseLostDatabase } from '../bootstrap/lost-database.ts';
+import { DATABASE_FILE } from '../storage/database-files.ts';
 
-const DATABASE = 'quorate.mdb';
 /** A snapshot from a leader, of quorate or of etcd, or a database that is being built from one. */
 const SNAPSHOT = /^(incoming|import|taken)|\.snap\.db$/;
 /** What a start creates before it has any data. */
-const BLANK_FILES: ReadonlySet<string> = new Set([LOCK_FILE, DATABASE, `${DATABASE}-lock`, ETCDS]);
+const BLANK_FILES: ReadonlySet<string> = new Set([LOCK_FILE, DATABASE_FILE, `${DATABASE_FILE}-lock`, ETCDS]);
 const LEFTOVERS = 'member.before-restore';
 
 type Directories = Pick<ServerConfig, 'dataDir' | 'walDir'>;
@@ -35,8 +35,8 @@ export function isBlank(config: ServerConfig): boolean {
   const names = existsSync(snapDir) ? readdirSync(snapDir) : [];
   if (names.some((name) => SNAPSHOT.test(name))) return false;
   if (names.includes(ETCDS) && !isPlaceholder(join(snapDir, ETCDS))) return false;
-  if (!walExists({ fs: files, dir: walDir })) return !names.includes(DATABASE) || isUnused(config);
-  if (!names.includes(DATABASE)) refuseOrphanedWal(config);
+  if (!walExists({ fs: files, dir: walDir })) return !names.includes(DATABASE_FILE) || isUnused(config);
+  if (!names.includes(DATABASE_FILE)) refuseOrphanedWal(config);
   return false;
 }
 
@@ -55,7 +55,7 @@ function isUnused({ dataDir, walDir }: Directories): boolean {
     throw error;
   }
   try {
-    const backend = openDatabase({ path: join(memberDir, 'snap', DATABASE), noSync: true });
+    const backend = openDatabase({ path: join(memberDir, 'snap', DATABASE_FILE), noSync: true });
     const buffer = new WriteBuffer(backend);
     const { index } = readApplied(buffer);
     buffer.close();

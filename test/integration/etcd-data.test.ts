@@ -13,6 +13,7 @@ import { readEverything, writeRichData } from '../support/rich-data.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
+import { DATABASE_FILE } from '../../src/storage/database-files.ts';
 
 // Several servers start one after the other in each test.
 vi.setConfig({ testTimeout: 120_000 });
@@ -65,7 +66,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     });
     const log = quorate.logTail(1000);
     expect(log).toContain('kept the original bbolt database');
-    expect(readdirSync(join(dataDir, 'member', 'snap')).filter((name) => !name.startsWith('quorate.mdb'))).toEqual([
+    expect(readdirSync(join(dataDir, 'member', 'snap')).filter((name) => !name.startsWith(DATABASE_FILE))).toEqual([
       'db',
     ]);
     await quorate.kill();

@@ -109,10 +109,10 @@ describe('of quorate', () => {
       },
       /before the stored state's index/,
     ],
-    ['a damaged database', (at) => truncateSync(join(at, 'member/snap/quorate.mdb'), 10_000), /quorate\.mdb/],
+    ['a damaged database', (at) => truncateSync(join(at, 'member/snap/quorate-2.mdb'), 10_000), /quorate-2\.mdb/],
   ])('%s', async (_name, change, reason) => {
     // As a copy by a backup tool has it, and as a release before the guard.
-    for (const left of ['member/lock', 'member/snap/quorate.mdb-lock', 'member/snap/db']) {
+    for (const left of ['member/lock', 'member/snap/quorate-2.mdb-lock', 'member/snap/db']) {
       const bare = (at: string): void | Promise<void> => {
         rmSync(join(at, left), { force: true });
         return change(at);

@@ -1,5 +1,6 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { DATABASE_FILE } from '../../src/storage/database-files.ts';
 
 /**
  * Replaces a text by another one of the same length wherever it stands in the database of a server that does not run, as a
@@ -11,7 +12,7 @@ export async function alterDatabase(dataDir: string, text: string, other: string
   let found = 0;
   const names = await readdir(dir);
   // Beside quorate's database, etcd's is none.
-  for (const name of [names.includes('quorate.mdb') ? 'quorate.mdb' : 'db']) {
+  for (const name of [names.includes(DATABASE_FILE) ? DATABASE_FILE : 'db']) {
     const bytes = await readFile(join(dir, name));
     for (let at = bytes.indexOf(text); at !== -1; at = bytes.indexOf(text, at + 1)) {
       bytes.write(other, at, 'latin1');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fillDatabase } from '../../storage/bbolt/fill-database.ts';
 import { MvccStore } from '../../mvcc/store.ts';
 import { WriteBuffer } from '../../mvcc/write-buffer.ts';
-import { NewDataFile } from '../../storage/lmdb/loader/new-data-file.ts';
+import { openDatabase } from '../../storage/database/open.ts';
 import { startProgress } from '../progress.ts';
 import type { Fact } from '../write-out.ts';
 import { withDatabase } from './snapshot-file.ts';
@@ -28,10 +28,10 @@ export async function offlineHashKv(path: string, revision: number): Promise<Off
   const progress = await startProgress('Hashing');
   try {
     return await withDatabase(path, async (reader) => {
-      const copy = new NewDataFile(join(dir, 'copy.mdb'));
+      const copy = openDatabase({ path: join(dir, 'copy.mdb'), noSync: true, noJournal: true });
       try {
         await fillDatabase(reader, copy, (share) => progress.update(share));
-        return hashOf(new WriteBuffer(copy.backend()), revision);
+        return hashOf(new WriteBuffer(copy), revision);
       } finally {
         copy.close();
       }

@@ -2,7 +2,6 @@
 import { assert } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { utf8Encode } from '../../base/utf8.ts';
-import { PageAppender, TreeWriter } from '../tree-writer.ts';
 import {
   encodeBucketValue,
   encodeEmptyBucketValue,
@@ -12,7 +11,7 @@ import {
   PAGE_FREELIST,
   writePageHeader,
 } from './format.ts';
-import { PageBuilder } from './page-builder.ts';
+import { PageAppender, TreeWriter } from './tree-writer.ts';
 
 /** The output. Writes are sequential, except that the first HEAD_BYTES are written last. */
 export interface DatabaseFile {
@@ -38,7 +37,7 @@ export class DatabaseWriter {
   constructor(file: DatabaseFile, { isLayoutOnly } = { isLayoutOnly: false }) {
     this.#isLayoutOnly = isLayoutOnly;
     this.#file = file;
-    this.#pages = new PageAppender(file, PAGE_BYTES, FIRST_DATA_PAGE);
+    this.#pages = new PageAppender(file, FIRST_DATA_PAGE);
   }
 
   /** Buckets must come in the order of their names. */
@@ -84,6 +83,6 @@ export class DatabaseWriter {
   }
 
   #newTree(): TreeWriter {
-    return new TreeWriter(this.#pages, (kind) => new PageBuilder(kind, this.#isLayoutOnly));
+    return new TreeWriter(this.#pages, this.#isLayoutOnly);
   }
 }

@@ -15,48 +15,36 @@ const ROW_BYTES = 40;
 const LIVE_UNITS = 4096;
 const BUFFER_BYTES = 8 * 1024 * 1024;
 
-const ETCDS_IN_ORDER: ReadonlySet<Table> = new Set(BUCKETS.map(({ table }) => table));
-const INDEXES_IN_ORDER: ReadonlySet<Table> = new Set(['hist', 'cur', 'blocks']);
-const NONE_IN_ORDER: ReadonlySet<Table> = new Set();
-
 /** Reports progress, from 0 to 1. */
 export type FillProgress = (doneShare: number) => void;
 
 /** Reading etcd's file takes about this share of the time. */
 const READING_SHARE = 0.6;
 
-/** The destination, which must be empty. */
-export interface EmptyStore {
-  /** Same contract as Backend.commit. */
-  commit(batch: Batch, done: (error: Error | undefined) => void, onTaken: () => void): void;
-  /** Returns a readable and writable backend with all committed rows. */
-  backend(): Backend;
-}
-
-/** Durable when it resolves, if the store's commits are. Rejects with DatabaseError where the database is damaged. */
+/**
+ * Fills an empty backend. Durable when it resolves, if the backend's commits are. Rejects with DatabaseError if the
+ * database is damaged.
+ */
 export async function fillDatabase(
   reader: DatabaseReader,
-  store: EmptyStore,
+  backend: Backend,
   onProgress: FillProgress = () => {},
 ): Promise<void> {
   const buckets = reader.buckets();
   if (!buckets.has('key') || !buckets.has('meta')) throw new DatabaseError('not a database of etcd');
   const index = new IndexBuilder();
-  const commits = new Commits(store);
-  const stream = new RowStream(new StoredRows(reader, buckets, index), ETCDS_IN_ORDER);
+  const stream = new RowStream(new StoredRows(reader, buckets, index));
   while (!stream.isOver) {
-    await stream.commitSome(commits);
-    if (index.isFull) await commitRun(commits, index);
+    await stream.commitSome(backend);
+    if (index.isFull) await commitAll(backend, index.rows());
     onProgress(Math.min(1, reader.pagesRead / reader.pages) * READING_SHARE);
   }
   if (index.hasRun) {
-    await commitRun(commits, index);
-    await commits.end();
+    await commitAll(backend, index.rows());
     onProgress(0.9);
-    await indexLiveKeys(store.backend());
+    await indexLiveKeys(backend);
   } else {
-    await commitAll(commits, new RowStream(index.allRows(), INDEXES_IN_ORDER));
-    await commits.end();
+    await commitAll(backend, index.allRows());
   }
   onProgress(1);
 }
@@ -113,64 +101,19 @@ class StoredRows implements Operations {
   }
 }
 
-/** Commits one run of index rows. Only the first run can be appended, because the tables are still empty then. */
-function commitRun(commits: Commits, index: IndexBuilder): Promise<void> {
-  const inOrder = index.hasRun ? NONE_IN_ORDER : INDEXES_IN_ORDER;
-  return commitAll(commits, new RowStream(index.rows(), inOrder));
-}
-
-async function commitAll(commits: Commits, stream: RowStream): Promise<void> {
-  while (!stream.isOver) await stream.commitSome(commits);
-}
-
-/** Pipelines commits: the next batch is produced while the previous one is written. */
-class Commits {
-  readonly #store: EmptyStore;
-  #last: Promise<void> = Promise.resolve();
-
-  constructor(store: EmptyStore) {
-    this.#store = store;
-  }
-
-  /** Resolves when the next batch may be submitted. Rejects if this commit or the previous one failed. */
-  async next(batch: Batch): Promise<void> {
-    const before = this.#last;
-    await new Promise<void>((resolve, reject) => {
-      this.#last = new Promise((written, failed) => {
-        const done = (error: Error | undefined): void => {
-          if (error === undefined) {
-            written();
-            resolve();
-          } else {
-            failed(error);
-            reject(error);
-          }
-        };
-        this.#store.commit(batch, done, resolve);
-      });
-      // The next call, or end(), awaits the promise and throws its error.
-      this.#last.catch(() => {});
-    });
-    await before;
-  }
-
-  /** Resolves when all are durable. */
-  end(): Promise<void> {
-    return this.#last;
-  }
+async function commitAll(backend: Backend, rows: Operations): Promise<void> {
+  const stream = new RowStream(rows);
+  while (!stream.isOver) await stream.commitSome(backend);
 }
 
 /** Produces rows lazily while they are committed. Collecting them in batches first would dominate garbage collection. */
 class RowStream {
   readonly #rows: Operations;
-  readonly #inOrder: ReadonlySet<Table>;
   #isOver = false;
   #error: unknown;
 
-  /** `inOrder`: the tables whose rows come in order, while nothing else is in the table. */
-  constructor(rows: Operations, inOrder: ReadonlySet<Table>) {
+  constructor(rows: Operations) {
     this.#rows = rows;
-    this.#inOrder = inOrder;
   }
 
   get isOver(): boolean {
@@ -178,9 +121,9 @@ class RowStream {
   }
 
   /** Commits the next few megabytes. Rejects with any error thrown while producing the rows. */
-  async commitSome(commits: Commits): Promise<void> {
+  async commitSome(backend: Backend): Promise<void> {
     // Its size does not matter, as long as it is not 0.
-    await commits.next({ size: 1, inOrder: this.#inOrder, operations: () => this.#operations() });
+    await commit(backend, { size: 1, operations: () => this.#operations() });
     if (this.#error !== undefined) throw this.#error;
   }
 

@@ -1,7 +1,6 @@
 /** Fills one branch or leaf page, element by element, in key order. */
 import { assert } from '../../base/assert.ts';
 import { putUint32LE, putUint64LE } from '../../base/bytes.ts';
-import type { PageKind } from '../tree-writer.ts';
 import { ELEMENT_BYTES, PAGE_BRANCH, PAGE_BYTES, PAGE_HEADER_BYTES, PAGE_LEAF, writePageHeader } from './format.ts';
 
 /** The count of a page is 16 bits; the highest value has a meaning of its own in freelists. */
@@ -24,7 +23,7 @@ export class PageBuilder {
   #dataBytes = 0;
 
   /** With `isLayoutOnly`, pages and first keys have the correct lengths but arbitrary contents. */
-  constructor(kind: PageKind, isLayoutOnly = false) {
+  constructor(kind: 'branch' | 'leaf', isLayoutOnly: boolean) {
     this.#isLayoutOnly = isLayoutOnly;
     this.#flags = kind === 'branch' ? PAGE_BRANCH : PAGE_LEAF;
   }

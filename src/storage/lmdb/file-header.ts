@@ -4,9 +4,7 @@
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { must } from '../../base/assert.ts';
-import { putUint64LE } from '../../base/bytes.ts';
 import { auditPages } from './page-audit.ts';
-import { writeFully } from './page-format.ts';
 
 const MAGIC = 0xbeefc0de;
 export const FORMAT_VERSION = 2;
@@ -85,13 +83,6 @@ export function readNewestCommit(fd: number): StoredCommit {
     pageBytes,
     lastPage: Number(newest.readBigUInt64LE(LAST_PAGE_AT)),
   };
-}
-
-/** Updates the newest commit's last page in place, after pages were appended. LMDB must not have the file open. */
-export function writeLastPage(fd: number, { txn, pageBytes }: StoredCommit, lastPage: number): void {
-  const bytes = new Uint8Array(8);
-  putUint64LE(bytes, 0, lastPage);
-  writeFully(fd, bytes, (txn % META_PAGES) * pageBytes + LAST_PAGE_AT);
 }
 
 function readMeta(fd: number, position: number): Buffer | undefined {

@@ -8,6 +8,7 @@ import { freePort } from '../../support/free-port.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { BackupPlace } from './backup-place.ts';
 import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';
+import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -65,7 +66,7 @@ test('with a separate WAL directory, never discards a WAL and never bootstraps o
   // A join that fails leaves a lock and a blank database.
   await member.loseVolume();
   await member.refusal('--initial-cluster-state=existing');
-  expect(await readdir(join(dataDir, 'member/snap'))).toContain('quorate.mdb');
+  expect(await readdir(join(dataDir, 'member/snap'))).toContain(DATABASE_FILE);
   await makeFiles(walDir, '.snapshot/');
   await server.restart();
   expect(await member.value()).toBe('two');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
+import { openDatabase } from '../../../src/storage/database/open.ts';
 import { StoreRig } from '../../model/mvcc-rig.ts';
 import { expectSameEverywhere, step } from '../../model/mvcc-steps.ts';
 
@@ -33,7 +33,7 @@ test.each(seeds(MEMORY_SEEDS))('store equals model, seed %i', (seed) => {
 
 test.each(seeds(LMDB_SEEDS))('store over LMDB equals model, seed %i', async (seed) => {
   const dir = await mkdtemp(join(tmpdir(), 'mvcc-lmdb-'));
-  const open = (): ReturnType<typeof openLmdbBackend> => openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
+  const open = (): ReturnType<typeof openDatabase> => openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const random = new SeededRandom(seed);
   const rig = new StoreRig(open());
   for (let i = 0; i < STEPS; i++) {

@@ -17,11 +17,12 @@ import { createWal } from '../../../src/storage/wal/open.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryFileSystem, PowerLoss } from '../../support/memory-file-system.ts';
 import { config } from '../config/run.ts';
+import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
 
 export const DATA_DIR = '/data';
 export const DATABASE_DIR = `${DATA_DIR}/member/snap`;
 export const WAL_DIR = `${DATA_DIR}/member/wal`;
-const DATABASE = `${DATABASE_DIR}/quorate.mdb`;
+const DATABASE = `${DATABASE_DIR}/${DATABASE_FILE}`;
 const NO_METRICS = {
   fsyncSeconds: { observe: () => {} },
   writeSeconds: { observe: () => {} },

@@ -25,6 +25,7 @@ import {
   confStateOf,
   uint64,
 } from '../bootstrap/data-directory.ts';
+import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
 
 const DATABASE = `${DATABASE_DIR}/db`;
 const SNAP = `${DATABASE_DIR}/0000000000000001-0000000000000003.snap`;
@@ -144,7 +145,7 @@ function expectAside({ files }: DataDirectory, log: string, label = ''): void {
   expect(files.list(`${ASIDE}/member/snap`).length, label).toBe(2);
   const [segment = ''] = files.list(`${ASIDE}/member/wal`);
   expect(digest(files.bytesOf(`${ASIDE}/member/wal/${segment}`)), label).toBe(log);
-  expect(files.list(DATABASE_DIR).sort(), label).toEqual(['db', 'quorate.mdb']);
+  expect(files.list(DATABASE_DIR).sort(), label).toEqual(['db', DATABASE_FILE]);
   expect(isGuard(files, DATABASE), label).toBe(true);
 }
 
@@ -182,7 +183,7 @@ describe('a data directory of etcd', () => {
           if (!wasLost) break;
           if (how === 'kill') files.kill();
           else files.crash();
-          const isTaken = files.exists(`${DATABASE_DIR}/quorate.mdb`);
+          const isTaken = files.exists(`${DATABASE_DIR}/${DATABASE_FILE}`);
           outcomes[isTaken ? 'after' : 'before']++;
           if (!isTaken) for (const [path, bytes] of before) expect(digest(files.bytesOf(path)), label).toBe(bytes);
           // An etcd that starts now finds all that there was, or the guard.

@@ -12,6 +12,7 @@ import {
   closeState,
   confStateOf,
 } from '../bootstrap/data-directory.ts';
+import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
 
 const GUARD = `${DATABASE_DIR}/db`;
 
@@ -92,7 +93,7 @@ test('a database that an etcd has filled beside our own is kept, and ours goes o
     expect(isGuard(files, GUARD)).toBe(true);
     const kept = files.bytesOf(`${DATA_DIR}/etcd-original/member/snap/db`);
     expect(Buffer.compare(kept, theirs), `step ${step}`).toBe(0);
-    expect(files.list(DATABASE_DIR).sort()).toEqual(['db', 'quorate.mdb']);
+    expect(files.list(DATABASE_DIR).sort()).toEqual(['db', DATABASE_FILE]);
     await closeState(state);
   }
 });
@@ -101,7 +102,7 @@ test('the guard alone is nothing to migrate: the member goes on from its log', a
   const directory = new DataDirectory();
   const first = await directory.open();
   await closeState(first);
-  directory.files.remove(`${DATABASE_DIR}/quorate.mdb`);
+  directory.files.remove(`${DATABASE_DIR}/${DATABASE_FILE}`);
   const again = await directory.open();
   expect(again.memberId).toBe(first.memberId);
   expect(again.entries).toEqual(first.entries);

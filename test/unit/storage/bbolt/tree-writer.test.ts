@@ -7,8 +7,7 @@ import { NodeFileSystem } from '../../../../src/platform/node-file-system.ts';
 import { DatabaseReader } from '../../../../src/storage/bbolt/database-reader.ts';
 import { DatabaseWriter } from '../../../../src/storage/bbolt/database-writer.ts';
 import { PAGE_BRANCH, PAGE_BYTES } from '../../../../src/storage/bbolt/format.ts';
-import { PageBuilder } from '../../../../src/storage/bbolt/page-builder.ts';
-import { TreeWriter } from '../../../../src/storage/tree-writer.ts';
+import { TreeWriter } from '../../../../src/storage/bbolt/tree-writer.ts';
 import { etcdToolPath } from '../../../support/real-etcd.ts';
 
 /** Long keys make branches of two children, so that few rows make a tall tree. */
@@ -31,7 +30,7 @@ function writeTree(rows: number): { pages: Map<number, Uint8Array>; root: number
       nextPage += bytes.length / PAGE_BYTES;
     },
   };
-  const tree = new TreeWriter(sink, (kind) => new PageBuilder(kind));
+  const tree = new TreeWriter(sink);
   for (let at = 0; at < rows; at++) tree.add(keyOf(at), Buffer.from(`value ${at}`), 0);
   return { pages, root: tree.finish() };
 }

@@ -5,12 +5,10 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { TABLES, WriteBatch, type Table } from '../../../../src/mvcc/backend.ts';
 import { openLmdbBackend } from '../../../../src/storage/lmdb/backend.ts';
-import { NewDataFile } from '../../../../src/storage/lmdb/loader/new-data-file.ts';
-import { TableLoader } from '../../../../src/storage/lmdb/loader/table-loader.ts';
 import { commitBatch } from '../../../conformance/backend/support.ts';
 
 /** Per table: each key in hexadecimal with the SHA-256 of its value, in key order. */
@@ -52,26 +50,6 @@ test('reads a file written by commits', async () => {
   const backend = openLmdbBackend({ path, noSync: true });
   await commitBatch(backend, batch);
   backend.close();
-  expect(await readWithLmdb(path)).toEqual(expected);
-});
-
-test("reads a file built by quorate's page writer", async () => {
-  const path = join(dir, 'data.mdb');
-  const { batch, expected } = sampleRows();
-  const loaded = vi.spyOn(TableLoader.prototype, 'put');
-  onTestFinished(() => loaded.mockRestore());
-  const file = new NewDataFile(path);
-  const ordered = { size: batch.size, inOrder: new Set(TABLES), operations: () => batch.operations() };
-  await new Promise<void>((resolve, reject) => {
-    file.commit(
-      ordered,
-      (error) => (error === undefined ? resolve() : reject(error)),
-      () => {},
-    );
-  });
-  file.close();
-  // No row fell back to LMDB's own writer.
-  expect(loaded).toHaveBeenCalledTimes(batch.size);
   expect(await readWithLmdb(path)).toEqual(expected);
 });
 

@@ -1,10 +1,11 @@
 /**
  * Bulk-loads a B+tree bottom-up from rows in key order. Each page is written as soon as it is full, so branches are
- * interleaved with leaves and every step is short. Memory holds one unfinished page per level. The page builders define
- * the page format.
+ * interleaved with leaves and every step is short. Memory holds one unfinished page per level.
  */
-import { EMPTY } from '../base/bytes.ts';
-import type { File } from '../ports/file-system.ts';
+import { EMPTY } from '../../base/bytes.ts';
+import type { File } from '../../ports/file-system.ts';
+import { PAGE_BYTES } from './format.ts';
+import { PageBuilder } from './page-builder.ts';
 
 /** Accepts complete pages in the order of their IDs. */
 export interface PageSink {
@@ -17,37 +18,17 @@ export interface PageSink {
 /** Writes consecutive pages to a file. */
 export class PageAppender implements PageSink {
   readonly #file: Pick<File, 'write'>;
-  readonly #pageBytes: number;
   nextPage: number;
 
-  constructor(file: Pick<File, 'write'>, pageBytes: number, nextPage: number) {
+  constructor(file: Pick<File, 'write'>, nextPage: number) {
     this.#file = file;
-    this.#pageBytes = pageBytes;
     this.nextPage = nextPage;
   }
 
   write(pages: Uint8Array): void {
-    this.#file.write(pages, this.nextPage * this.#pageBytes);
-    this.nextPage += pages.length / this.#pageBytes;
+    this.#file.write(pages, this.nextPage * PAGE_BYTES);
+    this.nextPage += pages.length / PAGE_BYTES;
   }
-}
-
-export type PageKind = 'branch' | 'leaf';
-
-/** Fills one page after the other, element by element, in key order. */
-export interface PageBuilder {
-  readonly count: number;
-  /** Returns a copy of the page's first key. */
-  firstKey(): Uint8Array;
-  /**
-   * Whether one more element fits in the page. A branch may still receive a final element with key `next`, so a builder
-   * whose pages cannot grow must leave space for that too.
-   */
-  fits(key: Uint8Array, value: Uint8Array, next: Uint8Array): boolean;
-  /** `number`: the child page in a branch, the flags in a leaf. */
-  add(key: Uint8Array, value: Uint8Array, number: number): void;
-  /** The bytes of the page as page `id`; good until the next add(). The builder is empty afterwards. */
-  finish(id: number): Uint8Array;
 }
 
 interface Child {
@@ -57,19 +38,20 @@ interface Child {
 
 export class TreeWriter {
   readonly #sink: PageSink;
-  readonly #builderOf: (kind: PageKind) => PageBuilder;
+  readonly #isLayoutOnly: boolean;
   readonly #leaf: PageBuilder;
   /** Parents of the leaves first. */
   readonly #levels: BranchLevel[] = [];
 
-  constructor(sink: PageSink, builderOf: (kind: PageKind) => PageBuilder) {
+  /** With `isLayoutOnly`, pages have the correct lengths but arbitrary contents. */
+  constructor(sink: PageSink, isLayoutOnly = false) {
     this.#sink = sink;
-    this.#builderOf = builderOf;
-    this.#leaf = builderOf('leaf');
+    this.#isLayoutOnly = isLayoutOnly;
+    this.#leaf = new PageBuilder('leaf', isLayoutOnly);
   }
 
   add(key: Uint8Array, value: Uint8Array, flags: number): void {
-    if (!this.#leaf.fits(key, value, EMPTY)) this.#addChild(0, writePage(this.#sink, this.#leaf));
+    if (!this.#leaf.fits(key, value)) this.#addChild(0, writePage(this.#sink, this.#leaf));
     this.#leaf.add(key, value, flags);
   }
 
@@ -86,7 +68,7 @@ export class TreeWriter {
   }
 
   #addChild(at: number, child: Child): void {
-    const level = (this.#levels[at] ??= new BranchLevel(this.#sink, this.#builderOf('branch')));
+    const level = (this.#levels[at] ??= new BranchLevel(this.#sink, new PageBuilder('branch', this.#isLayoutOnly)));
     const full = level.add(child);
     if (full !== undefined) this.#addChild(at + 1, full);
   }
@@ -119,7 +101,7 @@ class BranchLevel {
     this.#waiting = child;
     this.#children++;
     if (isFirst) return undefined;
-    const full = this.#branch.fits(firstKey, EMPTY, child.firstKey) ? undefined : writePage(this.#sink, this.#branch);
+    const full = this.#branch.fits(firstKey, EMPTY) ? undefined : writePage(this.#sink, this.#branch);
     this.#branch.add(firstKey, EMPTY, page);
     return full;
   }
