@@ -19,13 +19,15 @@ export interface KeyVersion {
   readonly sub: number;
   readonly createRevision: number;
   readonly version: number;
+  /** The length of the user's value. */
+  readonly valueBytes: number;
   /** int64; 0n is none. */
   readonly lease: bigint;
 }
 
-export const POINTER_BYTES = 36;
+export const POINTER_BYTES = 40;
 const CREATE_REVISION_AT = 12;
-const LEASE_AT = 28;
+const LEASE_AT = 32;
 const TERMINATOR_BYTES = 2;
 /** The revision at the end of a key of `hist`. */
 export const HIST_INVERTED_BYTES = 12;
@@ -35,8 +37,8 @@ const UINT32_MAX = 0xffff_ffff;
 export const SUB_MAX = UINT32_MAX;
 
 const HIST_TOMBSTONE = new Uint8Array([1]);
-const HIST_BYTES = 17;
-const HIST_LEASE_BYTES = 25;
+const HIST_BYTES = 21;
+const HIST_LEASE_BYTES = 29;
 
 export function encodePointer(version: KeyVersion): Uint8Array {
   const out = ROWS.take(POINTER_BYTES);
@@ -49,7 +51,8 @@ export function putPointer(out: Uint8Array, at: number, version: KeyVersion): vo
   putUint32BE(out, at + 8, version.sub);
   putUint64BE(out, at + 12, version.createRevision);
   putUint64BE(out, at + 20, version.version);
-  putLeaseId(out, at + 28, version.lease);
+  putUint32BE(out, at + 28, version.valueBytes);
+  putLeaseId(out, at + LEASE_AT, version.lease);
 }
 
 export function decodePointer(bytes: Uint8Array, start = 0, end = bytes.length): KeyVersion {
@@ -59,7 +62,8 @@ export function decodePointer(bytes: Uint8Array, start = 0, end = bytes.length):
     sub: getUint32BE(bytes, start + 8),
     createRevision: getUint64BE(bytes, start + 12),
     version: getUint64BE(bytes, start + 20),
-    lease: getLeaseId(bytes, start + 28),
+    valueBytes: getUint32BE(bytes, start + 28),
+    lease: getLeaseId(bytes, start + LEASE_AT),
   };
 }
 
@@ -184,6 +188,7 @@ export function encodeHist(version: KeyVersion): Uint8Array {
   const out = ROWS.take(version.lease === 0n ? HIST_BYTES : HIST_LEASE_BYTES);
   putUint64BE(out, 1, version.createRevision);
   putUint64BE(out, 9, version.version);
+  putUint32BE(out, 17, version.valueBytes);
   if (version.lease !== 0n) putLeaseId(out, HIST_BYTES, version.lease);
   return out;
 }
@@ -191,7 +196,7 @@ export function encodeHist(version: KeyVersion): Uint8Array {
 /** As encodeHist, from an encoded pointer. */
 export function histOfPointer(pointer: Uint8Array): Uint8Array {
   const out = ROWS.take(pointerLease(pointer) === undefined ? HIST_BYTES : HIST_LEASE_BYTES);
-  // Create revision, version and lease follow each other in both.
+  // Create revision, version, value length and lease follow each other in both.
   out.set(pointer.subarray(CREATE_REVISION_AT, CREATE_REVISION_AT + out.length - 1), 1);
   return out;
 }
@@ -212,6 +217,7 @@ export function decodeHist(row: Uint8Array, value: Uint8Array): KeyVersion {
     sub: histSub(row),
     createRevision: getUint64BE(value, 1),
     version: getUint64BE(value, 9),
+    valueBytes: getUint32BE(value, 17),
     lease: value.length === HIST_LEASE_BYTES ? getLeaseId(value, HIST_BYTES) : 0n,
   };
 }

@@ -129,7 +129,14 @@ export class WriteTxn implements RangeSource {
     const main = this.#begin + 1;
     const sub = this.#changes++;
     const createRevision = previous?.createRevision ?? main;
-    const version = { main, sub, createRevision, version: (previous?.version ?? 0) + 1, lease };
+    const version = {
+      main,
+      sub,
+      createRevision,
+      version: (previous?.version ?? 0) + 1,
+      valueBytes: value.length,
+      lease,
+    };
     const kv = encodeKeyValue(key, createRevision, main, version.version, value, lease);
     // Write `cur` first: the buffer remembers the position of the key object that was just looked up.
     buffer.put('cur', ownKey, encodePointer(version));

@@ -132,7 +132,7 @@ function rebuildIndexes(rig: StoreRig, random: SeededRandom): void {
   const index = new IndexBuilder(random.below(2) === 0 ? undefined : 1 + random.below(2000));
   for (const { key, value } of rows(rig.buffer, 'rev')) {
     const fields = decodeKeyValue(value);
-    const version = { ...fields, main: revisionMain(key), sub: revisionSub(key) };
+    const version = { ...fields, main: revisionMain(key), sub: revisionSub(key), valueBytes: fields.value.length };
     index.add(fields.key, 0, fields.key.length, version, revisionIsTombstone(key));
     if (index.isFull) commitIndex(backend, index, index.rows());
   }

@@ -16,6 +16,7 @@ const MAIN_HIGH_MAX = 0x1f_ffff;
 export class VersionRow extends KeyValueHead implements KeyVersion {
   main = 0;
   sub = 0;
+  valueBytes = 0;
   isTombstone = false;
 
   /** Throws DatabaseError. */
@@ -25,6 +26,7 @@ export class VersionRow extends KeyValueHead implements KeyVersion {
     this.#readRevision(page, key, value - key);
     const problem = this.#problemOf(page, value, end);
     if (problem !== undefined) throw new DatabaseError(`bucket key: ${problem}`);
+    this.valueBytes = this.valueEnd - this.valueStart;
   }
 
   #readRevision(page: Uint8Array, at: number, bytes: number): void {

@@ -70,7 +70,7 @@ describe('key index', () => {
   test('versions keep all their fields', () => {
     for (const lease of [0n, 1n, 2n ** 32n, 2n ** 63n - 1n, -1n, -(2n ** 63n)]) {
       for (const [main, sub] of REVISIONS) {
-        const version = { main, sub, createRevision: 2 ** 40 + 3, version: 2 ** 33, lease };
+        const version = { main, sub, createRevision: 2 ** 40 + 3, version: 2 ** 33, valueBytes: 2 ** 31 + 5, lease };
         expect(decodePointer(encodePointer(version))).toEqual(version);
         expect(decodeHist(histKey(fromBinaryString('k'), main, sub), encodeHist(version))).toEqual(version);
       }
