@@ -23,6 +23,10 @@ export const COMMANDS = {
     usage: '--data-dir <data-dir>',
     description: "keep a member's history, and reject peers whose history conflicts with it",
   },
+  'to-etcd': {
+    usage: '--data-dir <data-dir>',
+    description: "convert a stopped member's data directory for etcd, or for an earlier release",
+  },
   version: { usage: '', description: 'show the version; the same as --version' },
   help: { usage: '[command]', description: "show this text (also -h and --help), or a command's options" },
 } as const satisfies Readonly<Record<string, Command>>;

@@ -51,6 +51,7 @@ export const directoryAccess: DirectoryAccess = {
   saveDirectory: (directory, file) => withOfflineMember(directory, (member) => saveTo(file, member)),
   summarize: (directory) => withOfflineMember(directory, (member, end) => Promise.resolve(summaryOf(member, end))),
   saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
+  convertToEtcd: async (conversion) => (await import('./to-etcd/convert.ts')).convertToEtcd(conversion),
 };
 
 /** Writes to a temporary file, and renames it once complete. */

@@ -46,6 +46,22 @@ export interface DatabaseWithLog {
   readonly throughRevision: number | undefined;
 }
 
+export interface EtcdConversion {
+  readonly dataDir: string;
+  /** Empty: inside the data directory. */
+  readonly walDir: string;
+  /** `share`: from 0 to 1. */
+  readonly onProgress: (share: number) => void;
+}
+
+export interface ConvertedDirectory {
+  /** False if the directory already had etcd's layout. */
+  readonly isChanged: boolean;
+  /** undefined if the cluster has none yet, or if nothing was changed. */
+  readonly clusterVersion: string | undefined;
+  readonly warnings: readonly string[];
+}
+
 /** All methods reject with an Error whose message is one line. */
 export interface DirectoryAccess {
   /** Writes the directory's state as an etcd database, followed by its checksum. */
@@ -53,4 +69,6 @@ export interface DirectoryAccess {
   summarize(directory: OfflineDirectory): Promise<DirectorySummary>;
   /** Writes the state after the entries as an etcd database, followed by its checksum. Resolves to its revision. */
   saveReplayed(source: DatabaseWithLog, file: string): Promise<number>;
+  /** Converts the directory to etcd's layout, in place. */
+  convertToEtcd(conversion: EtcdConversion): Promise<ConvertedDirectory>;
 }

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
+import { downgradeTo } from '../support/cluster-version.ts';
 import { type GuideMember, MigrationGuide } from '../support/migration-guide.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { etcdBinDir, etcdSeries, NO_ETCD } from '../support/real-etcd.ts';
@@ -102,6 +103,17 @@ describe.skipIf(!available)('with etcd and its tools', () => {
     for (const each of ALL) expect(await keysOf(each)).toEqual(keys);
   });
 
+  test('back to etcd, by converting a directory', async () => {
+    await put(n1, ['k1']);
+    const urls = ALL.map((each) => `http://${guide.endpoint(each)}`);
+    await withClient(n1, (client) => downgradeTo(etcdSeries(), client, urls));
+    await guide.kill('n1', 'SIGTERM');
+    await guide.run('to-etcd');
+    await guide.start('start-converted', { ...n1, name: 'n1 again', kind: 'etcd' });
+    await put(n2, ['k2']);
+    expect(await keysOf(n1)).toEqual(['k1', 'k2']);
+  });
+
   test('one member is lost', async () => {
     await put(n1, ['k1', 'k2']);
     await guide.kill('n3');
@@ -113,6 +125,6 @@ describe.skipIf(!available)('with etcd and its tools', () => {
 
 test('every step of the page is known to this test', () => {
   expect(guide.stepNames.sort()).toEqual(
-    'force newest replace restore restore-etcd save start start-etcd start-replaced'.split(' '),
+    'force newest replace restore restore-etcd save start start-converted start-etcd start-replaced to-etcd'.split(' '),
   );
 });

@@ -1,12 +1,12 @@
 /** What quorate refuses to start on is left as it was, byte for byte: somebody else can still use it. */
 import { spawnSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, truncateSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { alterDatabase } from '../support/altered-database.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
+import { contentsOf } from '../support/directory-contents.ts';
 import { quorateCommand, startQuorate } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { etcdBinDir, NO_ETCD, startEtcd } from '../support/real-etcd.ts';
@@ -43,18 +43,6 @@ async function written(server: ServerProcess, signal: NodeJS.Signals): Promise<v
 function copy(from: string, to: string): void {
   const { status, stderr } = spawnSync('cp', ['-a', from, to], { encoding: 'utf8' });
   if (status !== 0) throw new Error(stderr);
-}
-
-function contentsOf(dataDir: string): string[] {
-  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true });
-  return files
-    .map((file) => {
-      const path = join(file.parentPath, file.name);
-      // LMDB's table of its readers: nothing is stored in it.
-      if (file.name.endsWith('.mdb-lock')) return path;
-      return `${path} ${file.isDirectory() ? 'dir' : createHash('sha256').update(readFileSync(path)).digest('hex')}`;
-    })
-    .sort();
 }
 
 const walOf = (dataDir: string): string => join(dataDir, 'member/wal');

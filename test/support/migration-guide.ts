@@ -120,11 +120,11 @@ export class MigrationGuide {
     );
   }
 
-  /** kill -9. */
-  async kill(name: string): Promise<void> {
+  /** Resolves when the process has ended. */
+  async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#running.get(name);
     if (child === undefined) throw new Error(`${name} does not run`);
-    await new Promise((resolve) => child.once('exit', resolve).kill('SIGKILL'));
+    await new Promise((resolve) => child.once('exit', resolve).kill(signal));
   }
 
   isRunning(name: string): boolean {

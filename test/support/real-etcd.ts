@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { currentFlags } from './etcd-flags.ts';
-import { type ServerOptions, ServerProcess } from './server-process.ts';
+import { type Command, type ServerOptions, ServerProcess } from './server-process.ts';
 
 const REPO = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
@@ -41,8 +41,12 @@ export function etcdIsAtLeast(series: string): boolean {
 
 export const NO_ETCD = 'no real etcd on this machine: run scripts/fetch-etcd.sh, or set ETCD_BIN_DIR';
 
+export function etcdCommand(): Command {
+  return { kind: 'etcd', file: etcdToolPath('etcd'), args: [] };
+}
+
 export function startEtcd(options: ServerOptions = {}): Promise<ServerProcess> {
   const { flags = [] } = options;
   const current = etcdIsAtLeast('3.6') ? currentFlags(flags) : flags;
-  return ServerProcess.start({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] }, { ...options, flags: current });
+  return ServerProcess.start(etcdCommand(), { ...options, flags: current });
 }

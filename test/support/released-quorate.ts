@@ -11,19 +11,22 @@ import type { Command } from './server-process.ts';
 const REPO = join(import.meta.dirname, '../..');
 const run = promisify(execFile);
 
-/** The last commit of the release that says 3.6.12 of itself. */
-const RELEASE_3_6 = 'be9d69c';
+/** The commit of each release. 0.1.0 reports etcd version 3.6.12, and 0.2.0 reports 3.7.4. Both use storage format 1. */
+const COMMITS = { '0.1.0': 'be9d69c', '0.2.0': 'ab876f6' } as const;
+
+export type Release = keyof typeof COMMITS;
 
 /** Why there is none: a shallow clone lacks the history. */
-export async function releaseMissing(): Promise<string | undefined> {
-  const found = await run('git', ['cat-file', '-e', `${RELEASE_3_6}^{commit}`], { cwd: REPO }).catch(() => undefined);
-  return found === undefined ? `the clone does not hold commit ${RELEASE_3_6}, the release to upgrade from` : undefined;
+export async function releaseMissing(release: Release = '0.1.0'): Promise<string | undefined> {
+  const commit = COMMITS[release];
+  const found = await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: REPO }).catch(() => undefined);
+  return found === undefined ? `the clone does not hold commit ${commit}, the release to upgrade from` : undefined;
 }
 
 /** Those of this repository, and those that only the release needs. */
 async function bringPackages(dir: string): Promise<void> {
-  const { dependencies } = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as {
-    dependencies: Record<string, string>;
+  const { dependencies = {} } = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as {
+    dependencies?: Record<string, string>;
   };
   const missing = Object.entries(dependencies).filter(([name]) => !existsSync(join(REPO, 'node_modules', name)));
   const own = join(dir, 'node_modules');
@@ -43,13 +46,14 @@ async function bringPackages(dir: string): Promise<void> {
 }
 
 /** Builds it outside the repository, once for all tests on this machine. */
-export async function releasedQuorate(): Promise<Command> {
-  const dir = join(tmpdir(), `quorate-release-${RELEASE_3_6}`);
+export async function releasedQuorate(release: Release = '0.1.0'): Promise<Command> {
+  const commit = COMMITS[release];
+  const dir = join(tmpdir(), `quorate-release-${commit}`);
   const node = join(REPO, 'node_modules/.bin/node');
   if (!existsSync(dir)) {
     const building = `${dir}-${process.pid}`;
     await mkdir(building);
-    await run('sh', ['-c', `git archive ${RELEASE_3_6} | tar x -C '${building}'`], { cwd: REPO });
+    await run('sh', ['-c', `git archive ${commit} | tar x -C '${building}'`], { cwd: REPO });
     await bringPackages(building);
     await run(node, [join(building, 'scripts/build.ts')], { cwd: building });
     // Another test may have been quicker.

@@ -120,10 +120,11 @@ export class ServerProcess {
     await this.#untilReady(child);
   }
 
-  /** Another version in its place, on the same data; SIGTERM ends the present one. */
-  async replaceWith(command: Command): Promise<void> {
+  /** Another version in its place, on the same data; SIGTERM ends the present one, and `whileStopped` runs in between. */
+  async replaceWith(command: Command, whileStopped?: () => Promise<unknown>): Promise<void> {
     this.#child?.kill('SIGTERM');
     await this.#exited;
+    await whileStopped?.();
     this.#command = command;
     await this.restart();
   }

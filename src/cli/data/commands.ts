@@ -5,6 +5,7 @@ import { parseGoDurationMs } from '../../config/go-values.ts';
 import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, valueOf, type Args } from './command-parts.ts';
+import { toEtcdCommand } from './to-etcd.ts';
 import { WRITE_OUT, writeOut, type Fact, type WriteOut } from '../write-out.ts';
 
 /** `ended` receives the exit code. */
@@ -58,7 +59,7 @@ export function dataCommands(
     handler: () => {},
   };
   const hash = make('hashkv <filename>', COMMANDS.hashkv.description, HASH_OPTIONS, hashKv);
-  return [snapshot, hash, inspection(output, access, ended)];
+  return [snapshot, hash, inspection(output, access, ended), toEtcdCommand(output, access, ended)];
 }
 
 function inspection(

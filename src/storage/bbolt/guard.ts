@@ -18,11 +18,9 @@ This data directory belongs to quorate. This file keeps an etcd from starting on
 because that etcd would serve only a part of the keys. DO NOT DELETE IT.
 
 To go on: start quorate on this directory.
-To go back to etcd: stop quorate, then make a database for etcd and restore it:
+To go back to etcd: stop quorate, then convert the directory:
 
-  quorate snapshot save --data-dir THIS-DIRECTORY backup.db
-  etcdutl snapshot restore backup.db --data-dir NEW-DIRECTORY \\
-    --initial-cluster-token NEW-TOKEN
+  quorate to-etcd --data-dir THIS-DIRECTORY
 
 docs/operations.md has the whole procedure, for one member and for a cluster.
 `;

@@ -47,7 +47,7 @@ const bytesOfLog = ({ files }: DataDirectory): string[] =>
 
 test('the guard says what to do to whoever reads it', () => {
   const text = Buffer.from(guardBytes()).toString('latin1');
-  expect(text).toMatch(/belongs to quorate[^]*DO NOT DELETE[^]*quorate snapshot save --data-dir/);
+  expect(text).toMatch(/belongs to quorate[^]*DO NOT DELETE[^]*quorate to-etcd --data-dir/);
 });
 
 describe('the guard is on disk before the log changes', () => {

@@ -1,0 +1,65 @@
+/** `quorate to-etcd`: converts a stopped member's data directory to etcd's layout, and says which servers start on it. */
+import type { CommandModule } from 'yargs';
+import { COMMANDS } from '../../config/commands.ts';
+import { minorOf, shortVersion, storageVersionOf } from '../../membership/versions.ts';
+import type { ConvertedDirectory, DirectoryAccess } from '../../ports/directory-access.ts';
+import { startProgress } from '../progress.ts';
+import type { Output } from '../subcommands.ts';
+import { guarded, text } from './command-parts.ts';
+
+/** The oldest etcd that quorate supports. */
+const OLDEST_ETCD = '3.5.0';
+/** The highest cluster version that quorate 0.1.0 accepts. */
+const FIRST_RELEASE_VERSION = '3.6.0';
+
+/** `ended` receives the exit code. */
+export function toEtcdCommand(
+  output: Output,
+  access: () => Promise<DirectoryAccess>,
+  ended: (exitCode: number) => void,
+): CommandModule {
+  const convert = async (dataDir: string, walDir: string): Promise<string> => {
+    const directories = await access();
+    const progress = await startProgress('Converting');
+    const converted = await directories
+      .convertToEtcd({ dataDir, walDir, onProgress: (share) => progress.update(share) })
+      .finally(() => progress.stop());
+    for (const warning of converted.warnings) output.error(`Warning: ${warning}`);
+    return resultText(dataDir, converted);
+  };
+  return {
+    command: 'to-etcd',
+    describe: COMMANDS['to-etcd'].description,
+    builder: (yargs) =>
+      yargs
+        .options({
+          'data-dir': {
+            type: 'string',
+            demandOption: true,
+            requiresArg: true,
+            describe: "the member's data directory",
+          },
+          'wal-dir': { type: 'string', default: '', describe: 'the WAL directory, if not in the data directory' },
+        })
+        .strict(),
+    handler: async (args) => ended(await guarded(output, () => convert(text(args, 'data-dir'), text(args, 'wal-dir')))),
+  };
+}
+
+function resultText(dataDir: string, { isChanged, clusterVersion }: ConvertedDirectory): string {
+  if (!isChanged) return `${dataDir} already has etcd's layout.`;
+  // etcd exits if the cluster version, or the storage version that follows it, is higher than its own.
+  const version = storageVersionOf(clusterVersion) ?? OLDEST_ETCD;
+  const release = minorOf(version) > minorOf(FIRST_RELEASE_VERSION) ? '0.2.0' : '0.1.0';
+  const lines = [
+    `Converted ${dataDir} to etcd's layout.`,
+    `etcd ${shortVersion(version)} or newer, and quorate ${release} or newer, can start on it.`,
+  ];
+  if (minorOf(version) > minorOf(OLDEST_ETCD)) {
+    lines.push(
+      `An older etcd refuses it, because the cluster version is ${shortVersion(version)}. To use one, start quorate again, ` +
+        'lower the version with `etcdctl downgrade enable`, and repeat this command.',
+    );
+  }
+  return lines.join('\n');
+}

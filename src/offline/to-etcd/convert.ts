@@ -1,0 +1,142 @@
+/**
+ * Converts a stopped member's data directory to etcd's layout, in place.
+ *
+ * No entry is applied: the bbolt database gets the state of the last flush, and the WAL keeps everything after it. So
+ * the conversion also works if quorate fails while it applies an entry.
+ *
+ * 1. Write the bbolt database under a temporary name.
+ * 2. Write the .snap file, and restart the WAL at the applied index (restart-wal.ts). quorate still serves the directory.
+ * 3. Write MARKER, and rename the bbolt database over the guard. Both databases are now complete and share the WAL. A
+ *    server that starts on either applies whatever the other has appended, or refuses a WAL that does not fit.
+ * 4. Remove quorate's database, then the guard against earlier releases, then MARKER. In the other order, an earlier
+ *    release could run beside a database that a later upgrade would serve.
+ */
+import { join } from 'node:path';
+import { messageOf } from '../../base/thrown.ts';
+import { utf8Encode } from '../../base/utf8.ts';
+import { ETCDS } from '../../migrate/foreign-data.ts';
+import type { EtcdConversion, ConvertedDirectory } from '../../ports/directory-access.ts';
+import type { FileSystem } from '../../ports/file-system.ts';
+import type { VolumeSpace } from '../../ports/volume.ts';
+import { flockHolder } from '../../platform/flock-holder.ts';
+import { NodeFileSystem } from '../../platform/node-file-system.ts';
+import { volumeSpace } from '../../platform/volume.ts';
+import { readFileBytes, removeIfThere, writeFileAtomic } from '../../storage/atomic-files.ts';
+import { isGuard } from '../../storage/bbolt/guard.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../../storage/database-files.ts';
+import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../../storage/directory-lock.ts';
+import { isDiskFull } from '../../storage/disk-full.ts';
+import { snapName, writeSnapFile } from '../../storage/snap/snap-files.ts';
+import { checkDirectory, checkSettled, checkSpace, startOnce, warningsFor, type Directory } from './checks.ts';
+import { restartWal } from './restart-wal.ts';
+import { StoredState } from './stored-state.ts';
+
+/** Says that `db` is complete unless it is the guard. It contains the cluster version, for a repeated run to report. */
+const MARKER = 'to-etcd.done';
+/** A starting member removes files with this suffix. */
+const UNFINISHED = 'to-etcd.snapshot.tmp';
+/** What only quorate uses in member/snap, besides its database and the guard at FORMAT_1_FILE. */
+const LEFTOVER = /^(quorate.*\.mdb.|incoming|import\.|taken\.)|\.tmp$/;
+const SNAP_FILE = /\.snap(\.db)?$/;
+
+export interface ConversionDeps {
+  readonly files: FileSystem;
+  readonly volume: (dir: string) => VolumeSpace | undefined;
+}
+
+/** Rejects with a one-line Error. Calling it again completes an interrupted conversion. */
+export async function convertToEtcd(
+  { dataDir, walDir, onProgress }: EtcdConversion,
+  { files, volume }: ConversionDeps = { files: new NodeFileSystem(), volume: volumeSpace },
+): Promise<ConvertedDirectory> {
+  const memberDir = join(dataDir, 'member');
+  const snapDir = join(memberDir, 'snap');
+  const directory: Directory = { files, volume, dataDir, memberDir, snapDir, walDir: walDir || join(memberDir, 'wal') };
+  checkDirectory(directory);
+  const hadLock = files.exists(join(memberDir, LOCK_FILE));
+  const lock = lockStopped(directory);
+  try {
+    checkSettled(directory);
+    const warnings = warningsFor(directory);
+    const stage = stageOf(directory);
+    if (stage === 'etcd') return { isChanged: false, clusterVersion: undefined, warnings };
+    if (stage === 'quorate') await writeEtcdFiles(directory, lock, onProgress);
+    const clusterVersion = Buffer.from(readFileBytes(files, join(snapDir, MARKER))).toString() || undefined;
+    removeQuorateFiles(directory);
+    return { isChanged: true, clusterVersion, warnings };
+  } finally {
+    if (!hadLock) files.remove(join(memberDir, LOCK_FILE));
+    lock.release();
+  }
+}
+
+function lockStopped({ files, memberDir, walDir }: Directory): DirectoryLock {
+  try {
+    return new DirectoryLock({ files, memberDir, walDir, flockHolder });
+  } catch (error) {
+    if (!(error instanceof DirectoryInUseError)) throw error;
+    throw new Error(`${error.message}: stop the member first`, { cause: error });
+  }
+}
+
+/** Which databases are complete. `both`: a conversion was interrupted in step 4. */
+function stageOf({ files, dataDir, snapDir }: Directory): 'quorate' | 'both' | 'etcd' {
+  const has = (name: string): boolean => files.exists(join(snapDir, name));
+  if (has(ETCDS) && !isGuard(files, join(snapDir, ETCDS))) {
+    if (has(MARKER)) return 'both';
+    if (!has(DATABASE_FILE) && !has(FORMAT_1_FILE)) return 'etcd';
+    throw startOnce(`${snapDir} holds both etcd's database and quorate's`);
+  }
+  if (has(DATABASE_FILE)) return 'quorate';
+  throw new Error(
+    `${dataDir} has no database in storage format 2 (${DATABASE_FILE}). A directory of quorate 0.2.0 or earlier needs no ` +
+      'conversion for that release. To convert it for etcd, start this release on it once',
+  );
+}
+
+/** Steps 1 to 3. */
+async function writeEtcdFiles(
+  directory: Directory,
+  lock: DirectoryLock,
+  onProgress: EtcdConversion['onProgress'],
+): Promise<void> {
+  const { files, dataDir, snapDir, walDir } = directory;
+  const unfinished = join(snapDir, UNFINISHED);
+  removeIfThere(files, unfinished);
+  const state = StoredState.open(directory);
+  try {
+    checkSpace(directory, state);
+    await state.writeDatabase(unfinished, onProgress);
+    const { applied, log } = state;
+    writeSnapFile(files, snapDir, { data: state.legacyStore(), metadata: applied });
+    restartWal({ files, walDir, lock }, log, applied);
+    const current = snapName(applied.term, applied.index);
+    removeMatching(directory, (name) => SNAP_FILE.test(name) && name !== current);
+    writeFileAtomic(files, join(snapDir, MARKER), utf8Encode(state.clusterVersion ?? ''));
+    files.rename(unfinished, join(snapDir, ETCDS));
+  } catch (error) {
+    removeIfThere(files, unfinished);
+    if (!isDiskFull(error)) throw error;
+    throw new Error(`cannot convert ${dataDir}: ${messageOf(error)}. Its data is intact: free some space and retry`, {
+      cause: error,
+    });
+  } finally {
+    state.close();
+  }
+}
+
+/** Step 4. */
+function removeQuorateFiles(directory: Directory): void {
+  // The rename of step 3 must be durable first, even if an interrupted run made it.
+  directory.files.syncDir(directory.snapDir);
+  removeMatching(directory, (name) => name === DATABASE_FILE);
+  removeMatching(directory, (name) => LEFTOVER.test(name));
+  removeMatching(directory, (name) => name === FORMAT_1_FILE);
+  removeMatching(directory, (name) => name === MARKER);
+}
+
+/** Durably removes files of member/snap. */
+function removeMatching({ files, snapDir }: Directory, matches: (name: string) => boolean): void {
+  for (const name of files.list(snapDir).filter(matches)) files.remove(join(snapDir, name));
+  files.syncDir(snapDir);
+}

@@ -1,0 +1,114 @@
+/** A stopped member's state as it is on disk: the database as of its last flush, and the WAL from there on. */
+import { join } from 'node:path';
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import type { Cluster } from '../../membership/cluster.ts';
+import { checkIdentity } from '../../migrate/foreign-data.ts';
+import type { StoredBackend } from '../../mvcc/backend.ts';
+import { WriteBuffer } from '../../mvcc/write-buffer.ts';
+import { encodeLegacyStore } from '../../server/peers/legacy-store.ts';
+import { BOOTSTRAP_TERM } from '../../server/raft/bootstrap.ts';
+import { appliedRows, readApplied, type AppliedState } from '../../server/state/applied-state.ts';
+import { readStateMachines, type StateMachineOptions } from '../../server/state/state-machines.ts';
+import { SnapshotFileJob } from '../../storage/bbolt/snapshot-file-job.ts';
+import { DATABASE_FILE } from '../../storage/database-files.ts';
+import { openDatabase } from '../../storage/database/open.ts';
+import { readWal, type WalContents } from '../../storage/wal/recovery.ts';
+import { startOnce, type Directory } from './checks.ts';
+
+const ROWS_PER_STEP = 10_000;
+/** An upper bound for what a WAL record adds to an entry's data. */
+const RECORD_BYTES = 64;
+/** These options take effect only when entries are applied. */
+const READ_ONLY: StateMachineOptions = {
+  electionMs: 1000,
+  leaseCheckpointMs: 0,
+  featureGates: { LeaseCheckpointPersist: false },
+};
+
+export class StoredState {
+  readonly applied: AppliedState;
+  /** The entries after the applied index. */
+  readonly log: WalContents;
+  readonly #directory: Directory;
+  readonly #backend: StoredBackend;
+  readonly #buffer: WriteBuffer;
+  readonly #cluster: Cluster;
+
+  /** The caller holds the directory's locks. Throws if the database and the WAL do not belong together. */
+  static open(directory: Directory): StoredState {
+    const backend = openDatabase({ path: join(directory.snapDir, DATABASE_FILE) });
+    const buffer = new WriteBuffer(backend);
+    try {
+      return new StoredState(directory, backend, buffer);
+    } catch (error) {
+      buffer.close();
+      backend.close();
+      throw error;
+    }
+  }
+
+  private constructor(directory: Directory, backend: StoredBackend, buffer: WriteBuffer) {
+    const { files, dataDir, walDir } = directory;
+    this.#directory = directory;
+    this.#backend = backend;
+    this.#buffer = buffer;
+    this.#cluster = readStateMachines(buffer, READ_ONLY).cluster;
+    this.applied = readApplied(buffer);
+    const { index, term } = this.applied;
+    // etcd needs a snapshot record with members. In the bootstrap term, the WAL also tells whether the data was restored.
+    if (term <= BOOTSTRAP_TERM) throw startOnce(`the database in ${dataDir} holds no entry from a leader yet`);
+    this.log = readWal(files, walDir, index);
+    const { metadata, start } = this.log;
+    checkIdentity(buffer, { memberId: metadata.nodeID, clusterId: metadata.clusterID }, dataDir, walDir);
+    if (start.index !== index) {
+      throw new Error(
+        `the WAL in ${walDir} begins after entry ${start.index}, but the database in ${dataDir} is at ${index}: ` +
+          'remove the member from the cluster, and add it again with an empty data directory',
+      );
+    }
+  }
+
+  get clusterVersion(): string | undefined {
+    return this.#cluster.version;
+  }
+
+  /** An estimate of the bbolt database's size. */
+  get databaseBytes(): number {
+    return this.#backend.sizeInUseBytes();
+  }
+
+  get logBytes(): number {
+    return this.log.entries.reduce((sum, { data }) => sum + data.length + RECORD_BYTES, 0);
+  }
+
+  /** The membership as etcd up to 3.6 reads it from a .snap file. */
+  legacyStore(): Uint8Array {
+    return encodeLegacyStore(this.#cluster);
+  }
+
+  /** Writes the database in bbolt format. Its content is durable when this resolves. */
+  async writeDatabase(path: string, onProgress: (share: number) => void): Promise<void> {
+    const { files } = this.#directory;
+    const { databaseBytes } = this;
+    const job = new SnapshotFileJob(files, path, this.#buffer.pin(), appliedRows(this.applied, this.clusterVersion));
+    try {
+      while (!job.step(ROWS_PER_STEP)) {
+        onProgress(Math.min(1, files.sizeOf(path) / databaseBytes));
+        await nextIteration();
+      }
+    } finally {
+      job.close();
+    }
+    const file = files.open(path, 'write');
+    try {
+      file.sync();
+    } finally {
+      file.close();
+    }
+  }
+
+  close(): void {
+    this.#buffer.close();
+    this.#backend.close();
+  }
+}
