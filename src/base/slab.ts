@@ -36,3 +36,12 @@ export class Slab {
     return copy;
   }
 }
+
+/** V8 allocates arrays up to this size in its own heap, which is fast. */
+const HEAP_BYTES_MAX = 64;
+const COPIES = new Slab(64 * 1024, 16 * 1024);
+
+/** Copies bytes out of a buffer that will be reused. A medium-sized copy is part of a slab: see Slab. */
+export function copyRange(bytes: Uint8Array, start: number, end: number): Uint8Array {
+  return end - start <= HEAP_BYTES_MAX ? bytes.slice(start, end) : COPIES.copyOf(bytes.subarray(start, end));
+}

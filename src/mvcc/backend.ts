@@ -7,15 +7,17 @@
  * rev      17- or 18-byte revision key (see revision.ts)  -> mvccpb.KeyValue bytes; exactly etcd's bucket `key`
  * cur      user key                                       -> where its newest live version is (see key-index.ts)
  * hist     escaped user key + inverted revision           -> one row per version, newest first (see key-index.ts)
- * blocks   first key of a run of live keys                -> how many there are (see count-index.ts)
+ * runs     first key of a run of live keys                -> how many there are (see count-index.ts)
  * leaseKeys  8-byte lease id + user key                   -> empty; the keys attached to a lease
  * meta, lease, alarm, cluster, members, membersRemoved, auth, authUsers, authRoles: as etcd's buckets of that name
+ *
+ * A table's position in this list is its number on disk, so new tables go at the end.
  */
 export const TABLES = [
   'rev',
   'cur',
   'hist',
-  'blocks',
+  'runs',
   'leaseKeys',
   'meta',
   'lease',
@@ -27,7 +29,9 @@ export const TABLES = [
   'authUsers',
   'authRoles',
 ] as const;
-export type Table = (typeof TABLES)[number];
+/** Table `journal` belongs to the storage format (storage/database/journal.ts). MVCC neither reads nor writes it. */
+export const ALL_TABLES = [...TABLES, 'journal'] as const;
+export type Table = (typeof ALL_TABLES)[number];
 
 /** Moves over the rows of one table in key order. Invalid once its view is closed. */
 export interface Cursor {
@@ -73,10 +77,6 @@ export interface BackendView extends Reader {
 export interface Batch {
   /** How many operations there are. */
   readonly size: number;
-  /**
-   * Tables to which the batch only appends: each row sorts after all existing ones, so the backend can skip the search.
-   */
-  readonly inOrder?: ReadonlySet<Table> | undefined;
   /** Whether a caller waits for the commit. If not, the backend prepares it slowly, leaving the thread to other work. */
   readonly isAwaited?: (() => boolean) | undefined;
   /** Returns a new iterator over all operations. */
@@ -162,11 +162,8 @@ export interface Backend {
    * Applies the batch atomically, and calls `done` without an error once it is durable. The caller must wait for `done`
    * before the next commit. After a NoSpaceError nothing has changed, and the same batch may be committed again. After
    * any other error the backend is unusable.
-   *
-   * A backend that copies what it writes calls `onTaken` once it no longer needs the batch. The caller may then start
-   * one more commit before `done`. If the first commit fails, the second fails with the same error.
    */
-  commit(batch: Batch, done: (error: Error | undefined) => void, onTaken?: () => void): void;
+  commit(batch: Batch, done: (error: Error | undefined) => void): void;
   /** Bytes allocated on disk. */
   sizeBytes(): number;
   /** Bytes allocated less those free for reuse. */

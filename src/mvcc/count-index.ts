@@ -1,7 +1,7 @@
 /**
  * Counts the live keys of an interval without scanning them, because every page of a paginated LIST reports the total.
  * The live keys are partitioned into runs of consecutive keys (type `Block`). The index holds each run's start key and
- * length, in memory and in table `blocks`.
+ * length, in memory and in table `runs`.
  */
 import { assert, must } from '../base/assert.ts';
 import { compareBytes, copyBytes, getUint32BE, putUint32BE } from '../base/bytes.ts';
@@ -32,7 +32,7 @@ interface Block {
   readonly owner: object;
 }
 
-/** A row of table `blocks`. */
+/** A row of table `runs`. */
 export interface Run {
   readonly start: Uint8Array;
   readonly count: number;
@@ -61,7 +61,7 @@ export class RunCutter {
   }
 }
 
-/** Encodes the value of a row of table `blocks`. */
+/** Encodes the value of a row of table `runs`. */
 export function runLength(count: number): Uint8Array {
   const row = new Uint8Array(4);
   putUint32BE(row, 0, count);
@@ -70,8 +70,8 @@ export function runLength(count: number): Uint8Array {
 
 /** Where the table is written. */
 export interface BlockWriter {
-  put(table: 'blocks', key: Uint8Array, value: Uint8Array): void;
-  delete(table: 'blocks', key: Uint8Array): void;
+  put(table: 'runs', key: Uint8Array, value: Uint8Array): void;
+  delete(table: 'runs', key: Uint8Array): void;
 }
 
 /** A key became live (+1), or ceased to be (-1), at a main revision. */
@@ -114,7 +114,7 @@ export class CountIndex {
    */
   static read(reader: ScanReader, currentRev: number): CountIndex {
     const index = new CountIndex(currentRev);
-    const cursor = reader.cursor('blocks');
+    const cursor = reader.cursor('runs');
     for (let found = cursor.seek(FIRST_KEY); found; found = cursor.next()) {
       index.#append({ start: copyBytes(cursor.key), count: getUint32BE(cursor.value, 0), owner: index.#mark });
     }
@@ -262,11 +262,11 @@ export class CountIndex {
   /** Writes up to `rowsMax` unsaved changes to the table. Returns true if none remain. */
   save(table: BlockWriter, rowsMax = Infinity): boolean {
     let left = rowsMax;
-    for (; left > 0 && this.#gone.length > 0; left--) table.delete('blocks', this.#gone.pop() as Uint8Array);
+    for (; left > 0 && this.#gone.length > 0; left--) table.delete('runs', this.#gone.pop() as Uint8Array);
     if (this.#gone.length > 0) return false;
     for (const block of this.#dirty) {
       if (left-- <= 0) return false;
-      table.put('blocks', block.start, runLength(block.count));
+      table.put('runs', block.start, runLength(block.count));
       this.#dirty.delete(block);
     }
     return true;

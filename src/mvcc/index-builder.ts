@@ -69,7 +69,7 @@ class IndexRows implements Operations {
   readonly #runs: RunCutter | undefined;
   /** The version whose `hist` row was just produced also needs a row in `cur`. */
   #isCurrent = false;
-  /** A completed run of keys, whose row of `blocks` comes next. */
+  /** A completed run of keys, whose row of `runs` comes next. */
   #run: Run | undefined;
   /** A second pass over the versions, for `leaseKeys`. */
   readonly #leased: SortedVersions;
@@ -87,7 +87,7 @@ class IndexRows implements Operations {
     if (this.#run !== undefined) {
       const { start, count } = this.#run;
       this.#run = undefined;
-      return this.#put('blocks', start, runLength(count));
+      return this.#put('runs', start, runLength(count));
     }
     const versions = this.#versions;
     if (this.#isCurrent) return this.#nextCurrent(versions);

@@ -1,10 +1,10 @@
 /** Changed rows of all tables: what the write buffer is made of. */
-import { compareBytes } from '../base/bytes.ts';
+import { EMPTY } from '../base/bytes.ts';
 import type { Table } from './backend.ts';
+import { mergeRows } from './merged-rows.ts';
 import { PackedRows } from './packed-rows.ts';
-import { DELETED } from './row-bytes.ts';
 import { RowMap } from './row-map.ts';
-import type { SortedRows } from './sorted-rows.ts';
+import type { RowSequence, SortedRows } from './sorted-rows.ts';
 
 /**
  * A row's memory besides its bytes: its slot in the sort order, the object of a long value, and its commit instruction.
@@ -12,8 +12,6 @@ import type { SortedRows } from './sorted-rows.ts';
 const ROW_OVERHEAD_BYTES = 160;
 const PACKED_OVERHEAD_BYTES = 8;
 const REPLACED_OVERHEAD_BYTES = 8;
-
-const NO_ROWS: SortedRows = new PackedRows();
 
 export class Layer {
   readonly tables = new Map<Table, SortedRows>();
@@ -54,28 +52,28 @@ export class Layer {
     (this.tables.get(table) as PackedRows | undefined)?.noteDeleted(first, last);
   }
 
+  /** A copy-on-write copy of a layer that set() has filled. For the restrictions see RowMap.fork. */
+  fork(): Layer {
+    const out = new Layer();
+    for (const [table, rows] of this.tables) out.tables.set(table, (rows as RowMap).fork());
+    out.rows = this.rows;
+    out.bytes = this.bytes;
+    return out;
+  }
+
   /** A new layer with the rows of both; `this` wins. */
   over(older: Layer): Layer {
     const out = new Layer();
     for (const table of new Set([...this.tables.keys(), ...older.tables.keys()])) {
-      const [newerRows, olderRows] = [this.tables.get(table) ?? NO_ROWS, older.tables.get(table) ?? NO_ROWS];
-      mergeInOrder(newerRows, olderRows, (key, value) => out.set(table, key, value));
+      for (const rows = rowsOf([this, older], table); rows.live; rows.next()) out.set(table, rows.key, rows.value);
     }
     return out;
   }
 }
 
-function mergeInOrder(newer: SortedRows, older: SortedRows, add: (key: Uint8Array, value: Uint8Array) => void): void {
-  const a = newer.cursor();
-  const b = older.cursor();
-  // A key is never empty, so both begin at their first row.
-  a.seek(DELETED);
-  b.seek(DELETED);
-  while (a.live || b.live) {
-    const order = !a.live ? 1 : !b.live ? -1 : compareBytes(a.key, b.key);
-    if (order <= 0) add(a.key, a.value);
-    else add(b.key, b.value);
-    if (order <= 0) a.next();
-    if (order >= 0) b.next();
-  }
+/** The newest row of each key of a table, deleted ones included. `layers` are newest first. */
+export function rowsOf(layers: readonly Layer[], table: Table): RowSequence {
+  const cursors = layers.flatMap(({ tables }) => tables.get(table)?.cursor() ?? []);
+  for (const cursor of cursors) cursor.seek(EMPTY);
+  return mergeRows(cursors);
 }

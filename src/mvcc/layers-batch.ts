@@ -6,12 +6,14 @@ import { DELETED } from './row-bytes.ts';
 
 export class LayersBatch implements Batch {
   readonly size: number;
+  readonly layers: readonly Layer[];
   readonly isAwaited: (() => boolean) | undefined;
   /** In the order in which they are written: of equal keys the newest layer's row comes last. */
   readonly #parts: readonly TableRows[];
 
   /** `layers`, newest first, must not change as long as the batch is used. */
   constructor(layers: readonly Layer[], isAwaited?: () => boolean) {
+    this.layers = layers;
     this.isAwaited = isAwaited;
     this.size = layers.reduce((sum, layer) => sum + layer.rows, 0);
     this.#parts = layers.toReversed().flatMap(({ tables }) => [...tables].map(([table, rows]) => ({ table, rows })));

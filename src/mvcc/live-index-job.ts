@@ -1,4 +1,4 @@
-/** Fills the tables that follow from the live keys (leaseKeys, blocks), once table `cur` is complete. */
+/** Fills the tables that follow from the live keys (leaseKeys, runs), once table `cur` is complete. */
 import { EMPTY, successor } from '../base/bytes.ts';
 import type { Job } from '../ports/job.ts';
 import { CountIndex } from './count-index.ts';

@@ -1,8 +1,8 @@
-/** The rows of a layer as bytes that can be sent to another thread. */
-import { getUint32LE, putUint32LE } from '../base/bytes.ts';
+/** The rows of a layer as bytes, for another thread or for the index journal on disk. */
+import { EMPTY, getUint32LE, putUint32LE } from '../base/bytes.ts';
 import type { Work } from '../ports/job.ts';
-import { type Reader, TABLES, type Table } from './backend.ts';
-import { Layer } from './layer.ts';
+import { ALL_TABLES, type Reader, type Table } from './backend.ts';
+import { Layer, rowsOf } from './layer.ts';
 import { CursorPool, LayeredReader } from './overlay.ts';
 import { DELETED } from './row-bytes.ts';
 import { Snapshot } from './snapshot.ts';
@@ -17,32 +17,67 @@ const DELETED_LENGTH = 0xffff_ffff;
 /** Rows packed between two yields. */
 const ROWS_PER_STEP = 64;
 
-export function* packLayer({ tables }: Layer): Work<PackedLayer> {
-  const segments: Uint8Array[] = [];
-  let segment = new Uint8Array(0);
-  let used = 0;
-  let rows = 0;
-  for (const [table, stored] of tables) {
-    const cursor = stored.cursor();
-    for (let isRow = cursor.seek(DELETED); isRow; isRow = cursor.next()) {
-      const { key, value } = cursor;
-      const bytes = ROW_HEADER_BYTES + key.length + value.length;
-      if (used + bytes > segment.length) {
-        if (used > 0) segments.push(segment.subarray(0, used));
-        segment = new Uint8Array(Math.max(SEGMENT_BYTES, bytes));
-        used = 0;
-      }
-      segment[used] = TABLES.indexOf(table);
-      putUint32LE(segment, used + 1, key.length);
-      putUint32LE(segment, used + 5, value === DELETED ? DELETED_LENGTH : value.length);
-      segment.set(key, used + ROW_HEADER_BYTES);
-      segment.set(value, used + ROW_HEADER_BYTES + key.length);
-      used += bytes;
-      if (++rows % ROWS_PER_STEP === 0) yield ROWS_PER_STEP;
+/** Packs rows into segments of at most `segmentBytes`. A larger row gets a segment of its own. */
+export class RowPacker {
+  /** The completed segments. The caller may remove them. */
+  readonly segments: Uint8Array[] = [];
+  readonly #segmentBytes: number;
+  #segment: Uint8Array = EMPTY;
+  #used = 0;
+
+  constructor(segmentBytes: number) {
+    this.#segmentBytes = segmentBytes;
+  }
+
+  add(table: Table, key: Uint8Array, value: Uint8Array): void {
+    const bytes = ROW_HEADER_BYTES + key.length + value.length;
+    if (this.#used + bytes > this.#segment.length) {
+      this.endSegment();
+      this.#segment = new Uint8Array(Math.max(this.#segmentBytes, bytes));
+    }
+    const [segment, at] = [this.#segment, this.#used];
+    segment[at] = ALL_TABLES.indexOf(table);
+    putUint32LE(segment, at + 1, key.length);
+    putUint32LE(segment, at + 5, value === DELETED ? DELETED_LENGTH : value.length);
+    segment.set(key, at + ROW_HEADER_BYTES);
+    segment.set(value, at + ROW_HEADER_BYTES + key.length);
+    this.#used += bytes;
+  }
+
+  endSegment(): void {
+    if (this.#used > 0) this.segments.push(this.#segment.subarray(0, this.#used));
+    this.#segment = EMPTY;
+    this.#used = 0;
+  }
+}
+
+/** Calls `take` for each row of a segment, with views into it. */
+export function unpackSegment(
+  segment: Uint8Array,
+  take: (table: Table, key: Uint8Array, value: Uint8Array) => void,
+): void {
+  for (let at = 0; at < segment.length;) {
+    const table = ALL_TABLES[segment[at] as number] as Table;
+    const keyStart = at + ROW_HEADER_BYTES;
+    const valueStart = keyStart + getUint32LE(segment, at + 1);
+    const length = getUint32LE(segment, at + 5);
+    const isDeleted = length === DELETED_LENGTH;
+    at = valueStart + (isDeleted ? 0 : length);
+    take(table, segment.subarray(keyStart, valueStart), isDeleted ? DELETED : segment.subarray(valueStart, at));
+  }
+}
+
+export function* packLayer(layer: Layer): Work<PackedLayer> {
+  const packer = new RowPacker(SEGMENT_BYTES);
+  let count = 0;
+  for (const table of layer.tables.keys()) {
+    for (const rows = rowsOf([layer], table); rows.live; rows.next()) {
+      packer.add(table, rows.key, rows.value);
+      if (++count % ROWS_PER_STEP === 0) yield ROWS_PER_STEP;
     }
   }
-  if (used > 0) segments.push(segment.subarray(0, used));
-  return segments;
+  packer.endSegment();
+  return packer.segments;
 }
 
 /** A snapshot of `layers` (newest first) over `base`. It pins nothing, so it need not be released. */
@@ -57,20 +92,6 @@ export function packedState(base: Reader, layers: readonly PackedLayer[]): Snaps
 
 function unpackLayer(packed: PackedLayer): Layer {
   const layer = new Layer();
-  for (const segment of packed) {
-    for (let at = 0; at < segment.length;) {
-      const table = TABLES[segment[at] as number] as Table;
-      const keyStart = at + ROW_HEADER_BYTES;
-      const valueStart = keyStart + getUint32LE(segment, at + 1);
-      const length = getUint32LE(segment, at + 5);
-      const isDeleted = length === DELETED_LENGTH;
-      at = valueStart + (isDeleted ? 0 : length);
-      layer.append(
-        table,
-        segment.subarray(keyStart, valueStart),
-        isDeleted ? DELETED : segment.subarray(valueStart, at),
-      );
-    }
-  }
+  for (const segment of packed) unpackSegment(segment, (table, key, value) => layer.append(table, key, value));
   return layer;
 }

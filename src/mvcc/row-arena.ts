@@ -24,10 +24,10 @@ const FIRST_LONG_CODE = DELETED_CODE + 1;
 
 /** Rows are never changed or moved, so the views that the arena returns stay valid. */
 export class RowArena {
-  readonly #blocks: Uint8Array[] = [];
+  #blocks: Uint8Array[] = [];
   /** The buffer of each block. Asking a block for it takes longer than making a view. */
-  readonly #buffers: ArrayBuffer[] = [];
-  readonly #longValues: Uint8Array[] = [];
+  #buffers: ArrayBuffer[] = [];
+  #longValues: Uint8Array[] = [];
   /** The size of the last block, and how much of it is taken. */
   #blockBytes = 0;
   #used = 0;
@@ -48,6 +48,17 @@ export class RowArena {
     putUint32LE(block, at + 4, code);
     block.set(key, at + HEADER_BYTES);
     return (number << OFFSET_BITS) | at;
+  }
+
+  /** An arena with the same rows, which takes over the free space of this one. */
+  fork(): RowArena {
+    const fork = new RowArena();
+    fork.#blocks = this.#blocks.slice();
+    fork.#buffers = this.#buffers.slice();
+    fork.#longValues = this.#longValues.slice();
+    fork.#blockBytes = this.#blockBytes;
+    fork.#used = this.#used;
+    return fork;
   }
 
   key(address: number): Uint8Array {

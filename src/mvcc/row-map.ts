@@ -9,11 +9,13 @@ import type { RowCursor, SortedRows } from './sorted-rows.ts';
 const CHUNK_ROWS_MAX = 64;
 
 export class RowMap implements SortedRows {
-  readonly #arena = new RowArena();
+  #arena = new RowArena();
   /** No chunk is empty, and all keys of a chunk sort before all keys of the next. */
-  readonly #chunks: number[][] = [];
+  #chunks: number[][] = [];
+  /** In a fork, the chunks that it does not share with its parent. Otherwise undefined. */
+  #ownChunks: Set<number[]> | undefined;
   /** For each chunk, a row that has its first key. A search for the chunk touches nothing else. */
-  readonly #firsts: number[] = [];
+  #firsts: number[] = [];
   #size = 0;
   /** Where the last search ended: the chunk, and the row's index in it. ~i stands for a missing key that belongs before row i. */
   #foundChunk = 0;
@@ -42,8 +44,22 @@ export class RowMap implements SortedRows {
     const address = this.#arena.add(key, value);
     const isNew = this.#foundAt < 0;
     if (isNew) this.#insert(this.#foundChunk, ~this.#foundAt, address);
-    else (this.#chunks[this.#foundChunk] as number[])[this.#foundAt] = address;
+    else this.#own(this.#foundChunk)[this.#foundAt] = address;
     return isNew;
+  }
+
+  /**
+   * Returns a copy-on-write copy. This map stays readable, but must not change afterwards. A second fork invalidates
+   * the first.
+   */
+  fork(): RowMap {
+    const fork = new RowMap();
+    fork.#arena = this.#arena.fork();
+    fork.#chunks = this.#chunks.slice();
+    fork.#ownChunks = new Set();
+    fork.#firsts = this.#firsts.slice();
+    fork.#size = this.#size;
+    return fork;
   }
 
   cursor(): RowCursor {
@@ -75,6 +91,16 @@ export class RowMap implements SortedRows {
     this.#foundAt = this.#arena.search(this.#chunks[this.#foundChunk] as number[], key);
   }
 
+  /** Returns a chunk for modification, copying it first if it may be shared. */
+  #own(index: number): number[] {
+    const chunk = this.#chunks[index] as number[];
+    if (this.#ownChunks === undefined || this.#ownChunks.has(chunk)) return chunk;
+    const own = chunk.slice();
+    this.#ownChunks.add(own);
+    this.#chunks[index] = own;
+    return own;
+  }
+
   #insert(index: number, at: number, address: number): void {
     const isBehindFullChunk = at === CHUNK_ROWS_MAX && index === this.#chunks.length - 1;
     if (this.#size++ === 0 || isBehindFullChunk) {
@@ -82,7 +108,7 @@ export class RowMap implements SortedRows {
       this.#firsts.push(address);
       return;
     }
-    const chunk = this.#chunks[index] as number[];
+    const chunk = this.#own(index);
     // Array.splice takes longer, since it makes an array of what it removed.
     for (let i = chunk.push(address) - 1; i > at; i--) chunk[i] = chunk[i - 1] as number;
     chunk[at] = address;

@@ -25,6 +25,7 @@ import {
   type PinnedBackend,
   type Readers,
 } from '../server/state/readers.ts';
+import { Database } from '../storage/database/database.ts';
 import { LmdbBackend } from '../storage/lmdb/backend.ts';
 import type { SharedPages } from '../storage/lmdb/shared-pages.ts';
 import type { EncodedHistory, HistoryQuery } from '../watch/encoded-history.ts';
@@ -58,7 +59,8 @@ export function openReaderThreads(
 ): Readers | undefined {
   const fitting = Math.floor(memoryLimitBytes() / MEMORY_PER_THREAD);
   const count = threads ?? Math.min(availableParallelism() - 1, fitting, THREADS_MAX);
-  return count > 0 && backend instanceof LmdbBackend ? new ReaderThreads(backend, count, logger) : undefined;
+  const file = backend instanceof Database ? backend.file : undefined;
+  return count > 0 && file instanceof LmdbBackend ? new ReaderThreads(file, count, logger) : undefined;
 }
 
 /** Where the pages come from. */

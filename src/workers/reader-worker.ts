@@ -3,12 +3,12 @@ import { parentPort } from 'node:worker_threads';
 import { rangeTaskResponseJob } from '../apply/range-response-job.ts';
 import { BlockPool } from '../base/block-pool.ts';
 import { messageOf } from '../base/thrown.ts';
+import type { BackendView } from '../mvcc/backend.ts';
 import { packedState } from '../mvcc/packed-layer.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { Job } from '../ports/job.ts';
 import { SnapshotStreamJob } from '../storage/bbolt/snapshot-stream-job.ts';
-import { PageCache } from '../storage/lmdb/reader/page-cache.ts';
-import { PageView } from '../storage/lmdb/reader/page-view.ts';
+import { ThreadViews } from '../storage/database/thread-views.ts';
 import { encodeHistory } from '../watch/encoded-history.ts';
 import { taskJob } from './reader-tasks.ts';
 import {
@@ -33,7 +33,7 @@ type Last = ReadOutput & { readonly end: ReadEnd };
 
 interface Running {
   readonly id: number;
-  readonly view: PageView;
+  readonly view: BackendView;
   readonly job: Pick<Job<unknown>, 'close'>;
   /** Whether the read may continue, that is, has credit. */
   readonly isReady: () => boolean;
@@ -45,12 +45,12 @@ interface Running {
 
 const running = new Map<number, Running>();
 let isScheduled = false;
-const cache = new PageCache();
+const views = new ThreadViews();
 /** Buffers for the blocks of responses. */
 const pool = new BlockPool(SPARE_BLOCKS_MAX);
 const tidyLater = tidyTimer(() => {
   pool.dropUnused();
-  if (running.size === 0) cache.clear();
+  if (running.size === 0) views.clear();
   return running.size > 0 || pool.size > 0;
 });
 
@@ -91,7 +91,7 @@ function end({ id, job, view }: Running, last: Last): void {
  * Sends the response in chunks, as far as the credit allows. A range that filters out most rows still yields after each
  * time slice.
  */
-function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: PageView): Running {
+function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: BackendView): Running {
   const job = rangeTaskResponseJob(range, view, pool);
   let credit = CHUNKS_AHEAD;
   // Memory for sorting is reported in chunks too, so that a range waits for the memory budget before it uses more.
@@ -115,7 +115,7 @@ function readRange({ id, range }: Extract<ToReader, { range: unknown }>, view: P
 }
 
 /** Runs in a single slice, because a history batch is small. */
-function readHistory({ id, history }: Extract<ToReader, { history: unknown }>, view: PageView): Running {
+function readHistory({ id, history }: Extract<ToReader, { history: unknown }>, view: BackendView): Running {
   const state = packedState(view, []);
   const runSlice: Running['runSlice'] = () => {
     const { fields, facts, nextRev } = encodeHistory(state, history);
@@ -124,7 +124,7 @@ function readHistory({ id, history }: Extract<ToReader, { history: unknown }>, v
   return { id, view, job: { close() {} }, isReady: () => true, runSlice, addCredit: () => {} };
 }
 
-function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view: PageView): Running {
+function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view: BackendView): Running {
   const job = taskJob(task, view, layers, new NodeFileSystem());
   const runSlice: Running['runSlice'] = () => {
     const startMs = performance.now();
@@ -135,7 +135,7 @@ function doTask({ id, task, layers }: Extract<ToReader, { task: unknown }>, view
 }
 
 /** Sends the snapshot in chunks, as far as the credit allows. */
-function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: unknown }>, view: PageView): Running {
+function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: unknown }>, view: BackendView): Running {
   const job = new SnapshotStreamJob(packedState(view, layers), snapshot, CHUNK_BYTES);
   let credit = CHUNKS_AHEAD;
   const runSlice: Running['runSlice'] = () => {
@@ -153,7 +153,7 @@ function makeSnapshot({ id, snapshot, layers }: Extract<ToReader, { snapshot: un
   return { id, view, job, isReady: () => credit > 0, runSlice, addCredit: () => credit++ };
 }
 
-function runningOf(message: ReadOrder, view: PageView): Running {
+function runningOf(message: ReadOrder, view: BackendView): Running {
   if ('range' in message) return readRange(message, view);
   if ('snapshot' in message) return makeSnapshot(message, view);
   return 'history' in message ? readHistory(message, view) : doTask(message, view);
@@ -161,7 +161,7 @@ function runningOf(message: ReadOrder, view: PageView): Running {
 
 function begin(message: ReadOrder): void {
   try {
-    const view = new PageView(message.pages, cache);
+    const view = views.open(message.pages);
     running.set(message.id, runningOf(message, view));
   } catch (error) {
     post({ id: message.id, pieces: [], end: { error: messageOf(error) } });

@@ -19,7 +19,9 @@ import { JobRunner } from '../../src/server/job-runner.ts';
 import { SnapshotFileJob } from '../../src/storage/bbolt/snapshot-file-job.ts';
 import type { WorkerRead } from '../../src/server/api/large-reads.ts';
 import type { WorkerResponse } from '../../src/server/state/readers.ts';
-import { type LmdbBackend, openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import type { SharedPages } from '../../src/storage/lmdb/shared-pages.ts';
+import { lmdbOf, openSmallDatabase } from '../support/databases.ts';
 import { defragment } from '../conformance/backend/support.ts';
 import { modelQuery } from '../model/mvcc-model.ts';
 import { StoreRig, toQuery } from '../model/mvcc-rig.ts';
@@ -30,13 +32,13 @@ const KEYS = 4000;
 const VALUE_BYTES = [0, 100, 1000, 1000, 9000];
 
 let dir = '';
-let rig: StoreRig<LmdbBackend>;
+let rig: StoreRig<Database>;
 let threads: ReaderThreads;
 
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
-  rig = new StoreRig(openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true }));
-  threads = new ReaderThreads(rig.backend, 2, silentLogger);
+  rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
+  threads = new ReaderThreads(lmdbOf(rig.backend), 2, silentLogger);
 });
 
 afterEach(async () => {
@@ -172,22 +174,22 @@ test('reads that nobody waits for any more let the file go', async () => {
   write(new SeededRandom(6), KEYS);
   await rig.flushed();
   await readyThread();
-  const open = rig.backend.openViews();
+  const open = lmdbOf(rig.backend).openViews();
   const reads = Array.from({ length: 10 }, () => must(begin(), 'read'));
   expect(await reads[0]?.next()).toBe(false);
   for (const read of reads) read.close();
   const last = must(begin(), 'read');
   expect(await finish(last)).toEqual(expected());
-  while (rig.backend.openViews() > open) await new Promise((resolve) => setTimeout(resolve, 5));
+  while (lmdbOf(rig.backend).openViews() > open) await new Promise((resolve) => setTimeout(resolve, 5));
 });
 
 test('where no more files can be opened, no thread reads, and what asks for one reads itself', async () => {
   write(new SeededRandom(9), KEYS);
   await rig.flushed();
   let isFull = false;
-  const sharePages = (): ReturnType<LmdbBackend['sharePages']> => {
+  const sharePages = (): SharedPages | undefined => {
     if (isFull) throw Object.assign(new Error('too many open files'), { code: 'EMFILE' });
-    return rig.backend.sharePages();
+    return lmdbOf(rig.backend).sharePages();
   };
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
@@ -216,5 +218,5 @@ test('a stop ends reads under way, and none begins', async () => {
   await threads.stop();
   expect(['read', 'ended']).toContain(await outcome);
   expect(begin()).toBeUndefined();
-  expect(rig.backend.openViews()).toBe(1);
+  expect(lmdbOf(rig.backend).openViews()).toBe(1);
 });

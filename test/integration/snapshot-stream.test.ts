@@ -14,7 +14,8 @@ import { streamSnapshot } from '../../src/server/state/worker-snapshot.ts';
 import { WorkerJob, type WorkerJobDeps } from '../../src/server/state/worker-job.ts';
 import { DatabaseSnapshots } from '../../src/storage/bbolt/database-snapshots.ts';
 import { SnapshotFileJob } from '../../src/storage/bbolt/snapshot-file-job.ts';
-import { type LmdbBackend, openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
+import type { Database } from '../../src/storage/database/database.ts';
+import { lmdbOf, openSmallDatabase } from '../support/databases.ts';
 import { defragment } from '../conformance/backend/support.ts';
 import { StoreRig } from '../model/mvcc-rig.ts';
 
@@ -36,7 +37,7 @@ class QuickClock extends NodeClock {
 }
 
 let dir = '';
-let rig: StoreRig<LmdbBackend>;
+let rig: StoreRig<Database>;
 let threads: ReaderThreads;
 let clock: QuickClock;
 let jobs: JobRunner;
@@ -46,8 +47,8 @@ let random: SeededRandom;
 
 beforeEach(async () => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-stream-'));
-  rig = new StoreRig(openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true }));
-  threads = new ReaderThreads(rig.backend, 1, silentLogger);
+  rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
+  threads = new ReaderThreads(lmdbOf(rig.backend), 1, silentLogger);
   clock = new QuickClock();
   jobs = new JobRunner(clock, () => false);
   errors = [];
@@ -74,7 +75,9 @@ beforeEach(async () => {
 
 afterEach(async () => {
   // Whatever a test has done, no state stays held and no file stays behind.
-  await expect.poll(() => [rig.backend.openViews(), [...rig.buffer.pins()].length, copies()]).toEqual([1, 0, []]);
+  await expect
+    .poll(() => [lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length, copies()])
+    .toEqual([1, 0, []]);
   await threads.stop();
   await rig.flushed();
   rig.close();
@@ -112,7 +115,7 @@ async function take(meanwhile: () => Promise<unknown>, pieceBytes = 32 * 1024): 
     if (pieces.push(piece) === 3) await meanwhile();
     hadFile ||= copies().length > 0;
   }
-  await expect.poll(() => rig.backend.openViews()).toBe(1);
+  await expect.poll(() => lmdbOf(rig.backend).openViews()).toBe(1);
   snapshot.close();
   expect(snapshot.sizeBytes).toBe(wanted.length);
   expect(Buffer.concat(pieces).equals(wanted)).toBe(true);
@@ -150,7 +153,7 @@ const COSTS = {
 test.for(Object.entries(COSTS))('a client that waits while %s holds no state, and gets the rest', async ([, cost]) => {
   const hadFile = await take(async () => {
     await cost();
-    await expect.poll(() => rig.backend.openViews(), { timeout: 10_000 }).toBe(1);
+    await expect.poll(() => lmdbOf(rig.backend).openViews(), { timeout: 10_000 }).toBe(1);
   });
   expect([hadFile, errors]).toEqual([true, []]);
 });
@@ -177,7 +180,7 @@ test.for([0, 5, 400])('a member that stops after %i ms lets go of all, though no
   await new Promise((resolve) => setTimeout(resolve, ms));
   jobs.stop();
   await threads.stop();
-  expect([rig.backend.openViews(), [...rig.buffer.pins()].length]).toEqual([1, 0]);
+  expect([lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length]).toEqual([1, 0]);
   (await opening)?.close();
   expect(errors).toEqual([]);
 });

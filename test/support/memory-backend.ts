@@ -1,7 +1,7 @@
 /** The Backend port in memory: for tests and the simulator. Nothing survives the process. */
 import { assert } from '../../src/base/assert.ts';
 import { compareBytes, copyBytes } from '../../src/base/bytes.ts';
-import { type ValueVisitor, TABLES } from '../../src/mvcc/backend.ts';
+import { type ValueVisitor, ALL_TABLES } from '../../src/mvcc/backend.ts';
 import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '../../src/mvcc/backend.ts';
 import { imageOf, rowsOf } from './memory-image.ts';
 import { SortedRows } from './sorted-rows.ts';
@@ -147,7 +147,7 @@ export class MemoryBackend implements Backend {
 const FIXED_BYTES = 8192;
 
 function emptyTables(): Tables {
-  return new Map(TABLES.map((table) => [table, SortedRows.EMPTY]));
+  return new Map(ALL_TABLES.map((table) => [table, SortedRows.EMPTY]));
 }
 
 function applyBatch(tables: Tables, batch: Batch): Tables {

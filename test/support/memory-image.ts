@@ -1,13 +1,13 @@
 /** All rows of a MemoryBackend as the bytes of a file. */
 import { concatBytes, getUint32BE, putUint32BE } from '../../src/base/bytes.ts';
-import { TABLES, type BackendImage, type BackendView, type Batch, WriteBatch } from '../../src/mvcc/backend.ts';
+import { ALL_TABLES, type BackendImage, type BackendView, type Batch, WriteBatch } from '../../src/mvcc/backend.ts';
 
 /** No file of a simulated database that is open begins so: those hold a small number. */
 const MAGIC = 0xff;
 
 export function imageOf(view: BackendView): BackendImage {
   const parts: Uint8Array[] = [Uint8Array.of(MAGIC)];
-  for (const [at, table] of TABLES.entries()) {
+  for (const [at, table] of ALL_TABLES.entries()) {
     const cursor = view.cursor(table);
     for (let isRow = cursor.seek(Uint8Array.of(0)); isRow; isRow = cursor.next()) {
       const { key, value } = cursor;
@@ -36,7 +36,7 @@ export function rowsOf(image: Uint8Array): Batch {
   for (let at = 1; at < image.length;) {
     const keyEnd = at + 9 + getUint32BE(image, at + 1);
     const valueEnd = keyEnd + getUint32BE(image, at + 5);
-    const table = TABLES[image[at] as number];
+    const table = ALL_TABLES[image[at] as number];
     if (table === undefined) throw new Error(`no table ${image[at]}`);
     batch.put(table, image.slice(at + 9, keyEnd), image.slice(keyEnd, valueEnd));
     at = valueEnd;

@@ -1,4 +1,4 @@
-/** The Backend port on LMDB: one data file, one named database per table. */
+/** The Backend port on LMDB: one data file, one named database per table. storage/database stores its blocks in it. */
 import { assert, must } from '../../base/assert.ts';
 import {
   NoSpaceError,
@@ -38,10 +38,7 @@ export function openLmdbBackend(options: LmdbBackendOptions): LmdbBackend {
 }
 
 /** Version of the table and row formats (docs/formats.md). */
-const TABLES_VERSION = 1;
-
-/** One commit is written while the next is prepared. */
-const COMMITS_MAX = 2;
+const TABLES_VERSION = 2;
 
 type State = 'ready' | 'committing' | 'defragmenting' | 'failed' | 'closed';
 
@@ -55,10 +52,6 @@ export class LmdbBackend implements StoredBackend {
   #committer: Committer;
   #state: State = 'ready';
   #failure: Error | undefined;
-  /** Number of commits in flight. */
-  #commits = 0;
-  /** `onTaken` was called for the latest batch, so its caller may submit the next one. */
-  #mayFollow = false;
   /** Open views. Those opened before a defragmentation keep the former environment alive. */
   readonly #views = new Set<LmdbView>();
   /** Replaced environments that still have open views, each with the file that replaced it. */
@@ -79,6 +72,10 @@ export class LmdbBackend implements StoredBackend {
     this.#fileBytes = fileBytes(options.path);
   }
 
+  get pageBytes(): number {
+    return this.#environment.pageBytes;
+  }
+
   /** The view may already include the commit in flight, but never only a part of it. */
   view(): BackendView {
     this.#assertUsable();
@@ -87,18 +84,15 @@ export class LmdbBackend implements StoredBackend {
     return view;
   }
 
-  commit(batch: Batch, done: (error: Error | undefined) => void, onTaken?: () => void): void {
+  commit(batch: Batch, done: (error: Error | undefined) => void): void {
     this.#assertUsable();
-    const isNext = this.#state === 'committing' && this.#commits < COMMITS_MAX && this.#mayFollow;
-    assert(isNext || this.#state === 'ready', `committing while ${this.#state}`);
+    assert(this.#state === 'ready', `committing while ${this.#state}`);
     this.#state = 'committing';
-    this.#commits++;
-    this.#mayFollow = false;
-    const ended = (error: Error | undefined): void => {
+    this.#committer.commit(batch, (error) => {
       this.#forgetSizes(error === undefined);
       const failure = error && commitFailure(this.#options.path, error);
       const finish = (): void => {
-        if (--this.#commits === 0) this.#state = 'ready';
+        this.#state = 'ready';
         done(failure);
       };
       if (failure === undefined) {
@@ -110,11 +104,6 @@ export class LmdbBackend implements StoredBackend {
         this.#failure = failure;
         done(failure);
       }
-    };
-    this.#committer.commit(batch, ended, () => {
-      if (onTaken === undefined) return;
-      this.#mayFollow = true;
-      onTaken();
     });
   }
 
@@ -124,7 +113,6 @@ export class LmdbBackend implements StoredBackend {
    * transaction, which proves that no commit refers to those pages.
    */
   #reclaimSpace(done: () => void): void {
-    if (this.#commits > 1) return done();
     this.#environment.write(new WriteInstructions().finish(), (error) => {
       if (error !== undefined) return done();
       cutDataFile(this.#options.path, () => {

@@ -1,6 +1,6 @@
 /** One open LMDB data file: its tables, its read transactions, its writer. */
 import { assert } from '../../base/assert.ts';
-import { TABLES } from '../../mvcc/backend.ts';
+import { ALL_TABLES } from '../../mvcc/backend.ts';
 import type { Table } from '../../mvcc/backend.ts';
 import { fittingMapBytes } from './address-space.ts';
 import {
@@ -20,7 +20,7 @@ import type { NativeDbi, NativeEnv, NativeStat, NativeTxn } from './native/nativ
 /** Where the parts of keys that are too long for LMDB live; see long-keys.ts. */
 export const LONG_KEYS = 'longKeys';
 export type StoredTable = Table | typeof LONG_KEYS;
-const STORED_TABLES: readonly StoredTable[] = [...TABLES, LONG_KEYS];
+const STORED_TABLES: readonly StoredTable[] = [...ALL_TABLES, LONG_KEYS];
 
 const FILE_MODE = 0o600;
 /** Read transactions open at once, in all threads of the process. */
@@ -60,6 +60,16 @@ export class Environment {
 
   table(table: StoredTable): NativeDbi {
     return this.#tables.get(table) as NativeDbi;
+  }
+
+  get pageBytes(): number {
+    // See bytesInUse().
+    const txn = new native.Txn(this.#env, TXN_READ_ONLY);
+    try {
+      return this.#env.stat().pageSize;
+    } finally {
+      txn.abort();
+    }
   }
 
   get activeTxns(): number {

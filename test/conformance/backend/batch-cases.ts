@@ -1,7 +1,7 @@
 /** Commits of batches. */
 import { expect, test } from 'vitest';
 import { WriteBatch } from '../../../src/mvcc/backend.ts';
-import { bytes, commit, commitBatch, longKey, scan, text, withView } from './support.ts';
+import { bytes, commit, commitBatch, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 
 export function batchCases(subject: Subject): void {
@@ -66,33 +66,6 @@ export function batchCases(subject: Subject): void {
     const first = commit(subject(), (batch) => batch.put('cur', bytes('a'), bytes('1')));
     expect(() => subject().commit(new WriteBatch(), () => {})).toThrow(/commit/);
     await first;
-  });
-
-  test('a batch may follow as soon as the one before was taken; they count in their order', async () => {
-    const keys = [1, 600, 1100, 2500].map((length) => longKey(length, 1));
-    const ends: Promise<void>[] = [];
-    const order: number[] = [];
-    for (let round = 0; round < 40; round++) {
-      const batch = new WriteBatch();
-      for (let i = 0; i < 300; i++) batch.put('rev', bytes(`${i}`), bytes(`${round}`));
-      for (const key of keys) batch.put('cur', key, bytes(`${round}`));
-      batch.delete('cur', keys[round % keys.length]!);
-      await new Promise<void>((resolve) => {
-        const end = new Promise<void>((written, failed) => {
-          const done = (error: Error | undefined): void => (error === undefined ? written() : failed(error));
-          subject().commit(batch, done, resolve);
-        });
-        ends.push(end.then(() => void order.push(round)));
-        // A backend that never says that it has taken a batch is done with it in the end.
-        void end.then(resolve, resolve);
-      });
-    }
-    await Promise.all(ends);
-    expect(order).toEqual(order.toSorted((a, b) => a - b));
-    withView(subject(), (view) => {
-      expect(text(view.get('rev', bytes('299')))).toBe('39');
-      expect(keys.map((key) => text(view.get('cur', key)))).toEqual(['39', '39', '39', undefined]);
-    });
   });
 
   test('a large batch is one commit', async () => {

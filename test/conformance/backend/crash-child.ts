@@ -5,9 +5,10 @@
 import { writeSync } from 'node:fs';
 import { WriteBatch } from '../../../src/mvcc/backend.ts';
 import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
+import { withSmallJournal } from '../../support/databases.ts';
 import { INDEX_KEY, KEPT, batchRowKey, batchRows, readIndex } from './crash-rows.ts';
 
-const backend = openLmdbBackend({ path: process.argv[2]! });
+const backend = withSmallJournal(openLmdbBackend({ path: process.argv[2]! }), 100_000);
 const defragmentEvery = Number(process.argv[3]);
 
 function step(n: number): void {

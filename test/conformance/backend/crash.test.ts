@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
+import { openDatabase } from '../../../src/storage/database/open.ts';
 import { auditPages } from '../../../src/storage/lmdb/page-audit.ts';
 import { KEPT, batchRowKey, batchRows, readIndex } from './crash-rows.ts';
 
@@ -50,7 +50,7 @@ function runAndKill(
 
 /** Returns the newest batch. */
 function expectWhole(path: string, reported: number): number {
-  const backend = openLmdbBackend({ path });
+  const backend = openDatabase({ path });
   const index = readIndex(backend);
   expect(index).toBeGreaterThanOrEqual(reported);
   expect(index).toBeLessThanOrEqual(reported + 1);

@@ -1,24 +1,31 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Backend } from '../../../src/mvcc/backend.ts';
+import { openDatabase } from '../../../src/storage/database/open.ts';
 import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
+import { openSmallDatabase } from '../../support/databases.ts';
 import { backendConformance } from './suite.ts';
 import type { BackendUnderTest } from './suite.ts';
 
-async function create(mapSizeBytes?: number): Promise<BackendUnderTest> {
+async function create(open: (path: string) => Backend): Promise<BackendUnderTest> {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-lmdb-'));
-  const options = { path: join(dir, 'data.mdb'), ...(mapSizeBytes === undefined ? {} : { mapSizeBytes }) };
-  let backend = openLmdbBackend(options);
+  const path = join(dir, 'data.mdb');
+  let backend = open(path);
   return {
     backend,
     reopen: () => {
       backend.close();
-      backend = openLmdbBackend(options);
+      backend = open(path);
       return Promise.resolve(backend);
     },
     cleanUp: () => rmSync(dir, { recursive: true }),
   };
 }
 
-backendConformance('LMDB', () => create());
-backendConformance('LMDB, mapped anew as the file grows', () => create(64 * 1024));
+backendConformance('LMDB', () => create((path) => openLmdbBackend({ path })));
+backendConformance('LMDB, mapped anew as the file grows', () =>
+  create((path) => openLmdbBackend({ path, mapSizeBytes: 64 * 1024 })),
+);
+backendConformance('blocks in LMDB', () => create((path) => openDatabase({ path, noSync: true })));
+backendConformance('blocks and a journal in LMDB', () => create(openSmallDatabase));

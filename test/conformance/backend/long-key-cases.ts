@@ -1,15 +1,12 @@
 /** Keys longer than a store may like. */
 import { expect, test } from 'vitest';
 import { compareBytes, concatBytes, equalBytes } from '../../../src/base/bytes.ts';
-import { WriteBatch, type Table } from '../../../src/mvcc/backend.ts';
+import { WriteBatch } from '../../../src/mvcc/backend.ts';
 import { bytes, commit, commitBatch, defragment, longKey, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 
 export function longKeyCases(subject: Subject): void {
-  test.each([
-    ['', new Set<Table>()],
-    [', appended', new Set<Table>(['cur'])],
-  ])('keys of any length stay in order%s', async (_, inOrder) => {
+  test('keys of any length stay in order', async () => {
     const keys: Uint8Array[] = [];
     for (const length of [
       1, 100, 510, 511, 512, 1022, 1023, 1024, 1025, 1977, 1978, 1979, 2047, 2048, 2049, 5000, 100_000,
@@ -21,7 +18,7 @@ export function longKeyCases(subject: Subject): void {
     keys.sort(compareBytes);
     const batch = new WriteBatch();
     for (const [i, key] of keys.entries()) batch.put('cur', key, bytes(`${i}`));
-    await commitBatch(subject(), { size: batch.size, inOrder, operations: () => batch.operations() });
+    await commitBatch(subject(), batch);
     withView(subject(), (view) => {
       const cursor = view.cursor('cur');
       let at = 0;
@@ -45,20 +42,20 @@ export function longKeyCases(subject: Subject): void {
   test('deleting long keys leaves nothing behind', async () => {
     const backend = subject();
     const keys = Array.from({ length: 40 }, (_, i) => longKey(1000 + i * 300, i & 3, 0x41 + (i & 1)));
-    await commit(backend, (batch) => batch.put('cur', bytes('short'), bytes('1')));
+    await commit(backend, (batch) => batch.put('rev', bytes('short'), bytes('1')));
     const empty = backend.sizeInUseBytes();
     await commit(backend, (batch) => {
-      for (const key of keys) batch.put('cur', key, bytes('v'));
+      for (const key of keys) batch.put('rev', key, bytes('v'));
     });
     await commit(backend, (batch) => {
-      for (const key of keys) batch.delete('cur', key);
-      for (const key of keys) batch.put('cur', key, bytes('again'));
-      for (const key of keys) batch.delete('cur', key);
-      batch.delete('cur', longKey(9000, 9));
+      for (const key of keys) batch.delete('rev', key);
+      for (const key of keys) batch.put('rev', key, bytes('again'));
+      for (const key of keys) batch.delete('rev', key);
+      batch.delete('rev', longKey(9000, 9));
     });
     withView(backend, (view) => {
-      expect(scan(view, 'cur').length).toBe(1);
-      expect(text(view.last('cur')?.key)).toBe('short');
+      expect(scan(view, 'rev').length).toBe(1);
+      expect(text(view.last('rev')?.key)).toBe('short');
     });
     await defragment(backend);
     expect(backend.sizeInUseBytes()).toBeLessThanOrEqual(empty);

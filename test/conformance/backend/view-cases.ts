@@ -42,14 +42,14 @@ export function viewCases(subject: Subject): void {
 
   test('a closed view and its cursors are refused', async () => {
     const backend = subject();
-    await commit(backend, (batch) => batch.put('cur', bytes('a'), bytes('1')));
+    await commit(backend, (batch) => batch.put('rev', bytes('a'), bytes('1')));
     const view = backend.view();
-    const cursor = view.cursor('cur');
+    const cursor = view.cursor('rev');
     expect(cursor.seek(bytes('a'))).toBe(true);
     view.close();
-    expect(() => view.get('cur', bytes('a'))).toThrow(/after close/);
-    expect(() => view.cursor('cur')).toThrow(/after close/);
-    expect(() => view.last('cur')).toThrow(/after close/);
+    expect(() => view.get('rev', bytes('a'))).toThrow(/after close/);
+    expect(() => view.cursor('rev')).toThrow(/after close/);
+    expect(() => view.last('rev')).toThrow(/after close/);
     expect(() => cursor.seek(bytes('a'))).toThrow(/after close/);
     expect(() => cursor.next()).toThrow(/after close|on no row/);
     expect(() => view.close()).toThrow(/closed twice/);

@@ -279,7 +279,7 @@ function rowText(table: (typeof TABLES)[number], key: Uint8Array, value: Uint8Ar
     }
     case 'leaseKeys':
       return `${getLeaseId(key, 0)} ${text(key.subarray(8))}`;
-    case 'blocks':
+    case 'runs':
       return `${text(key)} -> ${getUint32BE(value, 0)}`;
     case 'meta':
       return `${text(key)} -> ${revisionMain(value)}`;

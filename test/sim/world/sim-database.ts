@@ -9,6 +9,10 @@ import type { Machine } from './machine.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
 
+/** So small that a run splits and merges blocks, and crashes during checkpoints. */
+export const DATABASE_PAGE_BYTES = 512;
+export const JOURNAL_GENERATION_BYTES = 4000;
+
 export interface DatabaseTiming {
   commitMs: number;
   /** No commit ends before. */

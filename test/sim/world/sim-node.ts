@@ -26,7 +26,8 @@ import { Machine } from './machine.ts';
 import { ProcessFiles } from './process-files.ts';
 import type { SimBackup } from './sim-backup.ts';
 import { SimClock } from './sim-clock.ts';
-import { SimDatabase } from './sim-database.ts';
+import { withSmallJournal } from '../../support/databases.ts';
+import { DATABASE_PAGE_BYTES, JOURNAL_GENERATION_BYTES, SimDatabase } from './sim-database.ts';
 import { SimReaders } from './sim-readers.ts';
 import { SimDisk } from './sim-disk.ts';
 import type { Trace } from './trace.ts';
@@ -167,7 +168,8 @@ export class SimNode {
     return {
       files: mutation?.files?.(files) ?? files,
       openBackend: (path) => {
-        const backend = this.database.open(files, path, () => process.alive);
+        const file = this.database.open(files, path, () => process.alive);
+        const backend = withSmallJournal(file, JOURNAL_GENERATION_BYTES, DATABASE_PAGE_BYTES);
         const mutated = mutation?.backend?.(backend);
         if (mutated === undefined) return backend;
         const { imageForm } = backend;

@@ -152,10 +152,10 @@ describe('CountIndex', () => {
     txn.end();
     rig.flush();
     const rows: Uint8Array[] = [];
-    const cursor = rig.buffer.cursor('blocks');
+    const cursor = rig.buffer.cursor('runs');
     for (let found = cursor.seek(bytes('\0')); found; found = cursor.next()) rows.push(cursor.key);
     expect(rows.length).toBeGreaterThan(3);
-    for (const row of rows) rig.buffer.delete('blocks', row);
+    for (const row of rows) rig.buffer.delete('runs', row);
     rig.reopenIfItCan();
     expect(rig.store.keyCount).toBe(1000);
     expect(rig.store.countLive(bytes(keyName(7)), bytes(keyName(700)), rig.store.currentRev)).toBe(99);

@@ -11,7 +11,7 @@
  */
 import { messageOf } from '../../../base/thrown.ts';
 import { compareBytesAt } from '../../../base/bytes.ts';
-import { Slab } from '../../../base/slab.ts';
+import { copyRange } from '../../../base/slab.ts';
 import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import { getSystemErrorName } from 'node:util';
 import { loadAddon } from './addon.ts';
@@ -182,11 +182,11 @@ export function valueBytes(): number {
 }
 
 export function takeKey(length: number): Uint8Array {
-  return takeBytes(keyBuffer, KEY_AT, length);
+  return copyRange(keyBuffer, KEY_AT, KEY_AT + length);
 }
 
 export function takeValue(length: number): Uint8Array {
-  return takeBytes(valueBuffer, 0, length);
+  return copyRange(valueBuffer, 0, length);
 }
 
 /** Visits the value that was just read: the zero-copy alternative to takeValue. */
@@ -207,19 +207,6 @@ export function compareKey(length: number, key: Uint8Array): number {
 /** Byte at `at` of the key that a cursor was just moved to. */
 export function keyByte(at: number): number {
   return keyBuffer[KEY_AT + at] as number;
-}
-
-/**
- * V8 allocates arrays up to HEAP_BYTES_MAX in its own heap, which is fast. Larger ones need a separate allocation,
- * which is slow, so medium-sized arrays are cut from slabs. Each keeps its entire slab alive: a caller that retains one
- * for long must copy it.
- */
-const HEAP_BYTES_MAX = 64;
-const SLAB = new Slab(64 * 1024, 16 * 1024);
-
-function takeBytes(from: Uint8Array, at: number, length: number): Uint8Array {
-  if (length <= HEAP_BYTES_MAX) return from.slice(at, at + length);
-  return SLAB.copyOf(from.subarray(at, at + length));
 }
 
 function growValueBuffer(bytes: number): void {

@@ -14,8 +14,6 @@ import { copyBytes } from '../../../base/bytes.ts';
 import { native } from './native.ts';
 
 const PUT = 15;
-/** Appends after the table's last row, without a search. If the key does not sort last, nothing is stored. */
-const APPEND = PUT | 0x2_0000;
 const DELETE = 13;
 const JUMP = 3;
 const END = 0;
@@ -26,7 +24,7 @@ const CHUNK_START = 8;
 /** Space reserved in every chunk for a jump or an end. */
 const CHUNK_RESERVE_BYTES = 24;
 /** A larger value gets memory of its own. */
-const INLINE_VALUE_BYTES_MAX = 16 * 1024;
+const INLINE_VALUE_BYTES_MAX = 32 * 1024;
 /** Chunks beyond this number are freed after a large transaction. */
 const IDLE_CHUNKS_MAX = 16;
 
@@ -64,11 +62,11 @@ export class WriteInstructions {
   /** Keeps large values alive: the instructions refer to them only by raw address. */
   #pinned: Uint8Array[] = [];
 
-  put(dbi: number, key: Uint8Array, value: Uint8Array, isAppended = false): void {
+  put(dbi: number, key: Uint8Array, value: Uint8Array): void {
     const inline = value.length <= INLINE_VALUE_BYTES_MAX;
     this.#reserve(key.length, inline ? value.length : 0);
     const address = inline ? this.#storeValue(value) : this.#pinValue(value);
-    const at = this.#header(isAppended ? APPEND : PUT, dbi, key);
+    const at = this.#header(PUT, dbi, key);
     const { words, doubles } = this.#chunk;
     words[(at >> 2) - 1] = value.length;
     doubles[at >> 3] = address;

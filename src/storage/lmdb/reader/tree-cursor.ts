@@ -1,6 +1,6 @@
 /** A cursor over one tree of an LMDB data file, read from its pages. */
 import { assert } from '../../../base/assert.ts';
-import { Slab } from '../../../base/slab.ts';
+import { copyRange } from '../../../base/slab.ts';
 import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import { Branch } from './branch.ts';
 import { LargeValues } from './large-values.ts';
@@ -22,10 +22,6 @@ import {
 const DEPTH_MAX = 32;
 
 const DESCENTS_MAX = 8;
-
-/** V8 keeps arrays up to this size in its heap. Longer keys, as many of Kubernetes are, would each cost a call of malloc. */
-const HEAP_ARRAY_BYTES_MAX = 64;
-const KEYS = new Slab(16_384, 1024);
 
 /** A branch on the way to the current row. */
 interface Step {
@@ -124,9 +120,7 @@ export class TreeCursor implements StoredCursor {
   takeKey(): Uint8Array {
     assert(this.keyBytes > 0, 'cursor is on no row');
     const at = keyStart(this.#node);
-    const { bytes } = this.#window;
-    const end = at + this.keyBytes;
-    return this.keyBytes <= HEAP_ARRAY_BYTES_MAX ? bytes.slice(at, end) : KEYS.copyOf(bytes.subarray(at, end));
+    return copyRange(this.#window.bytes, at, at + this.keyBytes);
   }
 
   takeValue(): Uint8Array {

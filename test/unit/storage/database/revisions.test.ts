@@ -1,11 +1,11 @@
-/** Rows of table `rev` mostly come behind all others, and LMDB is told so: where they do not, none may be lost. */
+/** Rows of table `rev` are mostly appended and read in order. Any other order must work too. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { encodeRevision } from '../../../../src/mvcc/revision.ts';
-import { openLmdbBackend } from '../../../../src/storage/lmdb/backend.ts';
+import { openDatabase } from '../../../../src/storage/database/open.ts';
 import { commit, withView } from '../../../conformance/backend/support.ts';
 
 test('rows of any order are all there, after a restart in between too', async () => {
@@ -13,7 +13,7 @@ test('rows of any order are all there, after a restart in between too', async ()
   const path = join(dir, 'data.mdb');
   const random = new SeededRandom(7);
   const expected = new Map<number, number>();
-  let backend = openLmdbBackend({ path, noSync: true });
+  let backend = openDatabase({ path, noSync: true });
   let newest = 0;
   for (let round = 0; round < 300; round++) {
     await commit(backend, (batch) => {
@@ -29,7 +29,7 @@ test('rows of any order are all there, after a restart in between too', async ()
     });
     if (random.below(20) > 0) continue;
     backend.close();
-    backend = openLmdbBackend({ path, noSync: true });
+    backend = openDatabase({ path, noSync: true });
   }
   const found = withView(backend, (view) => {
     const rows: [Uint8Array, number | undefined][] = [];
@@ -46,7 +46,7 @@ test('rows of any order are all there, after a restart in between too', async ()
 
 test('each is found, whatever was read before it', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
-  const backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
+  const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const random = new SeededRandom(8);
   const rows = new Map<string, number>();
   const name = (main: number, sub: number): string => `${main}/${sub}`;
@@ -82,7 +82,7 @@ test('each is found, whatever was read before it', async () => {
 
 test('new revisions leave no free space between them', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
-  const backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
+  const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const [rows, valueBytes] = [20_000, 300];
   for (let revision = 1; revision <= rows; revision += 100) {
     await commit(backend, (batch) => {

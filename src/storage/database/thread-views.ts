@@ -1,0 +1,32 @@
+/** Opens views on a reader thread, which reads the file's pages without LMDB. */
+import type { BackendView } from '../../mvcc/backend.ts';
+import { PageCache } from '../lmdb/reader/page-cache.ts';
+import { PageView } from '../lmdb/reader/page-view.ts';
+import type { StoredPages } from '../lmdb/shared-pages.ts';
+import { DatabaseView } from './database-view.ts';
+import { type Journal, readJournal } from './journal.ts';
+
+export class ThreadViews {
+  readonly #pages = new PageCache();
+  /** The journal of the last view. The next view reads only the segments that were added since. */
+  #last: { readonly file: number; readonly journal: Journal } | undefined;
+
+  open(pages: StoredPages): BackendView {
+    const file = new PageView(pages, this.#pages);
+    const known = this.#last?.file === pages.file ? this.#last.journal : undefined;
+    this.#last = undefined;
+    try {
+      this.#last = { file: pages.file, journal: readJournal(file, known) };
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+    return new DatabaseView(file, this.#last.journal);
+  }
+
+  /** Frees all that no open view uses. */
+  clear(): void {
+    this.#pages.clear();
+    this.#last = undefined;
+  }
+}
