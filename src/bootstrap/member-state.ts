@@ -39,6 +39,9 @@ import type { RejoiningOptions } from '../raft/types.ts';
 import { rejoiningMark } from './rejoining-mark.ts';
 import { readStateMachines, type StateMachines } from '../server/state/state-machines.ts';
 import { DATABASE_FILE } from '../storage/database-files.ts';
+import { installFormatGuard } from '../migrate/format-guard.ts';
+import { upgradeDirectory } from '../migrate/upgrade.ts';
+import { removeWithPrefix } from '../storage/atomic-files.ts';
 
 const DIR_MODE = 0o700;
 const LOG_MEMORY_BYTES = 16 * 1024 ** 2;
@@ -68,7 +71,7 @@ export interface Platform {
   /** Opens worker threads for large range reads. Default: ranges are read on the main thread. */
   readonly openReaders?:
     ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
-  /** Converts a bbolt database on a worker thread. Default: it is converted on the main thread. */
+  /** Converts a database on a worker thread. Default: it is converted on the main thread. */
   readonly importDatabase?: ImportDatabase | undefined;
   /** Returns the size and free space of a directory's volume. Default: free space is not monitored. */
   readonly volume?: ((dir: string) => ReturnType<StatVolume>) | undefined;
@@ -104,6 +107,12 @@ export async function openMemberState(deps: StateDeps): Promise<MemberState> {
   const lock = await lockWhenFree(deps, memberDir);
   const opening: Opening = { databaseDir, lock, isRefusable: true, close: () => {} };
   try {
+    try {
+      refuseDiverged(platform.files, config);
+      await migrate(deps, databaseDir);
+    } finally {
+      traces.keepDatabases();
+    }
     return await openLocked(deps, opening);
   } catch (error) {
     opening.close();
@@ -140,7 +149,6 @@ async function lockWhenFree({ config, platform, clock, logger }: StateDeps, memb
 async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberState> {
   const { databaseDir, lock } = opening;
   const { config, platform, clock, logger, walMetrics, network } = deps;
-  refuseDiverged(platform.files, config);
   const backend = await openDatabase(deps, databaseDir);
   opening.close = () => backend.close();
   const walProgress = new WriteProgress();
@@ -197,17 +205,23 @@ async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberStat
   return { ...opened, ...machines, unlock, backend, buffer, applied, awaited, rejoining, walProgress, databaseDir };
 }
 
+/** Converts a database of storage format 1, or etcd's, if the directory has one. */
+async function migrate({ config, platform, logger, clock }: StateDeps, dir: string): Promise<void> {
+  const { files } = platform;
+  const { open, importDatabase } = importTools(platform);
+  const monotonicMs = (): number => clock.monotonicMs();
+  const shared = { config, files, dir, logger, monotonicMs, openBackend: open, importDatabase };
+  await upgradeDirectory({ ...shared, statVolume: () => platform.volume?.(dir) });
+  if (!hasEtcdData(files, dir, join(dir, DATABASE_FILE))) return;
+  const { migrateEtcdData } = await import('../migrate/etcd-data.ts');
+  await migrateEtcdData({ ...shared, pause: () => new Promise((resolve) => clock.soon(resolve)) });
+}
+
 async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend> {
-  const { config, platform, logger, clock } = deps;
+  const { config, platform } = deps;
   const { files, openBackend } = platform;
   const path = join(dir, DATABASE_FILE);
-  if (hasEtcdData(files, dir, path)) {
-    const { migrateEtcdData } = await import('../migrate/etcd-data.ts');
-    const monotonicMs = (): number => clock.monotonicMs();
-    const { open, importDatabase } = importTools(platform);
-    const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
-    await migrateEtcdData({ config, files, dir, logger, monotonicMs, pause, openBackend: open, importDatabase });
-  }
+  installFormatGuard(files, dir);
   const stored = incomingMetadata(files, dir);
   // --force-new-cluster rewrites the log from the applied state, so the snapshot must be installed first.
   if (stored !== undefined && (config.forceNewCluster || deps.installAtOnce === true))
@@ -223,7 +237,7 @@ async function installNow(
   stored: SnapshotMetadata,
 ): Promise<void> {
   const { files } = platform;
-  for (const name of files.list(dir)) if (name.startsWith(DATABASE_FILE)) files.remove(join(dir, name));
+  removeWithPrefix(files, dir, DATABASE_FILE);
   // This also syncs the removal above: the old database must not reappear after the snapshot is deleted.
   await importIncoming({ files, dir, clock, ...importTools(platform) }, stored, path);
 }

@@ -47,7 +47,8 @@ export async function adoptRows(backend: Backend, deps: AdoptDeps): Promise<void
   await commit(backend, batch);
 }
 
-function machinesOf(buffer: WriteBuffer, config: ServerConfig): { cluster: Cluster } {
+/** Loads the state machines. Throws DatabaseError if a row is invalid. */
+export function machinesOf(buffer: WriteBuffer, config: ServerConfig): { cluster: Cluster } {
   try {
     return readStateMachines(buffer, config);
   } catch (error) {

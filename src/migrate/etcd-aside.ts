@@ -102,7 +102,9 @@ export async function removeOriginal(dataDir: string, name: string = ASIDE): Pro
 export function resumeAside(deps: AsideDeps): void {
   const path = join(deps.dir, ETCDS);
   if (deps.files.exists(path) && !isGuard(deps.files, path)) runToEnd(copyAside(deps));
-  finishAside(deps);
+  // An earlier release may have repeated the migration into another directory.
+  if (deps.files.exists(asideDirs(deps).snap)) finishAside(deps);
+  else removeAside(deps);
 }
 
 /** Undoes copyAside. The marker is removed last, because it names the directory with the other files. */

@@ -26,13 +26,14 @@ import { appliedIndexOf } from './applied-index.ts';
 import { adoptRows } from './adopted-rows.ts';
 import { copyAside, finishAside, resumeAside } from './etcd-aside.ts';
 import { ETCDS, MARKER } from './foreign-data.ts';
-import type { FillProgress } from '../storage/bbolt/fill-database.ts';
+import { installFormatGuard } from './format-guard.ts';
+import { progressLog } from './progress-log.ts';
 import type { ImportDatabase } from './import-database.ts';
-import { removeIfThere } from '../storage/atomic-files.ts';
+import { removeIfThere, removeWithPrefix } from '../storage/atomic-files.ts';
 import { DATABASE_FILE } from '../storage/database-files.ts';
 
 const IMPORT = 'import.mdb';
-const PROGRESS_MS = 2000;
+const CONVERTING = 'converting bbolt database to LMDB';
 /** Memory limit for entries while the WAL is only being scanned. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 
@@ -63,11 +64,12 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
     // The data has been validated. From here on, only an I/O error such as a full disk can make the migration fail.
     await runWithPauses(deps, copyAside(deps));
   } catch (error) {
-    removeImport(deps);
+    removeWithPrefix(files, dir, IMPORT);
     throw error;
   }
   removeIfThere(files, join(dir, `${IMPORT}-lock`));
   removeIfThere(files, join(dir, `${DATABASE_FILE}-lock`));
+  installFormatGuard(files, dir);
   files.rename(join(dir, IMPORT), join(dir, DATABASE_FILE));
   files.syncDir(dir);
   finishAside(deps);
@@ -77,21 +79,21 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
 async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   const { config, files, dir, openBackend, logger, monotonicMs } = deps;
   const { walDir, dataDir } = config;
-  removeImport(deps);
+  removeWithPrefix(files, dir, IMPORT);
   if (!walExists({ fs: files, dir: walDir })) {
     throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
   }
   const marks = await runWithPauses(deps, readMarks(files, walDir));
   const path = databasePath(deps, marks.at(-1)?.index ?? 0);
   const startMs = monotonicMs();
-  logger.info('converting bbolt database to LMDB', { path, sizeBytes: files.sizeOf(path) });
+  logger.info(CONVERTING, { path, sizeBytes: files.sizeOf(path) });
   const file = files.open(path, 'read');
   try {
     const reader = new DatabaseReader(file);
     const index = appliedIndexOf(reader);
     checkVersions(reader, await runWithPauses(deps, readTail(files, walDir, index)));
     const target = join(dir, IMPORT);
-    await deps.importDatabase({ source: path, target, onProgress: progressLog(deps, startMs) });
+    await deps.importDatabase({ source: path, target, onProgress: progressLog(logger, monotonicMs, CONVERTING) });
     const backend = openBackend(target);
     try {
       const mark = marks.filter((candidate) => candidate.index <= index).at(-1);
@@ -183,17 +185,4 @@ function versionSetBy({ type, data }: Entry): string | undefined {
     if (error instanceof WireError) return undefined;
     throw error;
   }
-}
-
-function progressLog({ logger, monotonicMs }: EtcdDataDeps, startMs: number): FillProgress {
-  let nextMs = startMs + PROGRESS_MS;
-  return (share) => {
-    if (monotonicMs() < nextMs) return;
-    nextMs = monotonicMs() + PROGRESS_MS;
-    logger.info('converting bbolt database to LMDB', { percent: Math.floor(share * 100) });
-  };
-}
-
-function removeImport({ files, dir }: EtcdDataDeps): void {
-  for (const name of files.list(dir)) if (name.startsWith(IMPORT)) files.remove(join(dir, name));
 }

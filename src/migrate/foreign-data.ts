@@ -13,7 +13,8 @@ export const ETCDS = 'db';
  * Marks a migration in progress, and contains the name of the directory that receives the original data. It exists from
  * before the WAL is copied until everything has been set aside.
  */
-export const MARKER = 'import.aside';
+export const MARKER = 'import.v2.aside';
+export const FORMAT_1_MARKER = 'import.aside';
 
 export interface MemberIds {
   readonly memberId: bigint;

@@ -1,15 +1,14 @@
-/** Converts a bbolt database to LMDB on a worker thread, so that the process keeps serving meanwhile. */
+/** Converts a database of bbolt or of format 1 on a worker thread, so that the process keeps serving meanwhile. */
 import { asError } from '../base/thrown.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import { startWorker } from '../platform/start-worker.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
-import { fillDatabase, type FillProgress } from '../storage/bbolt/fill-database.ts';
+import { DatabaseError } from '../storage/bbolt/database-error.ts';
+import type { FillProgress } from '../storage/bbolt/fill-database.ts';
+import { fillFromSource, type ImportSource } from './import-source.ts';
 
-export interface ImportTask {
-  /** The bbolt database. It must not change during the import. */
-  readonly source: string;
+export interface ImportTask extends ImportSource {
   /** Path of the new LMDB file. It must not exist. */
   readonly target: string;
 }
@@ -28,16 +27,16 @@ export type ImportMessage =
 
 /**
  * Resolves when the file is complete and durable; its name is durable when the caller has synced the directory. Rejects with
- * DatabaseError where etcd's database is damaged.
+ * DatabaseError if the source is damaged.
  */
 export type ImportDatabase = (options: ImportOptions) => Promise<void>;
 
 /** The thread's young generation can be larger than the server's, because its garbage collections delay no request. */
 const YOUNG_MEGABYTES = 32;
 
-export function importInThread({ source, target, onProgress, signal }: ImportOptions): Promise<void> {
+export function importInThread({ source, isFormat1, target, onProgress, signal }: ImportOptions): Promise<void> {
   return new Promise((resolve, reject) => {
-    const workerData: ImportTask = { source, target };
+    const workerData: ImportTask = { source, isFormat1, target };
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MEGABYTES };
     const worker = startWorker(workerUrl(import.meta.url, './import-worker.ts'), { workerData, resourceLimits });
     // oxlint-disable-next-line unicorn/require-post-message-target-origin
@@ -48,7 +47,7 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
     worker.on('message', (message: ImportMessage) => {
       if ('doneShare' in message) onProgress?.(message.doneShare);
       else if ('isDone' in message)
-        outcome = message.isDone ? 'done' : new Error('the conversion of the bbolt database was cancelled');
+        outcome = message.isDone ? 'done' : new Error('the conversion of the database was cancelled');
       else outcome = errorFrom(message);
     });
     worker.on('error', (error) => {
@@ -58,7 +57,7 @@ export function importInThread({ source, target, onProgress, signal }: ImportOpt
     worker.on('exit', () => {
       signal?.removeEventListener('abort', cancel);
       if (outcome === 'done') resolve();
-      else reject(outcome ?? new Error('the worker thread that converts the bbolt database exited early'));
+      else reject(outcome ?? new Error('the worker thread that converts the database exited early'));
     });
   });
 }
@@ -69,22 +68,17 @@ function errorFrom({ error, isDamage, isDiskFull }: Extract<ImportMessage, { rea
   return isDiskFull ? Object.assign(new Error(error), { code: 'ENOSPC' }) : new Error(error);
 }
 
-/** Imports on the calling thread, for the simulator. */
+/** Imports on the calling thread, for the simulator and for offline commands. */
 export function importHere(files: FileSystem, openBackend: (path: string) => Backend): ImportDatabase {
-  return async ({ source, target, onProgress, signal }) => {
-    const file = files.open(source, 'read');
+  return async (options) => {
+    const backend = openBackend(options.target);
     try {
-      const backend = openBackend(target);
-      try {
-        await fillDatabase(new DatabaseReader(file), backend, (share) => {
-          signal?.throwIfAborted();
-          onProgress?.(share);
-        });
-      } finally {
-        backend.close();
-      }
+      await fillFromSource(files, options, backend, (share) => {
+        options.signal?.throwIfAborted();
+        options.onProgress?.(share);
+      });
     } finally {
-      file.close();
+      backend.close();
     }
   };
 }

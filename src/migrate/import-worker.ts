@@ -1,15 +1,15 @@
-/** Entry point of the worker thread that converts one bbolt database to LMDB and then exits. */
+/** Entry point of the worker thread that converts one database and then exits. */
 import { messageOf } from '../base/thrown.ts';
 import { parentPort, workerData } from 'node:worker_threads';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import { BackgroundSync } from '../storage/background-sync.ts';
-import { DatabaseError, DatabaseReader } from '../storage/bbolt/database-reader.ts';
-import { fillDatabase } from '../storage/bbolt/fill-database.ts';
+import { DatabaseError } from '../storage/bbolt/database-error.ts';
 import { openDatabase } from '../storage/database/open.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import type { ImportMessage, ImportTask } from './import-database.ts';
+import { fillFromSource } from './import-source.ts';
 
-const { source, target } = workerData as ImportTask;
+const task = workerData as ImportTask;
 
 class Cancelled extends Error {}
 
@@ -25,27 +25,22 @@ function post(message: ImportMessage): void {
 
 async function importFile(): Promise<void> {
   const files = new NodeFileSystem();
-  const file = files.open(source, 'read');
+  const filled = openDatabase({ path: task.target, noSync: true, noJournal: true });
+  const made = files.open(task.target, 'read');
   try {
-    const filled = openDatabase({ path: target, noSync: true, noJournal: true });
-    const made = files.open(target, 'read');
+    const sync = new BackgroundSync(made);
     try {
-      const sync = new BackgroundSync(made);
-      try {
-        await fillDatabase(new DatabaseReader(file), filled, (doneShare) => {
-          if (isCancelled) throw new Cancelled();
-          sync.begin();
-          post({ doneShare });
-        });
-      } finally {
-        filled.close();
-      }
-      await sync.end();
+      await fillFromSource(files, task, filled, (doneShare) => {
+        if (isCancelled) throw new Cancelled();
+        sync.begin();
+        post({ doneShare });
+      });
     } finally {
-      made.close();
+      filled.close();
     }
+    await sync.end();
   } finally {
-    file.close();
+    made.close();
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Opens a stopped member's data directory in the state that the member would have after a restart. The server's own
- * code opens the database and applies the WAL, but on a copy, so the directory is unchanged.
+ * code opens or upgrades the database and applies the WAL, but on a copy, so the directory is unchanged.
  */
 import { messageOf } from '../base/thrown.ts';
 import { copyFileSync, constants, mkdirSync, renameSync, rmSync } from 'node:fs';
@@ -21,20 +21,19 @@ import { NO_PEERS } from '../server/peers/no-peers.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockPaths } from '../storage/directory-lock.ts';
 import { openDatabase } from '../storage/database/open.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
-import { MARKER } from '../migrate/foreign-data.ts';
+import { findOwnDatabase } from '../migrate/own-database.ts';
 import { LocalMember } from '../member/local-member.ts';
 import type { MemberDeps } from '../member/member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
-import { DATABASE_FILE } from '../storage/database-files.ts';
 
 const DIR_MODE = 0o700;
 /**
- * The files that startup needs if quorate's database exists: that database, and a snapshot from the leader that awaits
+ * The files that startup needs beside quorate's own database: the format guard, and a snapshot from the leader that awaits
  * installation.
  */
-const NEEDED = /^(quorate-2\.mdb|incoming.*\.(db|mdb|meta))$/;
+const NEEDED = /^(quorate\.mdb|incoming.*\.(db|mdb|meta))$/;
 /** Files that startup modifies, and that must therefore be copied instead of linked. */
 const IS_OPENED = /\.mdb$/;
 const UNFINISHED = /\.tmp$|-lock$|^import\./;
@@ -130,9 +129,9 @@ function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
     const to = { snap: join(workDir, 'member/snap'), wal: join(workDir, 'member/wal') };
     for (const dir of Object.values(to)) mkdirSync(dir, { recursive: true, mode: DIR_MODE });
     const names = files.exists(from.snap) ? files.list(from.snap) : [];
-    const isOurs = names.includes(DATABASE_FILE);
+    const own = findOwnDatabase(files, from.snap);
     for (const name of names.filter((each) =>
-      isOurs ? NEEDED.test(each) : each !== MARKER && !UNFINISHED.test(each),
+      own === undefined ? !UNFINISHED.test(each) : each === own || NEEDED.test(each),
     )) {
       const [source, target] = [join(from.snap, name), join(to.snap, name)];
       // A reflink needs no extra space, where the file system supports it.

@@ -16,12 +16,20 @@ import { WriteBuffer } from '../mvcc/write-buffer.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 import { ETCDS } from '../migrate/foreign-data.ts';
 import { refuseLostDatabase } from '../bootstrap/lost-database.ts';
-import { DATABASE_FILE } from '../storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../storage/database-files.ts';
+import { getUint64BE } from '../base/bytes.ts';
+import { readFormat1Table } from '../migrate/format-1-file.ts';
+import { findOwnDatabase, type OwnDatabase } from '../migrate/own-database.ts';
+import { APPLIED } from '../mvcc/meta.ts';
 
 /** A snapshot from a leader, of quorate or of etcd, or a database that is being built from one. */
 const SNAPSHOT = /^(incoming|import|taken)|\.snap\.db$/;
 /** What a start creates before it has any data. */
-const BLANK_FILES: ReadonlySet<string> = new Set([LOCK_FILE, DATABASE_FILE, `${DATABASE_FILE}-lock`, ETCDS]);
+const BLANK_FILES: ReadonlySet<string> = new Set([
+  LOCK_FILE,
+  ETCDS,
+  ...[DATABASE_FILE, FORMAT_1_FILE].flatMap((name) => [name, `${name}-lock`]),
+]);
 const LEFTOVERS = 'member.before-restore';
 
 type Directories = Pick<ServerConfig, 'dataDir' | 'walDir'>;
@@ -35,8 +43,9 @@ export function isBlank(config: ServerConfig): boolean {
   const names = existsSync(snapDir) ? readdirSync(snapDir) : [];
   if (names.some((name) => SNAPSHOT.test(name))) return false;
   if (names.includes(ETCDS) && !isPlaceholder(join(snapDir, ETCDS))) return false;
-  if (!walExists({ fs: files, dir: walDir })) return !names.includes(DATABASE_FILE) || isUnused(config);
-  if (!names.includes(DATABASE_FILE)) refuseOrphanedWal(config);
+  const own = findOwnDatabase(files, snapDir);
+  if (!walExists({ fs: files, dir: walDir })) return own === undefined || isUnused(config, own);
+  if (own === undefined) refuseOrphanedWal(config);
   return false;
 }
 
@@ -44,7 +53,7 @@ function isPlaceholder(path: string): boolean {
   return files.sizeOf(path) === 0 || isGuard(files, path);
 }
 
-function isUnused({ dataDir, walDir }: Directories): boolean {
+function isUnused({ dataDir, walDir }: Directories, own: OwnDatabase): boolean {
   const memberDir = join(dataDir, 'member');
   let lock: DirectoryLock;
   try {
@@ -55,7 +64,12 @@ function isUnused({ dataDir, walDir }: Directories): boolean {
     throw error;
   }
   try {
-    const backend = openDatabase({ path: join(memberDir, 'snap', DATABASE_FILE), noSync: true });
+    const path = join(memberDir, 'snap', own);
+    if (own === FORMAT_1_FILE) {
+      const index = readFormat1Table(path, 'meta').get(APPLIED.index);
+      return index === undefined || getUint64BE(index, 0) === 0;
+    }
+    const backend = openDatabase({ path, noSync: true });
     const buffer = new WriteBuffer(backend);
     const { index } = readApplied(buffer);
     buffer.close();

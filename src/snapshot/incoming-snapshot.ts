@@ -20,11 +20,12 @@ import { appliedIndexOf } from '../migrate/applied-index.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 import type { ImportDatabase } from '../migrate/import-database.ts';
 import { copySparseInSteps } from '../storage/atomic-files.ts';
+import { SNAPSHOT_METADATA } from '../storage/database-files.ts';
+import { readFormat1Table } from '../migrate/format-1-file.ts';
 
-/** Names the current snapshot. It is written last, so if it exists, that snapshot's database is complete. */
-const METADATA = 'incoming.meta';
 /** The database's file name in earlier releases. */
 const FORMER_DATABASE = 'incoming.db';
+const IMAGE_SUFFIX = '.v2.mdb';
 /** Suffix of a file that is being deleted in the background. */
 const REMOVED = '.removed';
 
@@ -107,12 +108,12 @@ async function storeMeasured(
 export function commitIncoming(files: FileSystem, dir: string, metadata: SnapshotMetadata): void {
   // The directory is synced first, because the metadata's file must never exist without the database.
   files.syncDir(dir);
-  const temporary = `${dir}/${METADATA}.tmp`;
+  const temporary = `${dir}/${SNAPSHOT_METADATA}.tmp`;
   if (files.exists(temporary)) files.remove(temporary);
   const meta = files.open(temporary, 'create');
   meta.writeDurable(encodeSnapshotMetadata(metadata), 0);
   meta.close();
-  files.rename(temporary, `${dir}/${METADATA}`);
+  files.rename(temporary, `${dir}/${SNAPSHOT_METADATA}`);
   files.syncDir(dir);
 }
 
@@ -123,12 +124,17 @@ function fileName({ index }: SnapshotMetadata): string {
 
 /** The file name of a snapshot that is an image of quorate's own database. */
 function imageName({ index }: SnapshotMetadata): string {
+  return `incoming-${index}${IMAGE_SUFFIX}`;
+}
+
+/** The file name of an image that a release with storage format 1 has stored. */
+function format1ImageName({ index }: SnapshotMetadata): string {
   return `incoming-${index}.mdb`;
 }
 
 /** The metadata of the stored snapshot that awaits installation; undefined if there is none. */
 export function incomingMetadata(files: FileSystem, dir: string): SnapshotMetadata | undefined {
-  const path = `${dir}/${METADATA}`;
+  const path = `${dir}/${SNAPSHOT_METADATA}`;
   if (!files.exists(path)) return undefined;
   const file = files.open(path, 'read');
   const bytes = new Uint8Array(file.size());
@@ -141,7 +147,7 @@ export function incomingMetadata(files: FileSystem, dir: string): SnapshotMetada
 export function discardIncoming(files: FileSystem, dir: string, metadata: SnapshotMetadata): void {
   const isFormer = databaseOf(files, dir, metadata).endsWith(`/${FORMER_DATABASE}`);
   if (incomingMetadata(files, dir)?.index === metadata.index) {
-    files.remove(`${dir}/${METADATA}`);
+    files.remove(`${dir}/${SNAPSHOT_METADATA}`);
     // The metadata must never exist without its database.
     files.syncDir(dir);
   }
@@ -154,15 +160,15 @@ export function removeLeftovers(files: FileSystem, dir: string): void {
   const metadata = incomingMetadata(files, dir);
   const kept = metadata === undefined ? undefined : databaseOf(files, dir, metadata);
   for (const name of files.list(dir)) {
-    const isOurs = name.startsWith('incoming') && name !== METADATA;
+    const isOurs = name.startsWith('incoming') && name !== SNAPSHOT_METADATA;
     if (isOurs && `${dir}/${name}` !== kept) removeLarge(files, dir, name);
   }
 }
 
 /** Deletes this snapshot's database, if it exists, and its lock file. */
 function removeDatabase(files: FileSystem, dir: string, metadata: SnapshotMetadata): void {
-  const image = imageName(metadata);
-  for (const name of [fileName(metadata), image, `${image}-lock`]) removeLarge(files, dir, name);
+  const images = [imageName(metadata), format1ImageName(metadata)].flatMap((image) => [image, `${image}-lock`]);
+  for (const name of [fileName(metadata), ...images]) removeLarge(files, dir, name);
 }
 
 /** Renames the file so that its name is free at once, then deletes it off-thread. A restart finishes the deletion. */
@@ -181,6 +187,7 @@ export function incomingMembers(
 ): Member[] {
   const path = databaseOf(files, dir, metadata);
   if (isImage(path)) return inImage(path, open, membersIn);
+  if (isFormat1Image(path)) return [...readFormat1Table(path, 'members').values()].map((value) => decodeMember(value));
   return inFile(files, path, (reader) => {
     const bucket = reader.buckets().get('members');
     return bucket === undefined ? [] : [...reader.rows(bucket)].map(({ value }) => decodeMember(value));
@@ -212,7 +219,7 @@ export async function importIncoming(
 ): Promise<void> {
   const source = databaseOf(files, dir, metadata);
   if (isImage(source)) await linkImage(files, source, target, clock);
-  else await importDatabase({ source, target, signal });
+  else await importDatabase({ source, isFormat1: isFormat1Image(source), target, signal });
   const backend = open(target);
   try {
     const confState = must(metadata.confState, 'conf state of a snapshot');
@@ -243,12 +250,16 @@ async function linkImage(files: FileSystem, source: string, target: string, cloc
 }
 
 function databaseOf(files: FileSystem, dir: string, metadata: SnapshotMetadata): string {
-  const names = [imageName(metadata), fileName(metadata)];
+  const names = [imageName(metadata), format1ImageName(metadata), fileName(metadata)];
   return `${dir}/${names.find((name) => files.exists(`${dir}/${name}`)) ?? FORMER_DATABASE}`;
 }
 
 function isImage(path: string): boolean {
-  return path.endsWith('.mdb');
+  return path.endsWith(IMAGE_SUFFIX);
+}
+
+function isFormat1Image(path: string): boolean {
+  return path.endsWith('.mdb') && !isImage(path);
 }
 
 /** Throws when the database is damaged. */

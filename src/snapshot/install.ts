@@ -15,11 +15,11 @@ import type { Compactor } from '../server/state/compactor.ts';
 import type { DurableLog } from '../server/raft/durable-log.ts';
 import type { Flusher } from '../server/state/flusher.ts';
 import type { RaftNode } from '../server/raft/raft-node.ts';
+import { removeWithPrefix } from '../storage/atomic-files.ts';
+import { BUILT_SNAPSHOT_FILE } from '../storage/database-files.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import { discardIncoming, importIncoming, type IncomingDeps } from './incoming-snapshot.ts';
 
-/** The file name of the new database while it is being built. */
-const BUILT = 'taken.mdb';
 /** Size of one batch of entries replayed from the WAL. */
 const REPLAY_BYTES = 1024 ** 2;
 /** Between two attempts to build the database on a full disk. */
@@ -131,9 +131,9 @@ export class SnapshotInstaller {
 
   async #buildOnce(metadata: SnapshotMetadata): Promise<void> {
     const { files, dir } = this.#deps;
-    for (const name of files.list(dir)) if (name.startsWith(BUILT)) files.remove(`${dir}/${name}`);
+    removeWithPrefix(files, dir, BUILT_SNAPSHOT_FILE);
     this.#building = new AbortController();
-    await importIncoming(this.#deps, metadata, `${dir}/${BUILT}`, this.#building.signal);
+    await importIncoming(this.#deps, metadata, `${dir}/${BUILT_SNAPSHOT_FILE}`, this.#building.signal);
     this.#checkWanted();
   }
 
@@ -146,7 +146,7 @@ export class SnapshotInstaller {
     await new Promise<void>((resolve) => flusher.hold(resolve));
     try {
       await new Promise<void>((resolve, reject) => {
-        backend.replaceBy(`${dir}/${BUILT}`, (error) => {
+        backend.replaceBy(`${dir}/${BUILT_SNAPSHOT_FILE}`, (error) => {
           if (error !== undefined) return reject(error);
           onReplaced(metadata);
           resolve();

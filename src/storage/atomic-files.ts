@@ -1,6 +1,7 @@
 /** Helpers that read, replace and copy entire files. */
 import { runToEnd, type Work } from '../ports/job.ts';
 import type { FileSystem } from '../ports/file-system.ts';
+import { equalBytes } from '../base/bytes.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 const STEP_BYTES = 32 * CHUNK_BYTES;
@@ -74,4 +75,19 @@ export function linkOrCopy(files: FileSystem, from: string, to: string): void {
 
 export function removeIfThere(files: FileSystem, path: string): void {
   if (files.exists(path)) files.remove(path);
+}
+
+/** Removes a database together with its lock file and temporary files, whose names extend its own. */
+export function removeWithPrefix(files: FileSystem, dir: string, prefix: string): void {
+  for (const name of files.list(dir)) if (name.startsWith(prefix)) files.remove(`${dir}/${name}`);
+}
+
+export function fileStartsWith(files: FileSystem, path: string, beginning: Uint8Array): boolean {
+  const file = files.open(path, 'read');
+  try {
+    const found = new Uint8Array(beginning.length);
+    return file.read(found, 0) === found.length && equalBytes(found, beginning);
+  } finally {
+    file.close();
+  }
 }

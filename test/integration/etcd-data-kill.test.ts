@@ -16,7 +16,7 @@ import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { quorateCommand, startQuorate } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { quorateOutput } from '../support/run-subcommand.ts';
-import { DATABASE_FILE } from '../../src/storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../../src/storage/database-files.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
@@ -72,7 +72,7 @@ async function killedWhenThereIs(name: string, dataDir: string): Promise<void> {
   if (child.exitCode !== null) throw new Error(`it ended with exit code ${child.exitCode}`);
 }
 
-test.each(['import.mdb.tmp', 'import.mdb', 'import.aside', DATABASE_FILE, 'db.tmp'])(
+test.each(['import.mdb.tmp', 'import.mdb', 'import.v2.aside', FORMAT_1_FILE, DATABASE_FILE, 'db.tmp'])(
   'when %s appears',
   async (name) => {
     const dataDir = join(dir, name);
@@ -97,7 +97,7 @@ test.each(['import.mdb.tmp', 'import.mdb', 'import.aside', DATABASE_FILE, 'db.tm
     }
     expect(readFileSync(join(dataDir, 'etcd-original/member/snap/db')).equals(originalDatabase())).toBe(true);
     expect(readdirSync(join(dataDir, 'etcd-original/member/wal')).length).toBe(1);
-    expect(readdirSync(snap).filter((left) => !left.startsWith(DATABASE_FILE))).toEqual(['db']);
+    expect(readdirSync(snap).filter((left) => !left.startsWith(DATABASE_FILE))).toEqual(['db', FORMAT_1_FILE]);
     expect(readFileSync(join(snap, 'db')).equals(guardBytes())).toBe(true);
   },
 );

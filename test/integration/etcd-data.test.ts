@@ -13,7 +13,7 @@ import { readEverything, writeRichData } from '../support/rich-data.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
-import { DATABASE_FILE } from '../../src/storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../../src/storage/database-files.ts';
 
 // Several servers start one after the other in each test.
 vi.setConfig({ testTimeout: 120_000 });
@@ -68,6 +68,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     expect(log).toContain('kept the original bbolt database');
     expect(readdirSync(join(dataDir, 'member', 'snap')).filter((name) => !name.startsWith(DATABASE_FILE))).toEqual([
       'db',
+      FORMAT_1_FILE,
     ]);
     await quorate.kill();
 

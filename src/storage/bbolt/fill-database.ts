@@ -1,12 +1,10 @@
-/** Converts an etcd database to quorate's: a snapshot from a leader, or the database in an etcd data directory. */
-import { EMPTY } from '../../base/bytes.ts';
-import { steppedBy, WriteBatch, type Backend, type Batch, type Operations, type Table } from '../../mvcc/backend.ts';
+/** Builds a database from the rows of another: a leader's snapshot, etcd's database, or a database of format 1. */
+import { steppedBy, type Backend, type Batch, type Operations } from '../../mvcc/backend.ts';
 import { IndexBuilder } from '../../mvcc/index-builder.ts';
 import { LiveIndexJob } from '../../mvcc/live-index-job.ts';
 import { WriteBuffer } from '../../mvcc/write-buffer.ts';
-import { DatabaseError, type DatabaseReader } from './database-reader.ts';
-import type { LeafPage } from './pages.ts';
-import { BUCKETS } from './snapshot-job.ts';
+import { BucketRows } from './bucket-rows.ts';
+import type { DatabaseReader } from './database-reader.ts';
 import { VersionRow } from './version-row.ts';
 
 const BATCH_BYTES = 8 * 1024 * 1024;
@@ -18,26 +16,36 @@ const BUFFER_BYTES = 8 * 1024 * 1024;
 /** Reports progress, from 0 to 1. */
 export type FillProgress = (doneShare: number) => void;
 
-/** Reading etcd's file takes about this share of the time. */
+/** Reading the source takes about this share of the time. */
 const READING_SHARE = 0.6;
 
+/** The rows of every table except the indexes, each table in key order. `next` throws DatabaseError on damage. */
+export interface SourceRows extends Operations {
+  readonly value: Uint8Array;
+  /** The share of the source that has been read. */
+  readonly doneShare: number;
+}
+
+/** fillTables from a bbolt database. */
+export async function fillDatabase(reader: DatabaseReader, backend: Backend, onProgress?: FillProgress): Promise<void> {
+  await fillTables(new BucketRows(reader), backend, onProgress);
+}
+
 /**
- * Fills an empty backend. Durable when it resolves, if the backend's commits are. Rejects with DatabaseError if the
- * database is damaged.
+ * Copies the rows into an empty backend, and builds the indexes from table `rev`. Durable when it resolves, if the
+ * backend's commits are. Rejects with DatabaseError if the source is damaged.
  */
-export async function fillDatabase(
-  reader: DatabaseReader,
+export async function fillTables(
+  source: SourceRows,
   backend: Backend,
   onProgress: FillProgress = () => {},
 ): Promise<void> {
-  const buckets = reader.buckets();
-  if (!buckets.has('key') || !buckets.has('meta')) throw new DatabaseError('not a database of etcd');
   const index = new IndexBuilder();
-  const stream = new RowStream(new StoredRows(reader, buckets, index));
+  const stream = new RowStream(indexed(source, index));
   while (!stream.isOver) {
     await stream.commitSome(backend);
     if (index.isFull) await commitAll(backend, index.rows());
-    onProgress(Math.min(1, reader.pagesRead / reader.pages) * READING_SHARE);
+    onProgress(Math.min(1, source.doneShare) * READING_SHARE);
   }
   if (index.hasRun) {
     await commitAll(backend, index.rows());
@@ -49,56 +57,16 @@ export async function fillDatabase(
   onProgress(1);
 }
 
-/** Iterates over the rows of etcd's buckets, as puts into the corresponding tables. */
-class StoredRows implements Operations {
-  table: Table = 'rev';
-  key = EMPTY;
-  value = EMPTY;
-  readonly #reader: DatabaseReader;
-  readonly #buckets: ReadonlyMap<string, Uint8Array>;
-  readonly #index: IndexBuilder;
-  readonly #version = new VersionRow();
-  /** Number of buckets started. */
-  #begun = 0;
-  #leaves: Iterator<LeafPage> = [][Symbol.iterator]();
-  #leaf: LeafPage | undefined;
-  #row = 0;
-
-  constructor(reader: DatabaseReader, buckets: ReadonlyMap<string, Uint8Array>, index: IndexBuilder) {
-    this.#reader = reader;
-    this.#buckets = buckets;
-    this.#index = index;
-  }
-
-  next(): boolean {
-    while (this.#leaf === undefined || this.#row === this.#leaf.count) if (!this.#nextLeaf()) return false;
-    const leaf = this.#leaf;
-    const row = this.#row++;
-    this.key = leaf.key(row);
-    this.value = leaf.value(row);
-    if (this.table !== 'rev') return true;
-    const version = this.#version;
-    version.readRow(leaf, row);
-    this.#index.add(leaf.page, version.keyStart, version.keyEnd, version, version.isTombstone);
+/** Validates each row of `rev` as it passes, and adds it to the index. */
+function indexed(source: SourceRows, index: IndexBuilder): Operations {
+  const version = new VersionRow();
+  return steppedBy(source, () => {
+    if (!source.next()) return false;
+    if (source.table !== 'rev') return true;
+    version.readRow(source.key, source.value);
+    index.add(source.value, version.keyStart, version.keyEnd, version, version.isTombstone);
     return true;
-  }
-
-  #nextLeaf(): boolean {
-    this.#row = 0;
-    const { done, value } = this.#leaves.next();
-    this.#leaf = done === true ? undefined : value;
-    return done !== true || this.#nextBucket();
-  }
-
-  #nextBucket(): boolean {
-    const next = BUCKETS[this.#begun];
-    if (next === undefined) return false;
-    this.#begun++;
-    this.table = next.table;
-    const bucket = this.#buckets.get(next.name);
-    this.#leaves = (bucket === undefined ? [] : this.#reader.leaves(bucket))[Symbol.iterator]();
-    return true;
-  }
+  });
 }
 
 async function commitAll(backend: Backend, rows: Operations): Promise<void> {
@@ -147,17 +115,6 @@ class RowStream {
     this.#isOver = true;
     return false;
   }
-}
-
-/** Puts single rows into a backend; durable when it resolves. */
-export function putRows(
-  backend: Backend,
-  table: Table,
-  rows: Iterable<readonly [Uint8Array, Uint8Array]>,
-): Promise<void> {
-  const batch = new WriteBatch();
-  for (const [key, value] of rows) batch.put(table, key, value);
-  return commit(backend, batch);
 }
 
 async function indexLiveKeys(backend: Backend): Promise<void> {

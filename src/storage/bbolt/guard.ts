@@ -6,10 +6,10 @@
  * healthy. The guard makes it refuse to start. etcd sees a database of an unknown version ("version mismatch") rather
  * than an invalid one, which operators tend to delete. An operator who opens the file sees an explanation.
  */
-import { equalBytes } from '../../base/bytes.ts';
 import { utf8Encode } from '../../base/utf8.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import { META_MAGIC, PAGE_BYTES, PAGE_HEADER_BYTES } from './format.ts';
+import { fileStartsWith } from '../atomic-files.ts';
 
 /** Exactly as long as the page header that it replaces. The meta follows it. */
 const BEGINNING = utf8Encode("quorate's data: ");
@@ -39,11 +39,5 @@ export function guardBytes(): Uint8Array {
 
 /** Whether the file, which must exist, is one that guardBytes() made, of this or another release. */
 export function isGuard(files: FileSystem, path: string): boolean {
-  const file = files.open(path, 'read');
-  try {
-    const found = new Uint8Array(BEGINNING.length);
-    return file.read(found, 0) === found.length && equalBytes(found, BEGINNING);
-  } finally {
-    file.close();
-  }
+  return fileStartsWith(files, path, BEGINNING);
 }

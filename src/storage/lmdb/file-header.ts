@@ -6,7 +6,7 @@ import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { must } from '../../base/assert.ts';
 import { auditPages } from './page-audit.ts';
 
-const MAGIC = 0xbeefc0de;
+export const MAGIC = 0xbeefc0de;
 export const FORMAT_VERSION = 2;
 const META_BYTES = 192;
 const META_PAGES = 2;

@@ -25,7 +25,7 @@ import {
   confStateOf,
   uint64,
 } from '../bootstrap/data-directory.ts';
-import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../../../src/storage/database-files.ts';
 
 const DATABASE = `${DATABASE_DIR}/db`;
 const SNAP = `${DATABASE_DIR}/0000000000000001-0000000000000003.snap`;
@@ -145,7 +145,7 @@ function expectAside({ files }: DataDirectory, log: string, label = ''): void {
   expect(files.list(`${ASIDE}/member/snap`).length, label).toBe(2);
   const [segment = ''] = files.list(`${ASIDE}/member/wal`);
   expect(digest(files.bytesOf(`${ASIDE}/member/wal/${segment}`)), label).toBe(log);
-  expect(files.list(DATABASE_DIR).sort(), label).toEqual(['db', DATABASE_FILE]);
+  expect(files.list(DATABASE_DIR).sort(), label).toEqual(['db', DATABASE_FILE, FORMAT_1_FILE]);
   expect(isGuard(files, DATABASE), label).toBe(true);
 }
 

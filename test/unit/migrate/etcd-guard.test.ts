@@ -12,7 +12,7 @@ import {
   closeState,
   confStateOf,
 } from '../bootstrap/data-directory.ts';
-import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../../../src/storage/database-files.ts';
 
 const GUARD = `${DATABASE_DIR}/db`;
 
@@ -93,7 +93,7 @@ test('a database that an etcd has filled beside our own is kept, and ours goes o
     expect(isGuard(files, GUARD)).toBe(true);
     const kept = files.bytesOf(`${DATA_DIR}/etcd-original/member/snap/db`);
     expect(Buffer.compare(kept, theirs), `step ${step}`).toBe(0);
-    expect(files.list(DATABASE_DIR).sort()).toEqual(['db', DATABASE_FILE]);
+    expect(files.list(DATABASE_DIR).sort()).toEqual(['db', DATABASE_FILE, FORMAT_1_FILE]);
     await closeState(state);
   }
 });

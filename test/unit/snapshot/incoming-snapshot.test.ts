@@ -230,7 +230,7 @@ describe('a snapshot that is not stored', () => {
     await store(directory, later);
     const state = await directory.open();
     expect([state.awaited?.index, state.logStart.index]).toEqual([20, 20]);
-    expect(incomingFiles(directory)).toEqual(['incoming-20.db', 'incoming.meta']);
+    expect(incomingFiles(directory)).toEqual(['incoming-20.db', 'incoming.v2.meta']);
     await closeState(state);
   });
 });

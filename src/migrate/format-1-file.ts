@@ -1,0 +1,90 @@
+/** Reads a database of storage format 1 from its pages. LMDB does not open the file, so it is never modified. */
+import { closeSync, fstatSync, openSync } from 'node:fs';
+import { EMPTY, compareBytes } from '../base/bytes.ts';
+import { messageOf } from '../base/thrown.ts';
+import type { Cursor, Table } from '../mvcc/backend.ts';
+import { DatabaseError } from '../storage/bbolt/database-error.ts';
+import type { SourceRows } from '../storage/bbolt/fill-database.ts';
+import { BUCKETS } from '../storage/bbolt/snapshot-job.ts';
+import { checkDataFile, readNewestCommit } from '../storage/lmdb/file-header.ts';
+import { PageView } from '../storage/lmdb/reader/page-view.ts';
+
+/** Sorts at or before every key. */
+const FIRST_KEY = new Uint8Array(1);
+
+/** The rows of some tables, one table after the other. The caller must close it. */
+export class Format1Rows implements SourceRows {
+  table: Table = 'rev';
+  key = EMPTY;
+  value = EMPTY;
+  readonly #fd: number;
+  readonly #sizeBytes: number;
+  /** The tables that have not been started. */
+  readonly #tables: Table[];
+  #view: PageView | undefined;
+  #cursor: Cursor | undefined;
+  #readBytes = 0;
+
+  /** Default: all tables except the indexes. Throws an Error that names the file if it is truncated or not LMDB's. */
+  constructor(path: string, tables: readonly Table[] = BUCKETS.map(({ table }) => table)) {
+    checkDataFile(path);
+    this.#fd = openSync(path, 'r');
+    this.#sizeBytes = fstatSync(this.#fd).size;
+    this.#tables = [...tables];
+  }
+
+  /** An underestimate, because the file also has indexes and free pages. */
+  get doneShare(): number {
+    return this.#readBytes / this.#sizeBytes;
+  }
+
+  /** Throws DatabaseError if the pages do not form a tree of ascending keys. */
+  next(): boolean {
+    try {
+      return this.#next();
+    } catch (error) {
+      if (error instanceof Error && 'syscall' in error) throw error;
+      throw new DatabaseError(`table ${this.table}: ${messageOf(error)}`, { cause: error });
+    }
+  }
+
+  close(): void {
+    this.#view?.close();
+    closeSync(this.#fd);
+  }
+
+  #next(): boolean {
+    const cursor = this.#cursor?.next() === true ? this.#cursor : this.#nextTable();
+    this.#cursor = cursor;
+    if (cursor === undefined) return false;
+    if (compareBytes(this.key, cursor.key) >= 0) throw new Error('keys are out of order');
+    this.key = cursor.key;
+    this.value = cursor.value;
+    this.#readBytes += this.key.length + this.value.length;
+    return true;
+  }
+
+  /** Returns a cursor on the first row of the next table that has rows. */
+  #nextTable(): Cursor | undefined {
+    this.#view ??= new PageView({ fd: this.#fd, file: 0, ...readNewestCommit(this.#fd) });
+    this.key = EMPTY;
+    for (let table = this.#tables.shift(); table !== undefined; table = this.#tables.shift()) {
+      this.table = table;
+      const cursor = this.#view.cursor(table);
+      if (cursor.seek(FIRST_KEY)) return cursor;
+    }
+    return undefined;
+  }
+}
+
+/** Returns the values of a small table, by key as text. */
+export function readFormat1Table(path: string, table: Table): Map<string, Uint8Array> {
+  const rows = new Format1Rows(path, [table]);
+  try {
+    const values = new Map<string, Uint8Array>();
+    while (rows.next()) values.set(Buffer.from(rows.key).toString(), rows.value);
+    return values;
+  } finally {
+    rows.close();
+  }
+}
