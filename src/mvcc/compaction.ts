@@ -2,8 +2,9 @@
  * Deletes the rows that a compaction makes unreachable, in slices. At compact revision c, a key keeps all versions
  * after c, and its newest version at or before c unless that is a tombstone older than c (etcd-behaviour §2.6).
  *
- * Only the rows written since the previous compaction need to be scanned: each makes the preceding version of its key
- * dead, and a tombstone before c is itself dead. The job is idempotent, and starts over after a crash.
+ * Only the rows written since the previous compaction need to be scanned. A dead one is deleted when the scan reaches
+ * it, so that neighbouring rows go in the same commit and their block is rewritten once. An older version is deleted
+ * with the first scanned row of its key. The job is idempotent, and starts over after a crash.
  */
 import { assert } from '../base/assert.ts';
 import type { Job } from '../ports/job.ts';
@@ -115,18 +116,20 @@ export class CompactionJob implements Job<number> {
     return !more;
   }
 
-  /** Collects what the current row of `rows` makes dead. Its revision is in #version. */
+  /** Collects the current row of `rows` if it is dead, and an older version that it replaces. Its revision is in #version. */
   #collectRow(rows: Cursor, history: Cursor, dead: DeadVersion[]): void {
     const version = this.#version;
-    if (version.isTombstone && version.main < this.#plan.to)
+    const { from, to } = this.#plan;
+    const newest = version.at(rows, to);
+    assert(history.seek(newest), 'a revision is missing from the index', { main: version.main, sub: version.sub });
+    const isNewest = histMain(history.key) === version.main && histSub(history.key) === version.sub;
+    if (!isNewest || (version.isTombstone && version.main < to))
       dead.push({ revKey: rows.key, histKey: version.own(rows) });
-    const sought = version.before(rows);
-    if (!history.seek(sought)) return;
+    if (!(isNewest ? history.next() : history.seek(version.before(rows)))) return;
     const row = history.key;
-    if (!histSameKey(row, sought)) return;
+    if (!histSameKey(row, newest) || histMain(row) >= from) return;
     history.visitValue(this.#kind);
-    const predecessor = encodeRevision(histMain(row), histSub(row), this.#kind.isTombstone);
-    dead.push({ revKey: predecessor, histKey: row });
+    dead.push({ revKey: encodeRevision(histMain(row), histSub(row), this.#kind.isTombstone), histKey: row });
   }
 
   #finish(): void {
