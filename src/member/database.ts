@@ -14,10 +14,13 @@ import type { MemberState } from '../bootstrap/member-state.ts';
 import { compactionMetrics } from './metrics/metrics.ts';
 import type { Services } from './services.ts';
 
-/** Large enough for efficient commits and no larger, because buffered writes lengthen garbage collections. */
-const FLUSH_BYTES = 4 * 1024 ** 2;
+/** WAL writes queue behind a commit on a disk with limited IOPS, so commits are small (ADR 5). */
+const FLUSH_BYTES = 512 * 1024;
 /** At this size, applying waits for the running flush. The buffer exceeds FLUSH_BYTES only while a flush is slow. */
 export const PENDING_BYTES_MAX = 96 * 1024 ** 2;
+
+/** A compaction's hash reads the entire database. Above this size it is computed only if members compare it. */
+const HASHED_BYTES_MAX = 64 * 1024 ** 2;
 
 export interface Database {
   readonly flusher: Flusher;
@@ -35,9 +38,11 @@ export function makeDatabase(deps: MemberDeps, state: MemberState, consensus: Co
     compactor: new Compactor({
       jobs,
       logger: logger.child('compactor'),
-      nextJob: () => store.compactionJob(),
+      nextJob: () =>
+        store.compactionJob(config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX),
       flusher,
       pendingBytes: () => buffer.bytes,
+      writes: () => store.totals.puts + store.totals.deletes,
       monotonicMs: () => clock.monotonicMs(),
       metrics: compactionMetrics(metrics, clock),
       pauses: config.compactionPauses,

@@ -270,12 +270,12 @@ export class MvccStore implements RangeSource {
    * Returns a job that deletes the rows of the last accepted compaction; its result is the compact revision. undefined
    * if there is nothing to do or a job is already running. Call again when a job ends and after opening the store,
    * because a compaction may have been accepted meanwhile or left unfinished. The deletes accumulate in the write
-   * buffer, so flush as the job runs.
+   * buffer, so flush as the job runs. With `wantsHash`, the job first reads the entire store for compactionHashes.
    */
-  compactionJob(): Job<number> | undefined {
+  compactionJob(wantsHash = true): Job<number> | undefined {
     if (this.#compacting || this.#finishedCompactRev === this.#compactRev) return undefined;
     this.#compacting = true;
-    const hashes = this.#hashesNextCompaction;
+    const hashes = wantsHash && this.#hashesNextCompaction;
     this.#hashesNextCompaction = false;
     return new CompactionJob(this.buffer, {
       from: this.#finishedCompactRev,

@@ -11,6 +11,9 @@ import type { Job } from '../ports/job.ts';
 const SLICE_MS = 1;
 /** The slice while requests are pending. A put needs several event-loop iterations, and waits for a slice in each. */
 const SHARED_SLICE_MS = 0.25;
+/** Under overload an iteration is long, so a slice grows to this share of the time that it waited, up to a limit. */
+const SHARE_MIN = 1 / 8;
+const GROWN_SLICE_MS_MAX = 3;
 /** A step is as long as the shortest slice. */
 const STEP_MS = SHARED_SLICE_MS;
 /** New jobs run their first slice synchronously until this long after the first one in the event-loop iteration. */
@@ -128,10 +131,12 @@ export class JobRunner {
 
   #schedule(): void {
     if (this.#isSliceScheduled || this.#queue.length === 0) return;
+    const scheduledMs = this.#clock.monotonicMs();
     const runNext = (): void => {
+      const waitedMs = this.#isSliceScheduled ? this.#clock.monotonicMs() - scheduledMs : 0;
       this.#isSliceScheduled = false;
       this.#cancelPoll = undefined;
-      this.#runNextSlice();
+      this.#runNextSlice(Math.min(waitedMs * SHARE_MIN, GROWN_SLICE_MS_MAX));
       this.#schedule();
     };
     if (this.#queue.every(({ isBlocked }) => isBlocked())) {
@@ -144,14 +149,14 @@ export class JobRunner {
   }
 
   /** Runs one slice of the runnable job that has waited longest. */
-  #runNextSlice(): void {
+  #runNextSlice(sliceMsMin: number): void {
     const at = this.#queue.findIndex(({ isBlocked }) => !isBlocked());
     const [running] = at === -1 ? [] : this.#queue.splice(at, 1);
-    if (running !== undefined && !this.#slice(running)) this.#queue.push(running);
+    if (running !== undefined && !this.#slice(running, sliceMsMin)) this.#queue.push(running);
   }
 
   /** Steps for one slice; true when the job is over. */
-  #slice(running: Running): boolean {
+  #slice(running: Running, sliceMsMin = 0): boolean {
     const startMs = this.#clock.monotonicMs();
     let stepStartMs = startMs;
     for (;;) {
@@ -161,7 +166,8 @@ export class JobRunner {
       const tookMs = nowMs - stepStartMs;
       if (tookMs > STEP_MS) running.units = Math.max(1, Math.floor(running.units / 2));
       else if (tookMs < STEP_MS / 4) running.units = Math.min(UNITS_MAX, running.units * 2);
-      if (nowMs - startMs >= (this.#areOthersWaiting() ? SHARED_SLICE_MS : SLICE_MS)) return running.giveUp();
+      const sliceMs = Math.max(this.#areOthersWaiting() ? SHARED_SLICE_MS : SLICE_MS, sliceMsMin);
+      if (nowMs - startMs >= sliceMs) return running.giveUp();
       stepStartMs = nowMs;
     }
   }

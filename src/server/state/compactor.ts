@@ -2,6 +2,7 @@
 import type { Job } from '../../ports/job.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Histogram } from '../../ports/metrics.ts';
+import { CompactionPace } from './compaction-pace.ts';
 import type { Flusher } from './flusher.ts';
 import type { JobRunner } from '../job-runner.ts';
 
@@ -14,6 +15,8 @@ export interface CompactorDeps {
   readonly flusher: Flusher;
   /** Bytes in the write buffer. */
   readonly pendingBytes: () => number;
+  /** How many puts and deletes have been applied so far. */
+  readonly writes: () => number;
   readonly monotonicMs: () => number;
   readonly metrics?: CompactionMetrics | undefined;
   /** Configured pauses. A compaction yields to requests with or without them. */
@@ -35,7 +38,7 @@ export interface CompactionMetrics {
 
 /**
  * The batch size of a compaction's commits. It is small because syncing a large commit delays WAL writes on the same
- * disk, and so delays puts.
+ * disk, and so delays puts. While slow commits let the buffer grow, a batch may grow to half of it.
  */
 const UNFLUSHED_BYTES_MAX = 1024 * 1024;
 
@@ -86,7 +89,12 @@ export class Compactor {
 
   async #run(job: Job<unknown>): Promise<void> {
     const { jobs, logger, monotonicMs, metrics } = this.#deps;
-    const flushed = new FlushedJob(job, this.#deps, () => this.#onSuspended !== undefined);
+    const flushed = new FlushedJob(
+      job,
+      this.#deps,
+      () => this.#onSuspended !== undefined,
+      () => this.#waiting.length > 0,
+    );
     const startMs = monotonicMs();
     try {
       await jobs.run(flushed, () => flushed.mustWait);
@@ -126,6 +134,9 @@ class FlushedJob implements Job<undefined> {
   readonly #job: Job<unknown>;
   readonly #deps: CompactorDeps;
   readonly #isCutShort: () => boolean;
+  /** A caller waits for the compaction, so it runs at full speed. */
+  readonly #isAwaited: () => boolean;
+  readonly #pace: CompactionPace;
   /** Bytes added since this job last requested a flush. */
   #addedBytes = 0;
   /** The write buffer's size after the last step. If it is larger before the next step, a client has written. */
@@ -137,15 +148,19 @@ class FlushedJob implements Job<undefined> {
    */
   #isAlone = true;
 
-  constructor(job: Job<unknown>, deps: CompactorDeps, isCutShort: () => boolean) {
+  constructor(job: Job<unknown>, deps: CompactorDeps, isCutShort: () => boolean, isAwaited: () => boolean) {
+    this.#isAwaited = isAwaited;
+    this.#pace = new CompactionPace(deps);
     this.#job = job;
     this.#deps = deps;
     this.#isCutShort = isCutShort;
     this.#batchLeft = deps.pauses?.batchRevisions ?? Infinity;
   }
 
-  /** Whether the job must wait, for a flush or for a configured pause. */
+  /** Whether the job must wait, for a flush, for its pace or for a configured pause. */
   get mustWait(): boolean {
+    if (this.#isCutShort()) return false;
+    if (!this.#isAwaited() && this.#pace.isAhead()) return true;
     if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= UNFLUSHED_BYTES_MAX)) return true;
     return this.#pausedUntilMs > 0 && this.#deps.monotonicMs() < this.#pausedUntilMs;
   }
@@ -160,9 +175,11 @@ class FlushedJob implements Job<undefined> {
     const isOver = this.#job.step(batch);
     this.#count(batch);
     metrics?.pauseMs.observe(monotonicMs() - startMs);
-    this.#addedBytes += pendingBytes() - before;
+    const after = pendingBytes();
+    this.#addedBytes += after - before;
+    this.#pace.add(after - before);
     if (!this.#isFlushing) {
-      if (this.#addedBytes < UNFLUSHED_BYTES_MAX) flusher.noteApplied();
+      if (this.#addedBytes < Math.max(UNFLUSHED_BYTES_MAX, after / 2)) flusher.noteApplied();
       else this.#flush();
     }
     this.#leftBytes = pendingBytes();

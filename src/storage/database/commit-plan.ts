@@ -25,8 +25,8 @@ export const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 
 const SEGMENT_BYTES = 16 * 1024 - HEADER_BYTES - CHECKSUM_BYTES;
 /** The typical size of an index row in the journal. */
 const ROW_BYTES = 100;
-/** A checkpoint advances by this many rows per changed row, so it ends well before the active generation is full. */
-const CHECKPOINT_PACE = 2;
+/** A checkpoint advances by this many rows per changed row, so it ends before the active generation is full. */
+const CHECKPOINT_PACE = 1.25;
 /** Bounds the memory and the disk requests of one commit, because each row may rewrite a block. */
 const CHECKPOINT_ROWS_MAX = 16_384;
 
@@ -71,7 +71,7 @@ export class CommitPlan {
     const { active, older } = base.journal;
     const beginsCheckpoint = older === undefined && active.bytes > 0 && active.bytes >= generationBytes;
     const rows = indexRows(layers);
-    const sliceRows = Math.min(Math.max(CHECKPOINT_PACE * rows, checkpointRowsMin), CHECKPOINT_ROWS_MAX);
+    const sliceRows = Math.min(Math.max(Math.ceil(CHECKPOINT_PACE * rows), checkpointRowsMin), CHECKPOINT_ROWS_MAX);
     this.#base = base;
     this.#layers = layers;
     this.#older = beginsCheckpoint ? active : older;

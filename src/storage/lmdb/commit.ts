@@ -12,6 +12,8 @@ const SLICE_MS = 0.35;
  * about a third of the time that this work took since the previous slice, but at least this fraction of a full slice.
  */
 const SLICE_SHARE_MIN = 1 / 16;
+/** While a caller waits for the commit, slices grow with the other work up to this many full slices. */
+const SLICE_SHARE_MAX = 8;
 /** A shorter gap between two slices means that there was no other work. */
 const IDLE_ITERATION_MS = 0.02;
 /**
@@ -40,6 +42,7 @@ export class Committer {
       this.#instructions.reset();
       done(error);
     };
+    this.#sliceEndMs = performance.now();
     this.#prepareSlices(batch, batch.operations(), (error) => {
       this.#endLongKeys();
       if (error === undefined) this.#environment.write(this.#instructions.finish(), ended);
@@ -48,24 +51,25 @@ export class Committer {
   }
 
   #prepareSlices(batch: Batch, operations: Operations, ready: (error: Error | undefined) => void): void {
+    const isAwaited = batch.isAwaited?.() ?? true;
     let isOver: boolean;
     try {
-      isOver = this.#prepareSlice(operations);
+      isOver = this.#prepareSlice(operations, isAwaited ? SLICE_SHARE_MAX : 1);
     } catch (error) {
       queueMicrotask(() => ready(error as Error));
       return;
     }
     const resume = (): void => this.#prepareSlices(batch, operations, ready);
     if (isOver) ready(undefined);
-    else if (batch.isAwaited?.() ?? true) setImmediate(resume);
+    else if (isAwaited) setImmediate(resume);
     else setTimeout(resume, REST_MS);
   }
 
   /** Returns true once all operations are prepared. */
-  #prepareSlice(operations: Operations): boolean {
+  #prepareSlice(operations: Operations, shareMax: number): boolean {
     const startMs = performance.now();
     const othersMs = startMs - this.#sliceEndMs;
-    const share = othersMs < IDLE_ITERATION_MS ? 1 : Math.min(1, Math.max(SLICE_SHARE_MIN, othersMs));
+    const share = othersMs < IDLE_ITERATION_MS ? 1 : Math.min(shareMax, Math.max(SLICE_SHARE_MIN, othersMs));
     while (operations.next()) {
       this.#prepare(operations.table, operations.key, operations.value);
       this.#sliceEndMs = performance.now();

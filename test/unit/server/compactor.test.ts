@@ -28,6 +28,7 @@ function durationOf(revisions: number, pauses: CompactionPauses | undefined): nu
     nextJob: () => jobs.shift(),
     flusher: { noteApplied: () => {}, flush: (done: () => void) => done() } as unknown as Flusher,
     pendingBytes: () => 0,
+    writes: () => 0,
     monotonicMs: () => clock.monotonicMs(),
     pauses,
   });
@@ -66,6 +67,7 @@ test('a compaction gathers one batch while the last is written unless others wri
     nextJob: () => ({ step, result: () => undefined, close: () => {} }),
     flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
     pendingBytes: () => pendingBytes,
+    writes: () => 0,
     monotonicMs: () => clock.monotonicMs(),
   }).kick();
   clock.advance(1000);
@@ -85,4 +87,44 @@ test('a compaction gathers one batch while the last is written unless others wri
   commits[2]?.();
   clock.advance(1000);
   expect([commits.length, pendingBytes]).toEqual([4, 1024 ** 2]);
+});
+
+/** Runs an endless compaction for 10 s beside so many writes per second. Returns the versions that it deleted per second. */
+function rateBeside(writesPerSecond: number, isAwaited = false): number {
+  const clock = new ManualClock();
+  let [pendingBytes, versions] = [0, 0];
+  const step = (): boolean => {
+    pendingBytes += 100 * 400;
+    versions += 100;
+    return false;
+  };
+  const flush = (done: () => void): void => {
+    pendingBytes = 0;
+    clock.after(10, done);
+  };
+  const compactor = new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => ({ step, result: () => undefined, close: () => {} }),
+    flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
+    pendingBytes: () => pendingBytes,
+    writes: () => Math.floor((clock.nowMs * writesPerSecond) / 1000),
+    monotonicMs: () => clock.monotonicMs(),
+  });
+  if (isAwaited) void compactor.whenDone();
+  else compactor.kick();
+  clock.advance(1000);
+  versions = 0;
+  for (let i = 0; i < 10_000; i++) clock.advance(1);
+  return versions / 10;
+}
+
+test('beside writes a compaction runs at twice their rate, and never below its minimum rate', () => {
+  expect(rateBeside(10_000) / 20_000).toBeCloseTo(1, 1);
+  expect(rateBeside(500) / 3000).toBeCloseTo(1, 1);
+});
+
+test('a compaction runs at full speed if no client writes, or if a caller waits for it', () => {
+  expect(rateBeside(0)).toBeGreaterThan(100_000);
+  expect(rateBeside(500, true)).toBeGreaterThan(100_000);
 });

@@ -1,0 +1,58 @@
+/**
+ * Spreads a compaction over time while clients write. At full speed its scattered writes would use all of a disk's IOPS,
+ * and the WAL would wait behind them.
+ */
+
+/** Each write makes at most two versions dead, so at this pace a compaction never falls behind. */
+const VERSIONS_PER_WRITE = 2;
+const VERSIONS_PER_SECOND_MIN = 3000;
+/** What deleting one version typically adds to the write buffer. */
+const VERSION_BYTES = 400;
+/** Without a write for this long, the compaction runs at full speed. */
+const IDLE_MS = 500;
+
+export interface CompactionPaceDeps {
+  readonly writes: () => number;
+  readonly monotonicMs: () => number;
+}
+
+export class CompactionPace {
+  readonly #deps: CompactionPaceDeps;
+  /** The time and the count of writes when pacing began, and the bytes added since. */
+  #startMs = 0;
+  #startWrites = 0;
+  #bytes = 0;
+  /** The count of writes, and when it last changed. */
+  #writes: number;
+  #writtenMs: number;
+
+  constructor(deps: CompactionPaceDeps) {
+    this.#deps = deps;
+    this.#writes = deps.writes();
+    this.#writtenMs = deps.monotonicMs();
+    this.#restart(this.#writtenMs);
+  }
+
+  /** Counts bytes that the compaction has added to the write buffer. */
+  add(bytes: number): void {
+    this.#bytes += bytes;
+  }
+
+  /** Whether the compaction should pause. */
+  isAhead(): boolean {
+    const [writes, nowMs] = [this.#deps.writes(), this.#deps.monotonicMs()];
+    if (writes !== this.#writes) [this.#writes, this.#writtenMs] = [writes, nowMs];
+    if (nowMs - this.#writtenMs >= IDLE_MS) this.#restart(nowMs);
+    const versions = Math.max(
+      VERSIONS_PER_WRITE * (writes - this.#startWrites),
+      (VERSIONS_PER_SECOND_MIN * (nowMs - this.#startMs)) / 1000,
+    );
+    return this.#bytes > versions * VERSION_BYTES;
+  }
+
+  #restart(nowMs: number): void {
+    this.#startMs = nowMs;
+    this.#startWrites = this.#writes;
+    this.#bytes = 0;
+  }
+}
