@@ -1,6 +1,15 @@
 /** `quorate to-etcd` on the directory of a single member. upgrade.test.ts covers the members of a running cluster. */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, chownSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chownSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -8,7 +17,7 @@ import { convertToEtcd, type ConversionDeps } from '../../src/offline/to-etcd/co
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeFileSystem } from '../../src/platform/node-file-system.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
-import { DATABASE_FILE } from '../../src/storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '../../src/storage/database-files.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
 import { listSegments, readWal } from '../../src/storage/wal/recovery.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
@@ -18,7 +27,7 @@ import { quorateCommand } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { etcdBinDir, etcdCommand, etcdSeries, NO_ETCD } from '../support/real-etcd.ts';
 import { releasedQuorate, releaseMissing } from '../support/released-quorate.ts';
-import { readEverything, writeRichData } from '../support/rich-data.ts';
+import { loginAsRoot, readEverything, writeRichData } from '../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../support/run-subcommand.ts';
 import { ServerProcess, type Command } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
@@ -33,7 +42,7 @@ if (!isRoot) console.warn("skipped: conversion of another user's directory: it n
 const series = hasEtcd ? etcdSeries() : '3.7';
 const files = new NodeFileSystem();
 const root = mkdtempSync(join(tmpdir(), 'to-etcd-'));
-/** A killed member with data of every kind, a truncated WAL, and entries that its database lacks. */
+/** A killed member with data of every kind in its database, a truncated WAL, and entries that the database lacks. */
 const original = join(root, 'original');
 let expected: unknown;
 let copies = 0;
@@ -52,11 +61,15 @@ beforeAll(async () => {
       return listSegments(files, walOf(original))[0]?.seq !== 0;
     });
     await downgradeTo(series, client, [server.clientUrl]);
+    await writeRichData(client);
   });
   server.signal('SIGTERM');
   await server.exited();
   await server.restart(['--backend-batch-interval=1h', '--auto-disarm=false']);
-  await withClient(server, writeRichData);
+  await withClient(server, async (client) => {
+    await loginAsRoot(client);
+    await client.deleteRange({ key: 'many/5', range_end: 'many/6' });
+  });
   expected = await served(server);
   await server.kill();
 });
@@ -64,7 +77,8 @@ afterEach(() => Promise.all(servers.splice(0).map((server) => server.kill())));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 async function start(command: Command, dataDir: string, flags: readonly string[] = []): Promise<ServerProcess> {
-  const own = command.kind === 'quorate' ? ['--auto-disarm=false'] : [];
+  const own =
+    command.kind === 'quorate' ? ['--auto-disarm=false'] : ['--heartbeat-interval=40', '--election-timeout=200'];
   const server = await ServerProcess.start(command, { dataDir, flags: [...own, ...flags], readyTimeoutMs: 60_000 });
   servers.push(server);
   return server;
@@ -191,28 +205,28 @@ describe('after a crash', () => {
     return crashed;
   }
 
-  test(
-    'at any step, no server has a part of the data, and a second run completes the conversion',
-    { timeout: 240_000 },
-    async () => {
-      const crashed = await crashedDirectories();
-      expect(crashed.length).toBeGreaterThanOrEqual(7);
-      for (const dataDir of crashed) {
-        await expectServed(quorateCommand(), copyOf(dataDir));
-        if (hasEtcd) {
-          // etcd runs first, so the second run must also keep what etcd has done.
-          const etcd = await start(etcdCommand(), dataDir, ['--election-timeout=500']).catch(String);
-          expect(typeof etcd === 'string' ? etcd.includes('version mismatch') && expected : await served(etcd)).toEqual(
-            expected,
-          );
-          if (typeof etcd !== 'string') await etcd.kill();
-        }
-        await quorateOutput('to-etcd', '--data-dir', dataDir);
-        expect(snapFiles(dataDir)).toEqual(ETCD_FILES);
-        await expectServed(quorateCommand(), dataDir);
-      }
-    },
-  );
+  /** The server must either exit at a guard, or serve everything. */
+  async function expectAllOrNothing(command: Command, dataDir: string, guardError: RegExp): Promise<void> {
+    const server = await start(command, dataDir).catch(String);
+    if (typeof server === 'string') return expect(server).toMatch(guardError);
+    expect(await served(server)).toEqual(expected);
+    await server.kill();
+  }
+
+  test('at any step, no server has a part of the data, and a second run finishes', { timeout: 240_000 }, async () => {
+    const crashed = await crashedDirectories();
+    expect(crashed.length).toBeGreaterThanOrEqual(8);
+    const released = missing === undefined ? await releasedQuorate('0.2.0') : undefined;
+    for (const dataDir of crashed) {
+      await expectServed(quorateCommand(), copyOf(dataDir));
+      if (released !== undefined) await expectAllOrNothing(released, copyOf(dataDir), /quorate\.mdb.*version/);
+      // etcd runs on the directory itself, so the second run must also keep what etcd has written.
+      if (hasEtcd) await expectAllOrNothing(etcdCommand(), dataDir, /version mismatch/);
+      await quorateOutput('to-etcd', '--data-dir', dataDir);
+      expect(snapFiles(dataDir)).toEqual(ETCD_FILES);
+      await expectServed(hasEtcd ? etcdCommand() : quorateCommand(), dataDir);
+    }
+  });
 });
 
 describe('the command refuses, and changes nothing,', () => {
@@ -230,6 +244,8 @@ describe('the command refuses, and changes nothing,', () => {
     ['rejoining', 'voter', 'run quorate until it has caught up'],
     ['diverged', 'a conflict', "conflicts with another member's"],
     ['compared', 'lacking', 'lacks data that its cluster was restored with'],
+    ['snap/quorate.mdb', 'no guard', 'found both quorate.mdb'],
+    ['snap/incoming.v2.meta', '', 'was installing a snapshot'],
     ['snap/incoming.meta', '', 'was installing a snapshot'],
     ['snap/import.aside', 'etcd-original', "was migrating etcd's data"],
   ])('with the file member/%s', async (name, content, message) => {
@@ -238,10 +254,12 @@ describe('the command refuses, and changes nothing,', () => {
     await expectRefused(dataDir, message);
   });
 
-  test('without a database', async () => {
+  test('without a database of format 2', async () => {
     const dataDir = copyOf(original);
     rmSync(join(dataDir, 'member/snap', DATABASE_FILE));
-    await expectRefused(dataDir, 'has no database in storage format 2');
+    await expectRefused(dataDir, 'there is no database in');
+    writeFileSync(join(dataDir, 'member/snap', FORMAT_1_FILE), 'no guard');
+    await expectRefused(dataDir, 'has storage format 1');
     await expectRefused(join(dataDir, 'member'), 'is not a data directory');
   });
 
@@ -249,6 +267,13 @@ describe('the command refuses, and changes nothing,', () => {
     const dataDir = copyOf(original);
     for (const name of snapFiles(dataDir)) chownSync(join(dataDir, 'member/snap', name), 1234, 1234);
     await expectRefused(dataDir, 'belongs to uid 1234');
+  });
+
+  test('with a damaged value', async () => {
+    const dataDir = copyOf(original);
+    const path = join(dataDir, 'member/snap', DATABASE_FILE);
+    writeFileSync(path, readFileSync(path, 'latin1').replaceAll('of a long key', 'of a lost key'), 'latin1');
+    await expectRefused(dataDir, 'the database is damaged');
   });
 
   test('while the member runs', async () => {
@@ -261,7 +286,9 @@ describe('the command refuses, and changes nothing,', () => {
     const dataDir = copyOf(original);
     const before = contentsOf(dataDir);
     const volume = (): { freeBytes: number; totalBytes: number } => ({ freeBytes: 100_000, totalBytes: 1e9 });
-    await expect(convertWith(dataDir, { volume })).rejects.toThrow(/has 100 kB free, and the conversion needs about/);
+    await expect(convertWith(dataDir, { volume })).rejects.toThrow(
+      /has 100 kB free, and the conversion needs [\d.]+ MB/,
+    );
     class Full extends NodeFileSystem {
       override open(...[path, how]: Parameters<NodeFileSystem['open']>): ReturnType<NodeFileSystem['open']> {
         if (how !== 'create') return super.open(path, how);

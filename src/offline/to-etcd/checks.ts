@@ -5,16 +5,15 @@ import { comparedBefore } from '../../bootstrap/compared-data.ts';
 import { refuseDiverged } from '../../bootstrap/history-conflict.ts';
 import { rejoiningMark } from '../../bootstrap/rejoining-mark.ts';
 import { humanSize } from '../../cli/human-size.ts';
-import { MARKER } from '../../migrate/foreign-data.ts';
+import { FORMAT_1_MARKER, MARKER } from '../../migrate/foreign-data.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import type { VolumeSpace } from '../../ports/volume.ts';
-import { incomingMetadata } from '../../snapshot/incoming-snapshot.ts';
+import { FORMAT_1_SNAPSHOT_METADATA, SNAPSHOT_METADATA } from '../../storage/database-files.ts';
 import { historyMark } from '../../storage/history-marks.ts';
 import { walExists } from '../../storage/wal/open.ts';
 
-/** Covers the small files, and the bbolt pages that are partly filled. */
+/** Covers the small files. */
 const MARGIN_BYTES = 1024 ** 2;
-const MARGIN_SHARE = 0.1;
 
 export interface Directory {
   readonly files: FileSystem;
@@ -57,10 +56,11 @@ export function checkSettled(directory: Directory): void {
         'without it: remove the member from the cluster, and add it again with an empty data directory',
     );
   }
-  if (incomingMetadata(files, snapDir) !== undefined) {
+  const has = (name: string): boolean => files.exists(join(snapDir, name));
+  if ([SNAPSHOT_METADATA, FORMAT_1_SNAPSHOT_METADATA].some(has)) {
     throw startOnce(`the member in ${dataDir} was installing a snapshot from its leader`);
   }
-  if (files.exists(join(snapDir, MARKER))) throw startOnce(`the member in ${dataDir} was migrating etcd's data`);
+  if ([MARKER, FORMAT_1_MARKER].some(has)) throw startOnce(`the member in ${dataDir} was migrating etcd's data`);
 }
 
 /** The error for a state that a normal start resolves. */
@@ -77,11 +77,11 @@ export function checkSpace(
     [snapDir, databaseBytes + sharedBytes],
     [walDir, logBytes],
   ] as const) {
-    const neededBytes = Math.ceil(bytes * (1 + MARGIN_SHARE)) + MARGIN_BYTES;
+    const neededBytes = bytes + MARGIN_BYTES;
     const freeBytes = volume(dir)?.freeBytes ?? Infinity;
     if (freeBytes >= neededBytes) continue;
     throw new Error(
-      `the volume of ${dir} has ${humanSize(freeBytes)} free, and the conversion needs about ${humanSize(neededBytes)}: ` +
+      `the volume of ${dir} has ${humanSize(freeBytes)} free, and the conversion needs ${humanSize(neededBytes)}: ` +
         'free some space and retry. Nothing was changed',
     );
   }

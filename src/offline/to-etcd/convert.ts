@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { messageOf } from '../../base/thrown.ts';
 import { utf8Encode } from '../../base/utf8.ts';
 import { ETCDS } from '../../migrate/foreign-data.ts';
+import { findOwnDatabase } from '../../migrate/own-database.ts';
 import type { EtcdConversion, ConvertedDirectory } from '../../ports/directory-access.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import type { VolumeSpace } from '../../ports/volume.ts';
@@ -23,7 +24,8 @@ import { NodeFileSystem } from '../../platform/node-file-system.ts';
 import { volumeSpace } from '../../platform/volume.ts';
 import { readFileBytes, removeIfThere, writeFileAtomic } from '../../storage/atomic-files.ts';
 import { isGuard } from '../../storage/bbolt/guard.ts';
-import { DATABASE_FILE, FORMAT_1_FILE } from '../../storage/database-files.ts';
+import { DATABASE_FILE, FORMAT_1_FILE, UPGRADE_FILE } from '../../storage/database-files.ts';
+import { DamagedDataError } from '../../storage/database/damage.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../../storage/directory-lock.ts';
 import { isDiskFull } from '../../storage/disk-full.ts';
 import { snapName, writeSnapFile } from '../../storage/snap/snap-files.ts';
@@ -82,16 +84,21 @@ function lockStopped({ files, memberDir, walDir }: Directory): DirectoryLock {
 /** Which databases are complete. `both`: a conversion was interrupted in step 4. */
 function stageOf({ files, dataDir, snapDir }: Directory): 'quorate' | 'both' | 'etcd' {
   const has = (name: string): boolean => files.exists(join(snapDir, name));
+  const own = findOwnDatabase(files, snapDir);
+  if (own === FORMAT_1_FILE) {
+    throw new Error(
+      `${dataDir} has storage format 1, on which earlier releases start without a conversion. ` +
+        'To convert it for etcd, start this release on it once',
+    );
+  }
+  if (own === UPGRADE_FILE) throw startOnce(`the upgrade of ${dataDir} to storage format 2 was interrupted`);
   if (has(ETCDS) && !isGuard(files, join(snapDir, ETCDS))) {
     if (has(MARKER)) return 'both';
     if (!has(DATABASE_FILE) && !has(FORMAT_1_FILE)) return 'etcd';
-    throw startOnce(`${snapDir} holds both etcd's database and quorate's`);
+    throw startOnce(`${snapDir} holds files of both etcd and quorate`);
   }
-  if (has(DATABASE_FILE)) return 'quorate';
-  throw new Error(
-    `${dataDir} has no database in storage format 2 (${DATABASE_FILE}). A directory of quorate 0.2.0 or earlier needs no ` +
-      'conversion for that release. To convert it for etcd, start this release on it once',
-  );
+  if (own === DATABASE_FILE) return 'quorate';
+  throw new Error(`there is no database in ${snapDir}: restore this member from a backup, or replace it`);
 }
 
 /** Steps 1 to 3. */
@@ -105,8 +112,9 @@ async function writeEtcdFiles(
   removeIfThere(files, unfinished);
   const state = StoredState.open(directory);
   try {
-    checkSpace(directory, state);
-    await state.writeDatabase(unfinished, onProgress);
+    const databaseBytes = await state.measureDatabase((share) => onProgress(share / 3));
+    checkSpace(directory, { databaseBytes, logBytes: state.logBytes });
+    await state.writeDatabase(unfinished, databaseBytes, (share) => onProgress((1 + 2 * share) / 3));
     const { applied, log } = state;
     writeSnapFile(files, snapDir, { data: state.legacyStore(), metadata: applied });
     restartWal({ files, walDir, lock }, log, applied);
@@ -116,13 +124,17 @@ async function writeEtcdFiles(
     files.rename(unfinished, join(snapDir, ETCDS));
   } catch (error) {
     removeIfThere(files, unfinished);
-    if (!isDiskFull(error)) throw error;
-    throw new Error(`cannot convert ${dataDir}: ${messageOf(error)}. Its data is intact: free some space and retry`, {
-      cause: error,
-    });
+    const nextStep = nextStepAfter(error);
+    if (nextStep === undefined) throw error;
+    throw new Error(`cannot convert ${dataDir}: ${messageOf(error)}. ${nextStep}`, { cause: error });
   } finally {
     state.close();
   }
+}
+
+function nextStepAfter(error: unknown): string | undefined {
+  if (error instanceof DamagedDataError) return 'Restore this member from a backup, or replace it';
+  return isDiskFull(error) ? 'Its data is intact: free some space and retry' : undefined;
 }
 
 /** Step 4. */

@@ -9,6 +9,8 @@ import { encodeLegacyStore } from '../../server/peers/legacy-store.ts';
 import { BOOTSTRAP_TERM } from '../../server/raft/bootstrap.ts';
 import { appliedRows, readApplied, type AppliedState } from '../../server/state/applied-state.ts';
 import { readStateMachines, type StateMachineOptions } from '../../server/state/state-machines.ts';
+import { DatabaseWriter } from '../../storage/bbolt/database-writer.ts';
+import { SnapshotJob, type MetaRows } from '../../storage/bbolt/snapshot-job.ts';
 import { SnapshotFileJob } from '../../storage/bbolt/snapshot-file-job.ts';
 import { DATABASE_FILE } from '../../storage/database-files.ts';
 import { openDatabase } from '../../storage/database/open.ts';
@@ -24,6 +26,9 @@ const READ_ONLY: StateMachineOptions = {
   leaseCheckpointMs: 0,
   featureGates: { LeaseCheckpointPersist: false },
 };
+
+/** `share`: from 0 to 1. */
+type Progress = (share: number) => void;
 
 export class StoredState {
   readonly applied: AppliedState;
@@ -72,11 +77,6 @@ export class StoredState {
     return this.#cluster.version;
   }
 
-  /** An estimate of the bbolt database's size. */
-  get databaseBytes(): number {
-    return this.#backend.sizeInUseBytes();
-  }
-
   get logBytes(): number {
     return this.log.entries.reduce((sum, { data }) => sum + data.length + RECORD_BYTES, 0);
   }
@@ -86,19 +86,24 @@ export class StoredState {
     return encodeLegacyStore(this.#cluster);
   }
 
-  /** Writes the database in bbolt format. Its content is durable when this resolves. */
-  async writeDatabase(path: string, onProgress: (share: number) => void): Promise<void> {
+  /** Resolves to the size of the bbolt database. Reads every row, so it also finds damage before anything is written. */
+  measureDatabase(onProgress: Progress): Promise<number> {
+    const inUseBytes = this.#backend.sizeInUseBytes();
+    let doneBytes = 0;
+    const write = (bytes: Uint8Array): void => void (doneBytes += bytes.length);
+    const job = new SnapshotJob(
+      this.#buffer.pin(),
+      new DatabaseWriter({ write }, { isLayoutOnly: true }),
+      this.#meta(),
+    );
+    return run(job, () => onProgress(Math.min(1, doneBytes / inUseBytes)));
+  }
+
+  /** Writes the bbolt database, whose measured size is `sizeBytes`. Its content is durable when this resolves. */
+  async writeDatabase(path: string, sizeBytes: number, onProgress: Progress): Promise<void> {
     const { files } = this.#directory;
-    const { databaseBytes } = this;
-    const job = new SnapshotFileJob(files, path, this.#buffer.pin(), appliedRows(this.applied, this.clusterVersion));
-    try {
-      while (!job.step(ROWS_PER_STEP)) {
-        onProgress(Math.min(1, files.sizeOf(path) / databaseBytes));
-        await nextIteration();
-      }
-    } finally {
-      job.close();
-    }
+    const job = new SnapshotFileJob(files, path, this.#buffer.pin(), this.#meta());
+    await run(job, () => onProgress(files.sizeOf(path) / sizeBytes));
     const file = files.open(path, 'write');
     try {
       file.sync();
@@ -110,5 +115,22 @@ export class StoredState {
   close(): void {
     this.#buffer.close();
     this.#backend.close();
+  }
+
+  #meta(): MetaRows {
+    return appliedRows(this.applied, this.clusterVersion);
+  }
+}
+
+/** Yields to the event loop between steps, for the progress bar. */
+async function run(job: SnapshotJob | SnapshotFileJob, onStep: () => void): Promise<number> {
+  try {
+    while (!job.step(ROWS_PER_STEP)) {
+      onStep();
+      await nextIteration();
+    }
+    return job.result();
+  } finally {
+    job.close();
   }
 }
