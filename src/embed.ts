@@ -31,6 +31,7 @@ import { volumeSpace } from './platform/volume.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
 import { MEMORY_BUDGET_BYTES_MAX, MemoryBudget } from './server/callers/memory-budget.ts';
 import { openDatabase } from './storage/database/open.ts';
+import { warmIndex } from './storage/database/warm-index.ts';
 
 export type { TransportName } from './frontend/transport-class.ts';
 
@@ -182,6 +183,7 @@ function nodePlatform(): Platform {
     files: new NodeFileSystem(),
     flockHolder,
     openBackend: (path, noSync) => openDatabase({ path, noSync }),
+    warmIndex,
     openReaders: openReaderThreads,
     importDatabase: importInThread,
     volume: volumeSpace,

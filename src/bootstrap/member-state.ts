@@ -68,6 +68,8 @@ export interface Platform {
   /** Returns the PID that holds an flock on a file, as etcd does on its database. Default: no check. */
   readonly flockHolder?: ((path: string) => number | undefined) | undefined;
   readonly openBackend: (path: string, noSync: boolean) => StoredBackend;
+  /** Loads the index of the database at `path`, if there is one, into the page cache. Default: it is read on demand. */
+  readonly warmIndex?: ((path: string) => Promise<void>) | undefined;
   /** Opens worker threads for large range reads. Default: ranges are read on the main thread. */
   readonly openReaders?:
     ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
@@ -227,6 +229,7 @@ async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend
   if (stored !== undefined && (config.forceNewCluster || deps.installAtOnce === true))
     await installNow(deps, dir, path, stored);
   if (stored === undefined && !files.exists(path)) refuseLostDatabase(files, config);
+  await platform.warmIndex?.(path);
   return openBackend(path, config.unsafeNoFsync);
 }
 
