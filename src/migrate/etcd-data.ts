@@ -124,7 +124,7 @@ async function runWithPauses<T>({ pause }: EtcdDataDeps, steps: Work<T>): Promis
 function* readMarks(files: FileSystem, walDir: string): Work<readonly SnapshotMark[]> {
   const oldest = listSegments(files, walDir)[0]?.index ?? 0;
   const window = { through: Infinity, bytesMax: KEPT_BYTES_MAX };
-  return (yield* readWalInSteps(files, walDir, Math.max(oldest - 1, 0), window)).marks;
+  return (yield* readWalInSteps(files, walDir, oldest, window)).marks;
 }
 
 /**

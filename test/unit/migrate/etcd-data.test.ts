@@ -14,6 +14,7 @@ import { encodeConfState } from '../../../src/server/raft/conf-state.ts';
 import { DatabaseWriter } from '../../../src/storage/bbolt/database-writer.ts';
 import { PAGE_BYTES } from '../../../src/storage/bbolt/format.ts';
 import { isGuard } from '../../../src/storage/bbolt/guard.ts';
+import { segmentName } from '../../../src/storage/wal/format.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
 import {
@@ -25,6 +26,7 @@ import {
   confStateOf,
   uint64,
 } from '../bootstrap/data-directory.ts';
+import { WalBytes } from '../storage/wal/wal-bytes.ts';
 import { DATABASE_FILE, FORMAT_1_FILE } from '../../../src/storage/database-files.ts';
 
 const DATABASE = `${DATABASE_DIR}/db`;
@@ -324,4 +326,15 @@ describe('a data directory that cannot be migrated stays as it is, and the error
         expect(text).toMatch(/^Error: (the database .* is damaged|the WAL in .* does not fit|WAL)/);
     },
   );
+});
+
+test.each([3, 4, 5])('a WAL whose first files were purged is migrated, with a snapshot record at %i', async (mark) => {
+  const directory = new DataDirectory();
+  const wal = new WalBytes(1234).head().state(1, 3);
+  for (const entry of LATER.filter(({ index }) => index >= 4)) wal.entry(entry);
+  writeFile(directory, `${WAL_DIR}/${segmentName(7, 4).name}`, wal.state(1, 7).mark(mark, 1).bytes);
+  writeFile(directory, DATABASE, BEHIND);
+  const state = await directory.open();
+  expectTaken(state);
+  await closeState(state);
 });
