@@ -50,7 +50,7 @@ export function listSegments(fs: FileSystem, dir: string): SegmentName[] {
 
 /**
  * Reads the log without changing anything on disk. With `from`, reading starts at the file that holds this index, and
- * only later entries are returned. Without it, all files are read, and the entries start after the newest snapshot
+ * only later entries are returned. Without it, the entire log is read, and the entries start after the newest snapshot
  * record (mark) that the commit index has reached. `window` limits the entries that are kept.
  *
  * Memory holds the returned entries and a window of the file; without `from`, also the entries between two marks.
@@ -68,7 +68,8 @@ export function* readWalInSteps(
 ): Work<WalContents> {
   const segments = listSegments(fs, dir);
   if (segments.length === 0) throw new WalError(`no WAL files in ${dir}`);
-  const first = from === undefined ? 0 : segmentOf(segments, from);
+  // A later file named with index 0 replaces all before it (offline/to-etcd/restart-wal.ts).
+  const first = from === undefined ? Math.max(segmentOf(segments, 0), 0) : segmentOf(segments, from);
   if (first === -1) {
     throw new WalError(`WAL files in ${dir} begin at index ${segments[0]?.index}, after index ${from}`);
   }

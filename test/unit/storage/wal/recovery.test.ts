@@ -344,3 +344,12 @@ test('reading ends at the first zeros, and does not go through the rest of the f
   expect(read().entries.length).toBeGreaterThan(0);
   expect(readBytes).toBeLessThanOrEqual(1 << 20);
 });
+
+test('a later file named with index 0 replaces the earlier ones, also when no start is given', () => {
+  const old = small();
+  put(0, 0, old.bytes);
+  // An interrupted `quorate to-etcd` leaves this: the new file repeats entries that the old one has committed.
+  put(1, 0, new WalBytes(old.crc).head().mark(2, 1).state(1, 2).entries(3, 5, 1).state(1, 4).bytes);
+  expect(read(2)).toEqual({ start: 2, entries: '3/1 4/1 5/1', commit: 4, marks: [2] });
+  expect(read()).toEqual(read(2));
+});
