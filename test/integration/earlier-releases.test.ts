@@ -1,7 +1,6 @@
 /**
- * Data that earlier releases have written open whole. test/releases has, of each release, a directory with history, leases, users and
- * roles, and one that was restored from a snapshot; both with writes that only the log has, because the server was killed. The JSON
- * file is what the release itself read from them.
+ * Recorded data directories of each storage format open with all their data (test/releases/record-directory.ts). They have history, leases,
+ * users and roles, and writes that only the WAL holds. The JSON file is a digest of what the writing release read from them.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -51,7 +50,8 @@ async function found(dataDir: string): Promise<object> {
   }
 }
 
-test('there is a release to look at', () => expect(releases).toContain('0.1.0'));
+test('there is a directory of each format', () =>
+  expect(releases).toEqual(expect.arrayContaining(['0.1.0', '0.2.0', 'format-2'])));
 
 describe.each(releases)('of release %s', (release) => {
   const expected = JSON.parse(readFileSync(join(RELEASES, `${release}.json`), 'utf8')) as Record<string, object>;

@@ -15,6 +15,7 @@ const run = promisify(execFile);
 const COMMITS = { '0.1.0': 'be9d69c', '0.2.0': 'ab876f6' } as const;
 
 export type Release = keyof typeof COMMITS;
+export const RELEASES = Object.keys(COMMITS) as readonly Release[];
 
 /** Why there is none: a shallow clone lacks the history. */
 export async function releaseMissing(release: Release = '0.1.0'): Promise<string | undefined> {
