@@ -14,7 +14,7 @@ const FIRST_KEY = new Uint8Array(1);
 
 /** The rows of some tables, one table after the other. The caller must close it. */
 export class Format1Rows implements SourceRows {
-  table: Table = 'rev';
+  table: Table = 'meta';
   key = EMPTY;
   value = EMPTY;
   readonly #fd: number;
@@ -24,6 +24,8 @@ export class Format1Rows implements SourceRows {
   #view: PageView | undefined;
   #cursor: Cursor | undefined;
   #readBytes = 0;
+  /** Rows read from the current table. */
+  #rows = 0;
 
   /** Default: all tables except the indexes. Throws an Error that names the file if it is truncated or not LMDB's. */
   constructor(path: string, tables: readonly Table[] = BUCKETS.map(({ table }) => table)) {
@@ -60,6 +62,7 @@ export class Format1Rows implements SourceRows {
     if (compareBytes(this.key, cursor.key) >= 0) throw new Error('keys are out of order');
     this.key = cursor.key;
     this.value = cursor.value;
+    this.#rows++;
     this.#readBytes += this.key.length + this.value.length;
     return true;
   }
@@ -68,13 +71,31 @@ export class Format1Rows implements SourceRows {
   #nextTable(): Cursor | undefined {
     this.#view ??= new PageView({ fd: this.#fd, file: 0, ...readNewestCommit(this.#fd) });
     this.key = EMPTY;
-    for (let table = this.#tables.shift(); table !== undefined; table = this.#tables.shift()) {
+    for (;;) {
+      if (this.table === 'rev') checkVersionCount(this.#view, this.#rows);
+      const table = this.#tables.shift();
+      if (table === undefined) return undefined;
       this.table = table;
+      this.#rows = 0;
       const cursor = this.#view.cursor(table);
       if (cursor.seek(FIRST_KEY)) return cursor;
     }
-    return undefined;
   }
+}
+
+/**
+ * Table `hist` has one row for each row of `rev`. If it has more, `rev` has lost rows, and the rebuilt indexes would hide
+ * that. Damage to `hist` itself does not matter, because it is not copied.
+ */
+function checkVersionCount(view: PageView, revRows: number): void {
+  let histRows = 0;
+  try {
+    const cursor = view.cursor('hist');
+    for (let isRow = cursor.seek(FIRST_KEY); isRow && histRows <= revRows; isRow = cursor.next()) histRows++;
+  } catch {
+    return;
+  }
+  if (histRows > revRows) throw new Error(`it has ${revRows} rows, but its index has more`);
 }
 
 /** Returns the values of a small table, by key as text. */
