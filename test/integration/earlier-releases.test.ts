@@ -7,7 +7,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { guardBytes } from '../../src/storage/bbolt/guard.ts';
+import { NodeFileSystem } from '../../src/platform/node-file-system.ts';
+import { isGuard } from '../../src/storage/bbolt/guard.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { digestOf } from '../support/everything-digest.ts';
 import { startQuorate } from '../support/quorate-process.ts';
@@ -60,13 +61,13 @@ describe.each(releases)('of release %s', (release) => {
     const dataDir = unpacked(release, name);
     // The second start finds what the first has made of it.
     for (const start of ['first', 'second']) expect(await found(dataDir), `${start} start`).toEqual(everything);
-    expect(readFileSync(join(dataDir, 'member/snap/db')).equals(guardBytes())).toBe(true);
+    expect(isGuard(new NodeFileSystem(), join(dataDir, 'member/snap/db'))).toBe(true);
   });
 
   test.each(Object.entries(expected))('a snapshot of one that is %s', async (name, everything) => {
-    const file = join(dir, `${name}.db`);
+    const file = join(dir, `${release} ${name}.db`);
     await quorateOutput('snapshot', 'save', '--data-dir', unpacked(release, name), file);
-    const restored = join(dir, `${name} from the snapshot`);
+    const restored = join(dir, `${release} ${name} from the snapshot`);
     await quorateOutput('snapshot', 'restore', file, '--data-dir', restored, '--initial-cluster-token', name);
     expect(await found(restored)).toEqual(everything);
   });
