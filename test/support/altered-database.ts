@@ -1,24 +1,54 @@
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { WriteBatch } from '../../src/mvcc/backend.ts';
+import { commit } from '../../src/storage/bbolt/fill-database.ts';
+import { BUCKETS } from '../../src/storage/bbolt/snapshot-job.ts';
 import { DATABASE_FILE } from '../../src/storage/database-files.ts';
+import { openDatabase } from '../../src/storage/database/open.ts';
+
+/** Returns the altered bytes, or undefined if nothing changes. */
+type Alter = (bytes: Uint8Array) => Uint8Array | undefined;
 
 /**
- * Replaces a text by another one of the same length wherever it stands in the database of a server that does not run, as a
- * broken disk would. Neither etcd's nor our database file has checksums of its pages.
+ * Replaces a text by another of the same length in the database of a stopped server. quorate's database gets valid
+ * checksums, so only a comparison with other members can reveal the change.
  */
 export async function alterDatabase(dataDir: string, text: string, other: string): Promise<void> {
   if (text.length !== other.length) throw new Error('the texts differ in length');
   const dir = join(dataDir, 'member', 'snap');
-  let found = 0;
-  const names = await readdir(dir);
-  // Beside quorate's database, etcd's is none.
-  for (const name of [names.includes(DATABASE_FILE) ? DATABASE_FILE : 'db']) {
-    const bytes = await readFile(join(dir, name));
-    for (let at = bytes.indexOf(text); at !== -1; at = bytes.indexOf(text, at + 1)) {
-      bytes.write(other, at, 'latin1');
-      found++;
+  const alter: Alter = (bytes) => {
+    const found = Buffer.from(bytes).toString('latin1');
+    return found.includes(text) ? Buffer.from(found.replaceAll(text, other), 'latin1') : undefined;
+  };
+  const own = join(dir, DATABASE_FILE);
+  const isAltered = existsSync(own) ? await alterValues(own, alter) : alterFile(join(dir, 'db'), alter);
+  if (!isAltered) throw new Error(`${text} is not in the database below ${dir}`);
+}
+
+function alterFile(path: string, alter: Alter): boolean {
+  const bytes = alter(readFileSync(path));
+  if (bytes !== undefined) writeFileSync(path, bytes);
+  return bytes !== undefined;
+}
+
+async function alterValues(path: string, alter: Alter): Promise<boolean> {
+  const hadLock = existsSync(`${path}-lock`);
+  const backend = openDatabase({ path });
+  try {
+    const batch = new WriteBatch();
+    const view = backend.view();
+    for (const { table } of BUCKETS) {
+      const cursor = view.cursor(table);
+      for (let isRow = cursor.seek(new Uint8Array(1)); isRow; isRow = cursor.next()) {
+        const value = alter(cursor.value);
+        if (value !== undefined) batch.put(table, cursor.key, value);
+      }
     }
-    await writeFile(join(dir, name), bytes);
+    view.close();
+    await commit(backend, batch);
+    return batch.size > 0;
+  } finally {
+    backend.close();
+    if (!hadLock) rmSync(`${path}-lock`);
   }
-  if (found === 0) throw new Error(`${text} is not in the database below ${dir}`);
 }
