@@ -1,4 +1,10 @@
+import { closeSync, openSync } from 'node:fs';
+import { join } from 'node:path';
 import { SeededRandom } from '../../../src/base/random.ts';
+import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
+import { readJournal } from '../../../src/storage/database/journal.ts';
+import { readNewestCommit } from '../../../src/storage/lmdb/file-header.ts';
+import { PageView } from '../../../src/storage/lmdb/reader/page-view.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
@@ -17,6 +23,8 @@ export interface CrashSummary {
   readonly rounds: number;
   readonly acknowledged: number;
   readonly unacknowledgedKept: number;
+  /** Crashes after a compaction that left an index checkpoint unfinished. */
+  readonly withinCheckpoint: number;
   readonly revision: number;
   readonly seconds: number;
 }
@@ -34,8 +42,11 @@ export async function crashLoop(options: CrashOptions): Promise<CrashSummary> {
   const server = await (options.kind === 'etcd' ? startEtcd() : startQuorate());
   const verifier = new CrashVerifier();
   const began = Date.now();
-  let [acknowledged, unacknowledgedKept, nextId] = [0, 0, 0];
+  let [acknowledged, unacknowledgedKept, nextId, withinCheckpoint] = [0, 0, 0, 0];
   try {
+    const first = new RawClient(server.endpoint);
+    await verifier.addBallast(first);
+    first.close();
     for (let round = 1; round <= options.rounds; round++) {
       const load = new Load(random.below(2 ** 32), nextId, verifier.model.revision);
       const running = load.run(server.endpoint, WRITERS);
@@ -43,6 +54,8 @@ export async function crashLoop(options: CrashOptions): Promise<CrashSummary> {
       load.stop();
       const result = await running;
       nextId += result.writes.length;
+      if (options.kind !== 'etcd' && verifier.model.compactRevision > 0 && isWithinCheckpoint(server.dataDir))
+        withinCheckpoint++;
       await server.restart();
       const client = new RawClient(server.endpoint);
       const report = await verifier.check(client, result).catch((error: unknown) => {
@@ -57,7 +70,23 @@ export async function crashLoop(options: CrashOptions): Promise<CrashSummary> {
     await server.stop();
   }
   const seconds = (Date.now() - began) / 1000;
-  return { rounds: options.rounds, acknowledged, unacknowledgedKept, revision: verifier.model.revision, seconds };
+  return {
+    rounds: options.rounds,
+    acknowledged,
+    unacknowledgedKept,
+    withinCheckpoint,
+    revision: verifier.model.revision,
+    seconds,
+  };
+}
+
+function isWithinCheckpoint(dataDir: string): boolean {
+  const fd = openSync(join(dataDir, 'member', 'snap', DATABASE_FILE), 'r');
+  try {
+    return readJournal(new PageView({ fd, file: 0, ...readNewestCommit(fd) })).older !== undefined;
+  } finally {
+    closeSync(fd);
+  }
 }
 
 /** A random time after the first acknowledgements, so that no round is without any. */

@@ -13,9 +13,11 @@ it.skipIf(!quorateExists())(
     const summary = await withBundle(() => crashLoop({ kind: 'quorate', rounds: ROUNDS, seed: SEED }));
     console.info(
       `${summary.rounds} crashes: ${summary.acknowledged} acknowledged writes all there, ${summary.unacknowledgedKept} more kept, ` +
+        `${summary.withinCheckpoint} crashes between a compaction and the end of a checkpoint, ` +
         `${(summary.seconds / summary.rounds).toFixed(2)} s per round`,
     );
     expect(summary.rounds).toBe(ROUNDS);
+    if (ROUNDS >= 200) expect(summary.withinCheckpoint).toBeGreaterThan(0);
     expect(summary.acknowledged).toBeGreaterThan(ROUNDS);
   },
 );

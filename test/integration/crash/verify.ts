@@ -12,6 +12,10 @@ export interface RoundReport {
   readonly revision: number;
 }
 
+/** Sorts after the keys of the load. */
+const BALLAST_PREFIX = 'z';
+const BALLAST_VALUES = 17;
+
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /**
@@ -22,6 +26,15 @@ const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1'
 export class CrashVerifier {
   readonly model = new HistoryModel();
   readonly #leases = new Set<bigint>();
+
+  /** Makes the database large enough for an index journal. */
+  async addBallast(client: RawClient): Promise<void> {
+    for (let at = 0; at < BALLAST_VALUES; at++) {
+      const [key, value] = [`${BALLAST_PREFIX}${at}`, new Uint8Array(1024 ** 2).fill(at)];
+      await client.put({ key, value });
+      this.model.apply([{ put: key, value }]);
+    }
+  }
 
   async check(client: RawClient, load: LoadResult): Promise<RoundReport> {
     this.model.restart();
@@ -118,8 +131,12 @@ export class CrashVerifier {
   }
 
   async #compareKeys(client: RawClient): Promise<void> {
-    const { kvs } = await client.range({ key: '\0', range_end: Uint8Array.of(0) });
-    const expected = this.model.keys().map((key) => this.model.get(key));
+    // The ballast is too large to compare each time. HashKV covers its values, and the count its index rows.
+    const { kvs } = await client.range({ key: '\0', range_end: BALLAST_PREFIX });
+    const { count } = await client.range({ key: '\0', range_end: Uint8Array.of(0), keys_only: true });
+    const keys = this.model.keys();
+    if (Number(count) !== keys.length) throw new Error(`there are ${count} keys, expected ${keys.length}`);
+    const expected = keys.filter((key) => key < BALLAST_PREFIX).map((key) => this.model.get(key));
     if (show(kvs) !== show(expected)) throw new Error(`the keys are ${show(kvs)}, expected ${show(expected)}`);
   }
 
