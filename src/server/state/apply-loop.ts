@@ -56,6 +56,8 @@ export interface EntryHandler {
   readonly applySeconds: (command: Command, seconds: number, success: boolean) => void;
   /** Called synchronously for every applied entry, before any client receives its response. */
   readonly onEntry?: ((entry: Entry) => void) | undefined;
+  /** Applying threw, so the state may hold a part of an entry. The loop has stopped, and rethrows the error. */
+  readonly onFailure?: ((error: unknown) => void) | undefined;
 }
 
 /**
@@ -185,6 +187,17 @@ export class ApplyLoop {
   }
 
   #slice(): void {
+    try {
+      this.#applySlice();
+    } catch (error) {
+      // The caller may survive the error: a start cleans up, and a request handler responds with it.
+      this.#isStopped = true;
+      this.#handler?.onFailure?.(error);
+      throw error;
+    }
+  }
+
+  #applySlice(): void {
     if (this.#isStopped || this.#handler === undefined) return;
     const { clock } = this.#deps;
     const { isBlocked, onApplied } = this.#handler;

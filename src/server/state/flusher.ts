@@ -88,6 +88,8 @@ export class Flusher {
   #again = false;
   /** The backend failed, or the member stops: nothing is stored any more. */
   #isStopped = false;
+  /** See abandonBuffer(). */
+  #isAbandoned = false;
   /** The commit that failed for lack of space and is being retried. */
   #refused: Flush | undefined;
   /** When that commit first failed, and when the failure was last reported. */
@@ -172,6 +174,11 @@ export class Flusher {
     else this.#arm();
   }
 
+  /** Begins no more commits, because the buffer is inconsistent. A running commit completes, and finish() still ends. */
+  abandonBuffer(): void {
+    this.#isAbandoned = true;
+  }
+
   stop(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -227,6 +234,10 @@ export class Flusher {
   #start(): void {
     if (this.#flushing || this.#isStopped || this.#mustWaitForHolder()) {
       this.#again = true;
+      return;
+    }
+    if (this.#isAbandoned) {
+      if (this.#isLast) this.#giveUp();
       return;
     }
     if (!this.#mayTry()) {
