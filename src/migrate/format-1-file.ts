@@ -109,3 +109,19 @@ export function readFormat1Table(path: string, table: Table): Map<string, Uint8A
     rows.close();
   }
 }
+
+/** The size of the tables, without free pages. Returns undefined if the file is unreadable, which the conversion reports. */
+export function format1BytesInUse(path: string): number | undefined {
+  let fd: number | undefined;
+  try {
+    fd = openSync(path, 'r');
+    const commit = readNewestCommit(fd);
+    const view = new PageView({ fd, file: 0, ...commit });
+    view.close();
+    return view.tablePages * commit.pageBytes;
+  } catch {
+    return undefined;
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}

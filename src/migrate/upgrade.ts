@@ -18,6 +18,7 @@ import type { Backend } from '../mvcc/backend.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { StatVolume } from '../ports/volume.ts';
+import { readApplied } from '../server/state/applied-state.ts';
 import { removeIfThere, removeWithPrefix } from '../storage/atomic-files.ts';
 import { DatabaseError } from '../storage/bbolt/database-error.ts';
 import {
@@ -29,8 +30,10 @@ import {
   UPGRADE_FILE,
 } from '../storage/database-files.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
+import { readWalMetadata } from '../storage/wal/recovery.ts';
 import { machinesOf } from './adopted-rows.ts';
-import { FORMAT_1_MARKER, MARKER } from './foreign-data.ts';
+import { checkIdentity, FORMAT_1_MARKER, MARKER } from './foreign-data.ts';
+import { format1BytesInUse } from './format-1-file.ts';
 import { hasFormatGuard, installFormatGuard } from './format-guard.ts';
 import type { ImportDatabase } from './import-database.ts';
 import { findOwnDatabase } from './own-database.ts';
@@ -79,7 +82,8 @@ async function convertAndCommit(deps: UpgradeDeps): Promise<void> {
   const path = join(dir, FORMAT_1_FILE);
   const sizeBytes = files.sizeOf(path);
   const freeBytes = statVolume()?.freeBytes ?? Infinity;
-  if (freeBytes < sizeBytes) throw noSpace(path, `it needs ${sizeBytes} bytes, and ${freeBytes} are free`);
+  const neededBytes = freeBytes < sizeBytes ? (format1BytesInUse(path) ?? sizeBytes) : sizeBytes;
+  if (freeBytes < neededBytes) throw noSpace(path, `it needs ${neededBytes} bytes, and ${freeBytes} are free`);
   const startMs = monotonicMs();
   logger.info(UPGRADING, { path, sizeBytes });
   try {
@@ -101,8 +105,9 @@ async function convertAndCommit(deps: UpgradeDeps): Promise<void> {
   logger.info('upgraded the database to storage format 2', { tookMs: Math.round(monotonicMs() - startMs) });
 }
 
-/** Builds UPGRADE_FILE, and checks that the state machines can load it. */
-async function convert({ config, dir, openBackend, importDatabase, logger, monotonicMs }: UpgradeDeps): Promise<void> {
+/** Builds UPGRADE_FILE, and checks that the state machines can load it and that the WAL belongs to it. */
+async function convert(deps: UpgradeDeps): Promise<void> {
+  const { config, dir, openBackend, importDatabase, logger, monotonicMs } = deps;
   const target = join(dir, UPGRADE_FILE);
   const onProgress = progressLog(logger, monotonicMs, UPGRADING);
   await importDatabase({ source: join(dir, FORMAT_1_FILE), isFormat1: true, target, onProgress });
@@ -110,9 +115,21 @@ async function convert({ config, dir, openBackend, importDatabase, logger, monot
   const buffer = new WriteBuffer(backend);
   try {
     machinesOf(buffer, config);
+    checkWal(deps, buffer);
   } finally {
     buffer.close();
     backend.close();
+  }
+}
+
+/** Repeats two checks of the start, so that a wrong --wal-dir is refused before the commit point. */
+function checkWal({ config: { dataDir, walDir }, files }: UpgradeDeps, buffer: WriteBuffer): void {
+  const metadata = readWalMetadata(files, walDir);
+  if (metadata !== undefined) {
+    const { nodeID: memberId, clusterID: clusterId } = metadata;
+    checkIdentity(buffer, { memberId, clusterId }, dataDir, walDir);
+  } else if (readApplied(buffer).index > 0) {
+    throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
   }
 }
 

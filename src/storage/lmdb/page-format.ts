@@ -15,6 +15,8 @@ export const NODE_BIG_DATA = 0x01;
 /** Header offsets of the page's flags and of the end of its node offsets. */
 export const FLAGS_AT = 18;
 export const LOWER_AT = 20;
+/** Offsets of the counts of branch, leaf and overflow pages in a table's record. */
+export const DB_PAGE_COUNTS = [8, 16, 24] as const;
 /** Offset of the root page in a table's record. */
 export const DB_ROOT = 40;
 

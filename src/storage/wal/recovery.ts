@@ -80,6 +80,21 @@ export function* readWalInSteps(
   return reading.result(dir, segments);
 }
 
+/** Reads only the member and cluster IDs, which every file repeats. Returns undefined if there is no log. */
+export function readWalMetadata(fs: FileSystem, dir: string): Metadata | undefined {
+  const [oldest, next] = listSegments(fs, dir);
+  if (oldest === undefined) return undefined;
+  const path = `${dir}/${oldest.name}`;
+  const file = fs.open(path, 'read');
+  try {
+    const reader = new SegmentReader(file, path, next === undefined, undefined);
+    while (reader.next() === 'record') if (reader.type === RecordType.metadata) return decodeMetadata(reader.data);
+    throw reader.corrupt('the file has no metadata record');
+  } finally {
+    file.close();
+  }
+}
+
 /** Position of the last segment that begins at or before `index`; -1 when there is none. */
 export function segmentOf(segments: readonly SegmentName[], index: number): number {
   return segments.findLastIndex((segment) => segment.index <= index);

@@ -1,8 +1,11 @@
 /** The steps of the upgrade from storage format 1, on a file system that loses unsynced changes. The conversion is a stub. */
 import { describe, expect, test } from 'vitest';
+import { must } from '../../../src/base/assert.ts';
 import type { Platform } from '../../../src/bootstrap/member-state.ts';
+import { checkIdentity } from '../../../src/migrate/foreign-data.ts';
 import { hasFormatGuard } from '../../../src/migrate/format-guard.ts';
 import { importHere } from '../../../src/migrate/import-database.ts';
+import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
 import { commitIncoming, storeIncoming } from '../../../src/snapshot/incoming-snapshot.ts';
 import { writeFileAtomic } from '../../../src/storage/atomic-files.ts';
 import {
@@ -20,6 +23,7 @@ import {
   inPieces,
   leaderSnapshot,
 } from '../bootstrap/data-directory.ts';
+import { WalBytes } from '../storage/wal/wal-bytes.ts';
 
 const pathOf = (name: string): string => `${DATABASE_DIR}/${name}`;
 
@@ -55,11 +59,20 @@ class Format1Directory extends DataDirectory {
 }
 
 /** The database is at index 3, and the WAL at 5. A stored snapshot is at 10. */
-async function prepared({ seed = 1, hasSnapshot = false } = {}): Promise<Format1Directory> {
+async function prepared({ seed = 1, hasSnapshot = false, memberId = 0n } = {}): Promise<Format1Directory> {
   const directory = new Format1Directory(seed);
   const { files } = directory;
   await directory.writeLog({ term: 1, vote: 1n, commit: 5 }, [1, 1, 1, 1, 1]);
   await directory.writeDatabase(3, 1, confStateOf(1n, 2n));
+  if (memberId !== 0n) {
+    const backend = directory.platform.openBackend(pathOf(DATABASE_FILE), false);
+    const buffer = new WriteBuffer(backend);
+    checkIdentity(buffer, { memberId, clusterId: 9n }, '', '');
+    await new Promise((resolve) => backend.commit(must(buffer.beginFlush(), 'batch'), resolve));
+    buffer.endFlush();
+    buffer.close();
+    backend.close();
+  }
   files.rename(pathOf(DATABASE_FILE), pathOf(FORMAT_1_FILE));
   if (hasSnapshot) {
     const { metadata, database } = leaderSnapshot({ index: 10, term: 2, confState: confStateOf(1n, 2n) });
@@ -127,9 +140,9 @@ test('a new directory has a durable guard before its database exists', async () 
 });
 
 describe('a refused upgrade leaves the directory unchanged', () => {
-  async function expectRefused(directory: Format1Directory, reason: RegExp): Promise<void> {
+  async function expectRefused(directory: Format1Directory, reason: RegExp, flags: string[] = []): Promise<void> {
     const before = directory.contents();
-    await expect(directory.open()).rejects.toThrow(reason);
+    await expect(directory.open(flags)).rejects.toThrow(reason);
     expect(directory.contents()).toEqual(before);
   }
 
@@ -149,6 +162,16 @@ describe('a refused upgrade leaves the directory unchanged', () => {
     await expectUpgraded(directory);
   });
 
+  test('a missing WAL', async () => {
+    const directory = await prepared();
+    await expectRefused(directory, /its WAL in \/elsewhere is not/, ['--wal-dir=/elsewhere']);
+  });
+
+  test("another member's WAL", async () => {
+    const directory = await prepared({ memberId: 2n });
+    await expectRefused(directory, /is that of member 2 of cluster 9, the WAL in .* is that of member 1 of cluster 9/);
+  });
+
   test('a database of each format', async () => {
     const directory = await prepared();
     await directory.writeDatabase(5, 1, confStateOf(1n, 2n));
@@ -158,6 +181,12 @@ describe('a refused upgrade leaves the directory unchanged', () => {
 
 test('a start that is refused after the upgrade keeps the new database', async () => {
   const directory = await prepared();
-  await expect(directory.open(['--wal-dir=/elsewhere'])).rejects.toThrow('/elsewhere');
+  const { files } = directory;
+  const path = `${WAL_DIR}/${files.list(WAL_DIR)[0]}`;
+  const original = files.bytesOf(path).slice();
+  writeFileAtomic(files, path, new WalBytes().head().mark(0, 0).bytes);
+  await expect(directory.open()).rejects.toThrow('does not fit the database');
+  expect(hasFormatGuard(files, DATABASE_DIR)).toBe(true);
+  writeFileAtomic(files, path, original);
   await expectUpgraded(directory);
 });

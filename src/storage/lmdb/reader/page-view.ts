@@ -11,7 +11,7 @@ import { lastRow } from '../last-row.ts';
 import { getLong, isLongKey } from '../long-keys.ts';
 import { PageCache } from './page-cache.ts';
 import { PageFile } from './page-file.ts';
-import { DB_ROOT } from '../page-format.ts';
+import { DB_PAGE_COUNTS, DB_ROOT } from '../page-format.ts';
 import type { StoredPages } from '../shared-pages.ts';
 import type { StoredCursor, StoredRows } from '../stored-rows.ts';
 import { TreeCursor } from './tree-cursor.ts';
@@ -21,6 +21,7 @@ import { tableNameIn } from '../tree-pages.ts';
 const NO_PAGE_MIN = 2 ** 48;
 
 class TreeRows implements StoredRows {
+  tablePages = 0;
   readonly #file: PageFile;
   readonly #roots = new Map<string, number>();
   readonly #scratch = new Map<StoredTable, TreeCursor>();
@@ -29,7 +30,9 @@ class TreeRows implements StoredRows {
     this.#file = new PageFile(fd, pageBytes, cache, `${file}/${txn}`);
     const tables = new TreeCursor(this.#file, rootOf(mainRoot));
     for (let isRow = tables.seek(new Uint8Array(1)); isRow; isRow = tables.next()) {
-      const root = rootOf(getUint64LE(tables.takeValue(), DB_ROOT));
+      const record = tables.takeValue();
+      for (const at of DB_PAGE_COUNTS) this.tablePages += getUint64LE(record, at);
+      const root = rootOf(getUint64LE(record, DB_ROOT));
       if (root !== undefined) this.#roots.set(tableNameIn(tables.takeKey()), root);
     }
   }
@@ -71,6 +74,11 @@ export class PageView implements BackendView {
 
   constructor(pages: StoredPages, cache = new PageCache()) {
     this.#rows = new TreeRows(pages, cache);
+  }
+
+  /** The number of pages that the tables use. */
+  get tablePages(): number {
+    return this.#rows.tablePages;
   }
 
   get(table: Table, key: Uint8Array): Uint8Array | undefined {
