@@ -42,6 +42,7 @@ export function makeDatabase(deps: MemberDeps, state: MemberState, consensus: Co
         store.compactionJob(config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX),
       flusher,
       pendingBytes: () => buffer.bytes,
+      isShortOfSpace: () => services.volumes?.isNearlyFull === true,
       writes: () => store.totals.puts + store.totals.deletes,
       monotonicMs: () => clock.monotonicMs(),
       metrics: compactionMetrics(metrics, clock),

@@ -15,6 +15,8 @@ export interface CompactorDeps {
   readonly flusher: Flusher;
   /** Bytes in the write buffer. */
   readonly pendingBytes: () => number;
+  /** Whether the volume is nearly full. */
+  readonly isShortOfSpace?: (() => boolean) | undefined;
   /** How many puts and deletes have been applied so far. */
   readonly writes: () => number;
   readonly monotonicMs: () => number;
@@ -40,7 +42,9 @@ export interface CompactionMetrics {
  * The batch size of a compaction's commits. It is small because syncing a large commit delays WAL writes on the same
  * disk, and so delays puts. While slow commits let the buffer grow, a batch may grow to half of it.
  */
-const UNFLUSHED_BYTES_MAX = 1024 * 1024;
+const BATCH_BYTES = 256 * 1024;
+/** Each deleted version may rewrite a block, so on a nearly full volume a batch must be small to fit. */
+const SHORT_BATCH_BYTES = 16 * 1024;
 
 export class Compactor {
   readonly #deps: CompactorDeps;
@@ -125,7 +129,7 @@ export class Compactor {
   }
 }
 
-/** Wraps a compaction job and flushes its changes in batches of UNFLUSHED_BYTES_MAX. */
+/** Wraps a compaction job and flushes its changes in batches. */
 class FlushedJob implements Job<undefined> {
   #isFlushing = false;
   /** The end of the current pause, and the revisions left to scan before the next one. */
@@ -161,7 +165,7 @@ class FlushedJob implements Job<undefined> {
   get mustWait(): boolean {
     if (this.#isCutShort()) return false;
     if (!this.#isAwaited() && this.#pace.isAhead()) return true;
-    if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= UNFLUSHED_BYTES_MAX)) return true;
+    if (this.#isFlushing && (!this.#isAlone || this.#addedBytes >= this.#batchBytes())) return true;
     return this.#pausedUntilMs > 0 && this.#deps.monotonicMs() < this.#pausedUntilMs;
   }
 
@@ -179,11 +183,16 @@ class FlushedJob implements Job<undefined> {
     this.#addedBytes += after - before;
     this.#pace.add(after - before);
     if (!this.#isFlushing) {
-      if (this.#addedBytes < Math.max(UNFLUSHED_BYTES_MAX, after / 2)) flusher.noteApplied();
+      if (this.#addedBytes < this.#batchBytes()) flusher.noteApplied();
       else this.#flush();
     }
     this.#leftBytes = pendingBytes();
     return isOver;
+  }
+
+  #batchBytes(): number {
+    const { isShortOfSpace, pendingBytes } = this.#deps;
+    return isShortOfSpace?.() === true ? SHORT_BATCH_BYTES : Math.max(BATCH_BYTES, pendingBytes() / 2);
   }
 
   #count(revisions: number): void {

@@ -58,6 +58,12 @@ export class VolumeGuard {
     this.#isRefused = isRefused;
   }
 
+  /** Whether the free space of the database's volume is within the largest base reserve. */
+  get isNearlyFull(): boolean {
+    this.#sample();
+    return this.#commitBytes <= RESERVE_BYTES_MAX;
+  }
+
   /** Whether a request of this cost may be admitted. If so, the cost counts as used until the next sample. */
   hasRoom(costBytes: number): boolean {
     this.#sample();

@@ -124,6 +124,8 @@ export class Block {
   /** The long value of row #longRow, or else of the next row that has one, starts at #longStart. */
   #longRow = 0;
   #longStart: number;
+  /** The row whose long value was verified last. Scans often visit a value more than once. */
+  #verifiedRow = -1;
 
   /** Verifies the head of the block in the first `sizeBytes` of `bytes`. Throws DamagedDataError. */
   constructor(table: Table, bytes: Uint8Array, sizeBytes = bytes.length) {
@@ -210,9 +212,11 @@ export class Block {
       visitor.take(bytes, start + WORD_BYTES + keyBytesAt(bytes, start), rowEnd);
       return;
     }
-    if (crc32(this.#longValue(row, length)) !== getUint32LE(bytes, rowEnd - WORD_BYTES)) {
+    const value = this.#longValue(row, length);
+    if (row !== this.#verifiedRow && crc32(value) !== getUint32LE(bytes, rowEnd - WORD_BYTES)) {
       throw new DamagedDataError(this.#table, 'a value has a wrong checksum');
     }
+    this.#verifiedRow = row;
     visitor.take(bytes, this.#longStart, this.#longStart + length);
   }
 

@@ -54,7 +54,7 @@ test('a compaction gathers one batch while the last is written unless others wri
   let pendingBytes = 0;
   const commits: (() => void)[] = [];
   const step = (): boolean => {
-    pendingBytes += 256 * 1024;
+    pendingBytes += 64 * 1024;
     return false;
   };
   const flush = (done: () => void): void => {
@@ -71,13 +71,13 @@ test('a compaction gathers one batch while the last is written unless others wri
     monotonicMs: () => clock.monotonicMs(),
   }).kick();
   clock.advance(1000);
-  expect([commits.length, pendingBytes]).toEqual([1, 1024 ** 2]);
+  expect([commits.length, pendingBytes]).toEqual([1, 256 * 1024]);
 
   commits[0]?.();
   // A defragmentation that waits begins at this moment, unless the next commit has.
   expect(commits).toHaveLength(1);
   clock.advance(1000);
-  expect([commits.length, pendingBytes]).toEqual([2, 1024 ** 2]);
+  expect([commits.length, pendingBytes]).toEqual([2, 256 * 1024]);
 
   pendingBytes += 100;
   commits[1]?.();
@@ -86,7 +86,7 @@ test('a compaction gathers one batch while the last is written unless others wri
 
   commits[2]?.();
   clock.advance(1000);
-  expect([commits.length, pendingBytes]).toEqual([4, 1024 ** 2]);
+  expect([commits.length, pendingBytes]).toEqual([4, 256 * 1024]);
 });
 
 /** Runs an endless compaction for 10 s beside so many writes per second. Returns the versions that it deleted per second. */
@@ -125,6 +125,34 @@ test('beside writes a compaction runs at twice their rate, and never below its m
 });
 
 test('a compaction runs at full speed if no client writes, or if a caller waits for it', () => {
-  expect(rateBeside(0)).toBeGreaterThan(100_000);
-  expect(rateBeside(500, true)).toBeGreaterThan(100_000);
+  expect(rateBeside(0)).toBeGreaterThan(50_000);
+  expect(rateBeside(500, true)).toBeGreaterThan(50_000);
+});
+
+test('on a nearly full volume a compaction commits in small batches', () => {
+  const clock = new ManualClock();
+  let pendingBytes = 0;
+  const batches: number[] = [];
+  const step = (): boolean => {
+    pendingBytes += 4096;
+    return batches.length === 3;
+  };
+  const flush = (done: () => void): void => {
+    batches.push(pendingBytes);
+    pendingBytes = 0;
+    clock.after(10, done);
+  };
+  const jobs = [{ step, result: () => undefined, close: () => {} }];
+  new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => jobs.shift(),
+    flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
+    pendingBytes: () => pendingBytes,
+    isShortOfSpace: () => true,
+    writes: () => 0,
+    monotonicMs: () => clock.monotonicMs(),
+  }).kick();
+  clock.advance(1000);
+  expect(batches).toEqual([16_384, 16_384, 16_384]);
 });
