@@ -19,8 +19,9 @@ async function limitedServer(freeMib: number): Promise<ServerProcess> {
   const server = await startQuorate({ flags: ['--reader-threads=1'] });
   onTestFailed(() => console.error(server.logTail()));
   onTestFinished(() => server.stop());
-  await putManyKeys(server.clientUrl);
+  // The limit comes first, because the first flush of the keys starts a reader thread.
   limit(server, freeMib);
+  await putManyKeys(server.clientUrl);
   return server;
 }
 
