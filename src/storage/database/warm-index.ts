@@ -8,7 +8,7 @@ const STEPS: readonly PrefetchStep[] = [
   { tables: ['hist', 'leaseKeys'], withValues: true },
 ];
 /** After this time the start continues, and the rest is read in the background. */
-const WAIT_MS = 1000;
+const WAIT_MS = 750;
 /** The read pages must not evict each other. */
 const MEMORY_SHARE = 1 / 4;
 const BYTES_MAX = 1024 ** 3;
