@@ -10,7 +10,7 @@ import { Limits } from '../kubernetes/limits.ts';
 import { Lister } from '../kubernetes/lister.ts';
 import { OpenLoop, type Phase } from '../kubernetes/open-loop.ts';
 import { preloadResource, settle } from '../kubernetes/prepare.ts';
-import { namespacedKeys, resourcesOf } from '../kubernetes/resources.ts';
+import { resourcesOf } from '../kubernetes/resources.ts';
 import { kubernetesSeries, Schedule } from '../kubernetes/schedule.ts';
 import {
   DEFAULT_OBJECT_BYTES,
@@ -22,6 +22,7 @@ import {
 } from '../kubernetes/settings.ts';
 import { snapshotAndRestore } from '../kubernetes/snapshot-restore.ts';
 import { preload } from '../load/preload.ts';
+import { KeySpace } from '../load/workload.ts';
 import { evictFiles } from '../servers/page-cache.ts';
 import type { Server } from '../servers/server.ts';
 import type { Sizes } from '../sizes.ts';
@@ -131,7 +132,11 @@ class Round {
     const { profile, objectBytes, ballastGB, compactionMs, lists } = this.#settings;
     const ballast = Math.round((ballastGB * GB) / objectBytes);
     if (ballast > 0)
-      await preload(port, { keys: namespacedKeys('configmaps'), count: ballast, valueBytes: objectBytes });
+      await preload(port, {
+        keys: new KeySpace('/registry/configmaps/ballast/'),
+        count: ballast,
+        valueBytes: objectBytes,
+      });
     const resources = resourcesOf(profile, objectBytes);
     const watched = [resources.pods, resources.nodes, resources.leases];
     for (const resource of watched) await preloadResource(port, resource);
