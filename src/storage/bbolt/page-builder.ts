@@ -6,6 +6,10 @@ import { ELEMENT_BYTES, PAGE_BRANCH, PAGE_BYTES, PAGE_HEADER_BYTES, PAGE_LEAF, w
 /** The count of a page is 16 bits; the highest value has a meaning of its own in freelists. */
 const ELEMENTS_MAX = 0xfffe;
 
+/** A leaf that would leave more than this share unused takes further rows into overflow pages, up to a size limit. */
+const WASTE_SHARE_MAX = 1 / 8;
+const LEAF_BYTES_MAX = 32 * 1024;
+
 /** For each element: the lengths of its key and value, and a leaf element's flags or a branch element's child page. */
 const FIELDS = 3;
 
@@ -38,7 +42,10 @@ export class PageBuilder {
     const { count } = this;
     if (count >= ELEMENTS_MAX) return false;
     const minimum = this.#flags === PAGE_BRANCH ? 2 : 1;
-    return count < minimum || this.#bytes() + ELEMENT_BYTES + key.length + value.length <= PAGE_BYTES;
+    const [bytes, capacity] = [this.#bytes(), this.#pages() * PAGE_BYTES];
+    const grown = bytes + ELEMENT_BYTES + key.length + value.length;
+    if (count < minimum || grown <= PAGE_BYTES) return true;
+    return this.#flags === PAGE_LEAF && grown <= LEAF_BYTES_MAX && capacity - bytes > capacity * WASTE_SHARE_MAX;
   }
 
   add(key: Uint8Array, value: Uint8Array, number: number): void {
