@@ -47,6 +47,8 @@ export class JobRunner {
   #isStopped = false;
   /** When the first job of this event-loop iteration began. */
   #begunMs: number | undefined;
+  /** When a job last ran. */
+  #steppedMs = 0;
 
   /** `areOthersWaiting`: whether short requests are pending that need the event loop. */
   constructor(clock: Clock, areOthersWaiting: () => boolean) {
@@ -131,12 +133,11 @@ export class JobRunner {
 
   #schedule(): void {
     if (this.#isSliceScheduled || this.#queue.length === 0) return;
-    const scheduledMs = this.#clock.monotonicMs();
     const runNext = (): void => {
-      const waitedMs = this.#isSliceScheduled ? this.#clock.monotonicMs() - scheduledMs : 0;
+      const hasWaited = this.#isSliceScheduled;
       this.#isSliceScheduled = false;
       this.#cancelPoll = undefined;
-      this.#runNextSlice(Math.min(waitedMs * SHARE_MIN, GROWN_SLICE_MS_MAX));
+      this.#runNextSlice(hasWaited);
       this.#schedule();
     };
     if (this.#queue.every(({ isBlocked }) => isBlocked())) {
@@ -149,20 +150,23 @@ export class JobRunner {
   }
 
   /** Runs one slice of the runnable job that has waited longest. */
-  #runNextSlice(sliceMsMin: number): void {
+  #runNextSlice(hasWaited: boolean): void {
     const at = this.#queue.findIndex(({ isBlocked }) => !isBlocked());
     const [running] = at === -1 ? [] : this.#queue.splice(at, 1);
-    if (running !== undefined && !this.#slice(running, sliceMsMin)) this.#queue.push(running);
+    if (running !== undefined && !this.#slice(running, hasWaited)) this.#queue.push(running);
   }
 
-  /** Steps for one slice; true when the job is over. */
-  #slice(running: Running, sliceMsMin = 0): boolean {
+  /** Steps for one slice; true when the job is over. `hasWaited`: a job has been runnable since the last slice. */
+  #slice(running: Running, hasWaited = false): boolean {
     const startMs = this.#clock.monotonicMs();
+    const sliceMsMin = hasWaited ? Math.min((startMs - this.#steppedMs) * SHARE_MIN, GROWN_SLICE_MS_MAX) : 0;
+    this.#steppedMs = startMs;
     let stepStartMs = startMs;
     for (;;) {
       if (running.step(running.units)) return true;
       if (running.isBlocked()) return false;
       const nowMs = this.#clock.monotonicMs();
+      this.#steppedMs = nowMs;
       const tookMs = nowMs - stepStartMs;
       if (tookMs > STEP_MS) running.units = Math.max(1, Math.floor(running.units / 2));
       else if (tookMs < STEP_MS / 4) running.units = Math.min(UNITS_MAX, running.units * 2);

@@ -40,6 +40,7 @@ export class CompactionPace {
 
   /** Whether the compaction should pause. */
   isAhead(): boolean {
+    if (this.#bytes === 0) return false;
     const [writes, nowMs] = [this.#deps.writes(), this.#deps.monotonicMs()];
     if (writes !== this.#writes) [this.#writes, this.#writtenMs] = [writes, nowMs];
     if (nowMs - this.#writtenMs >= IDLE_MS) this.#restart(nowMs);
