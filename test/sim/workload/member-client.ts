@@ -50,7 +50,7 @@ export class MemberClient {
     const peerURLs = [world.roster.urlOf(machine)];
     world.roster.asked({ kind: 'add', id: 0n, isLearner, peerURLs });
     const request = encodeMemberAddRequest({ peerURLs, isLearner });
-    const called = await this.#caller.call(MemberAdd.path, request);
+    const called = await world.whileAdding(this.#caller.call(MemberAdd.path, request));
     const done = this.#judge('add', called, (change) => change.peerURLs.join() === peerURLs.join());
     if (!done || called.outcome.kind !== 'reply') return;
     const { member } = decodeMemberAddResponse(called.outcome.bytes);
@@ -62,7 +62,9 @@ export class MemberClient {
     if (learner === undefined || this.#caller.world.isNoTimeToAdd) return;
     const { id } = learner;
     this.#caller.world.roster.asked({ kind: 'promote', id, isLearner: false, peerURLs: [] });
-    const called = await this.#caller.call(MemberPromote.path, encodeMemberPromoteRequest({ ID: id }));
+    const called = await this.#caller.world.whileAdding(
+      this.#caller.call(MemberPromote.path, encodeMemberPromoteRequest({ ID: id })),
+    );
     this.#judge('promote', called, (change) => change.id === id);
   }
 

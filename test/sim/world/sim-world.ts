@@ -49,6 +49,7 @@ export class SimWorld implements NodeHost {
   readonly snapshotFaults: Extract<Fault, { kind: 'powerLossInSnapshot' }>[] = [];
   /** For whoever starts next without data. */
   readonly joinFaults: Extract<Fault, { kind: 'powerLossInJoin' }>[] = [];
+  #additions = 0;
   /** The newest revision that any client has been told of. */
   seenRevision = 0;
   /** Requests whose clients never learned what came of them. */
@@ -190,13 +191,14 @@ export class SimWorld implements NodeHost {
     this.leases.processDied(this.nowMs);
   }
 
+  /** The operator follows the runbook, and asks the member that has applied the most. */
   membersTold(): readonly Member[] {
-    for (const { serving } of this.nodes) {
-      const state = serving?.member?.state;
+    const members = this.nodes.flatMap(({ serving }) => serving?.member ?? []);
+    const [newest] = members
       // One that was removed may not have ended yet.
-      if (state?.cluster.member(state.memberId) !== undefined) return state.cluster.members();
-    }
-    return [];
+      .filter(({ state }) => state.cluster.member(state.memberId) !== undefined)
+      .sort((a, b) => b.server.applyLoop.appliedIndex - a.server.applyLoop.appliedIndex);
+    return newest?.state.cluster.members() ?? [];
   }
 
   joining(node: SimNode): void {
@@ -219,6 +221,7 @@ export class SimWorld implements NodeHost {
     );
     // A founder without client URLs has not run yet, as far as the others know.
     if (self === undefined || (self.clientURLs.length === 0 && this.roster.isFounder(node.name))) return false;
+    if (this.#additions > 0 && this.#isUnguardedPair) return false;
     if (asFounder && !this.raftLogs.allHaveBeenLed(self.id)) return false;
     return this.raftLogs.survivesLossOf(self, this.log.reference.index);
   }
@@ -228,9 +231,21 @@ export class SimWorld implements NodeHost {
    * was committed before. By default the server refuses it (strict-reconfig-check); without that, no operator should ask for it.
    */
   get isNoTimeToAdd(): boolean {
-    const isStrict = this.plan.knobs.strictReconfig === true;
-    const isImpaired = this.nodes.some((node) => node.isImpaired);
-    return !isStrict && isImpaired && this.log.reference.cluster.votersAt(Infinity).length === 2;
+    return this.nodes.some((node) => node.isImpaired) && this.#isUnguardedPair;
+  }
+
+  /** Awaits a request that may add a voter. It may enter the log at any time until it ends. */
+  async whileAdding<T>(request: Promise<T>): Promise<T> {
+    this.#additions++;
+    try {
+      return await request;
+    } finally {
+      this.#additions--;
+    }
+  }
+
+  get #isUnguardedPair(): boolean {
+    return this.plan.knobs.strictReconfig !== true && this.log.reference.cluster.votersAt(Infinity).length === 2;
   }
 
   snapshotArrives(node: SimNode): void {
