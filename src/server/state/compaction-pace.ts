@@ -3,9 +3,9 @@
  * and the WAL would wait behind them.
  */
 
-/** Each write makes at most two versions dead, so at this pace a compaction never falls behind. */
-const VERSIONS_PER_WRITE = 2;
-const VERSIONS_PER_SECOND_MIN = 3000;
+/** A write of one key adds one version, so at this pace compactions keep up. */
+const VERSIONS_PER_WRITE = 1.25;
+const VERSIONS_PER_SECOND_MIN = 1500;
 /** What deleting one version typically adds to the write buffer. */
 const VERSION_BYTES = 400;
 /** Without a write for this long, the compaction runs at full speed. */

@@ -119,9 +119,9 @@ function rateBeside(writesPerSecond: number, isAwaited = false): number {
   return versions / 10;
 }
 
-test('beside writes a compaction runs at twice their rate, and never below its minimum rate', () => {
-  expect(rateBeside(10_000) / 20_000).toBeCloseTo(1, 1);
-  expect(rateBeside(500) / 3000).toBeCloseTo(1, 1);
+test('beside writes a compaction runs a little above their rate, and never below its minimum rate', () => {
+  expect(rateBeside(10_000) / 12_500).toBeCloseTo(1, 1);
+  expect(rateBeside(500) / 1500).toBeCloseTo(1, 1);
 });
 
 test('a compaction runs at full speed if no client writes, or if a caller waits for it', () => {
