@@ -60,7 +60,7 @@ export class StoredState {
     this.#cluster = readStateMachines(buffer, READ_ONLY).cluster;
     this.applied = readApplied(buffer);
     const { index, term } = this.applied;
-    // etcd needs a snapshot record with members. In the bootstrap term, the WAL also tells whether the data was restored.
+    // etcd needs a snapshot record with members. In the bootstrap term, the WAL also records whether the data was restored.
     if (term <= BOOTSTRAP_TERM) throw startOnce(`the database in ${dataDir} holds no entry from a leader yet`);
     this.log = readWal(files, walDir, index);
     const { metadata, start } = this.log;

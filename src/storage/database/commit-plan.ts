@@ -19,7 +19,7 @@ import {
 } from './journal.ts';
 
 /** The tables whose rows go through the journal. */
-export const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 'leaseKeys']);
+const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 'leaseKeys']);
 
 /** A full segment wastes no part of a page. */
 const SEGMENT_BYTES = 16 * 1024 - HEADER_BYTES - CHECKSUM_BYTES;

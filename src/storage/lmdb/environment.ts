@@ -63,13 +63,7 @@ export class Environment {
   }
 
   get pageBytes(): number {
-    // See bytesInUse().
-    const txn = new native.Txn(this.#env, TXN_READ_ONLY);
-    try {
-      return this.#env.stat().pageSize;
-    } finally {
-      txn.abort();
-    }
+    return this.#withStatistics(() => this.#env.stat().pageSize);
   }
 
   get activeTxns(): number {
@@ -108,27 +102,17 @@ export class Environment {
 
   /** Where the pages of the newest commit end in the file. Does not ask the file system. */
   endBytes(): number {
-    // See bytesInUse().
-    const txn = new native.Txn(this.#env, TXN_READ_ONLY);
-    try {
-      return (this.#env.info().lastPageNumber + 1) * this.#env.stat().pageSize;
-    } finally {
-      txn.abort();
-    }
+    return this.#withStatistics(() => (this.#env.info().lastPageNumber + 1) * this.#env.stat().pageSize);
   }
 
   /** The size of all pages that the newest commit can reach. Finding it takes about 30 µs. */
   bytesInUse(): number {
-    // The add-on reads statistics through the most recently created transaction, which must not be a pooled one.
-    const txn = new native.Txn(this.#env, TXN_READ_ONLY);
-    try {
+    return this.#withStatistics(() => {
       const root = this.#env.stat();
       let pages = META_PAGES + pagesOf(root) + pagesOf(this.#env.freeStat());
       for (const table of this.#tables.values()) pages += pagesOf(table.stat());
       return pages * root.pageSize;
-    } finally {
-      txn.abort();
-    }
+    });
   }
 
   /**
@@ -150,6 +134,16 @@ export class Environment {
     for (const txn of this.#idleTxns) txn.abort();
     this.#idleTxns.length = 0;
     this.#env.close();
+  }
+
+  /** The add-on reads statistics through the most recently created transaction, which must not be a pooled one. */
+  #withStatistics(read: () => number): number {
+    const txn = new native.Txn(this.#env, TXN_READ_ONLY);
+    try {
+      return read();
+    } finally {
+      txn.abort();
+    }
   }
 
   #open(options: EnvironmentOptions): void {
