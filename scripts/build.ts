@@ -29,6 +29,7 @@ const WORKERS = [
   'migrate/import-worker.ts',
   'workers/reader-worker.ts',
   'workers/archive-worker.ts',
+  'workers/verify-worker.ts',
 ];
 
 const root = join(import.meta.dirname, '..');

@@ -7,6 +7,9 @@ import { findInitialCluster } from './bootstrap/initial-members.ts';
 import { FrontEnd } from './frontend/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
+import { threadVerifier } from './workers/verify-thread.ts';
+import type { BackupSource } from './bootstrap/repair/repair.ts';
+import { collectIntegrityMetrics } from './member/metrics/integrity-metrics.ts';
 import { Listeners } from './frontend/listeners.ts';
 import { LocalMember } from './member/local-member.ts';
 import type { Platform } from './bootstrap/member-state.ts';
@@ -49,6 +52,8 @@ export interface StartParts {
   readonly logger: RootLogger;
   /** Called at most once, after an unrecoverable failure. The caller must then end the server. */
   readonly onFatal: (what: string, error: Error) => void;
+  /** Called at most once, when the member has found damaged data. The next start repairs it. Default: onFatal is called. */
+  readonly onDamage?: (() => void) | undefined;
   /** @deprecated Accepted and never called: a member installs a snapshot from the leader without a restart. */
   readonly onSnapshotStored?: (() => void) | undefined;
   /** Called once this member was removed from the cluster and its peers know it. The server can then be stopped. */
@@ -116,8 +121,8 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   }
   const staleCheck = await staleDataCheck(config, platform, deps);
   const backup = await openBackup(config, { clock, logger, registry, staleCheck });
-  const { onRemoved } = deps;
-  const callbacks = { onFatal, onRemoved };
+  const { onRemoved, onDamage } = deps;
+  const callbacks = { onFatal, onRemoved, onDamage };
   const member = await LocalMember.open({
     config,
     platform,
@@ -127,6 +132,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     metrics,
     ...callbacks,
     backup: backup?.makeWriter,
+    backupSource: backupSource(config),
     findInitialCluster: () => findInitialCluster(config, { clock, logger }),
   });
   opened.push(() => member.stop());
@@ -140,6 +146,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     etcdVersion: ETCD_COMPAT_VERSION,
     nodeVersion: process.version,
   });
+  collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
   await member.start();
   listeners.openToClients(frontEnd.sinks);
   logger.info('ready to serve client requests');
@@ -169,6 +176,13 @@ async function staleDataCheck(
   return new loaded.StaleDataCheck({ config, files, logger: logger.child('backup'), onFatal });
 }
 
+/** Loads the restore code only for a repair. */
+function backupSource({ backup, dataDir }: ServerConfig): BackupSource | undefined {
+  if (backup === undefined) return undefined;
+  return async (range, use) =>
+    (await import('./offline/state-from-backup.ts')).stateFromBackup(backup, dataDir, range, use);
+}
+
 /** Loads the tracing libraries only if tracing is on, because most servers do without. */
 async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promise<CallTracer | undefined> {
   if (tracing === undefined) return undefined;
@@ -185,6 +199,7 @@ function nodePlatform(): Platform {
     openBackend: (path, noSync) => openDatabase({ path, noSync }),
     warmIndex,
     openReaders: openReaderThreads,
+    verifier: threadVerifier,
     importDatabase: importInThread,
     volume: volumeSpace,
   };

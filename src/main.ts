@@ -3,7 +3,7 @@
  */
 import './platform/debug-signal.ts';
 import { asError, messageOf } from './base/thrown.ts';
-import { endProcess, endWhenIdle } from './platform/end-process.ts';
+import { endProcess, endWhenIdle, restartProcess } from './platform/end-process.ts';
 import { leaveEndSignals, onEndSignal } from './platform/end-signals.ts';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -26,6 +26,8 @@ let server: RunningServer | undefined;
 export const isServing = (): boolean => server !== undefined;
 /** Shutdown has begun. */
 let isEnding = false;
+/** The member has found damaged data, which it repairs when it starts. The process restarts in place of any exit but a requested one. */
+let mustRestart = false;
 
 type OnFatal = (what: string, error: Error) => never;
 
@@ -60,7 +62,19 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   nameProcess();
   const logger = openLog(config);
   for (const { message, fields } of warnings) logger.warn(message, fields);
+  const restart = (): never => {
+    if (isEnding) endProcess(0);
+    logger.warn('restarting to repair the damaged data');
+    return restartProcess(EXIT_FATAL);
+  };
+  // An orderly stop transfers leadership, and flushes what a damaged WAL may no longer hold.
+  const onDamage = (): void => {
+    mustRestart = true;
+    setTimeout(restart, STOP_DEADLINE_MS);
+    setImmediate(() => void Promise.resolve(server?.stop()).then(restart, restart));
+  };
   const onFatal: OnFatal = (what, error) => {
+    if (mustRestart && !isEnding) restart();
     logger.fatal(what, { error: error.message, stack: error.stack });
     return endProcess(EXIT_FATAL);
   };
@@ -72,6 +86,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
     logger.info('received signal; shutting down', { signal });
     shutDown(config, onFatal);
   });
+  process.on('SIGUSR2', () => server?.member.integrity.scrubber.trigger());
   // Exit with status 0, so that a supervisor need not restart the process.
   const onRemoved = (): void => {
     logger.warn('the member has been permanently removed from the cluster; its data directory is of no use any more');
@@ -80,8 +95,9 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   const { NOTIFY_SOCKET: address = '' } = process.env;
   const notifyReady = address === '' ? undefined : readyNotifier(address);
   try {
-    server = await runServer(config, { logger, onFatal, onRemoved, transport: transportName() });
+    server = await runServer(config, { logger, onFatal, onRemoved, onDamage, transport: transportName() });
   } catch (error) {
+    if (mustRestart) restart();
     const text = messageOf(error);
     logger.fatal('failed to start', { error: text });
     fail(text, 1);
@@ -98,7 +114,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
 function shutDown(config: ServerConfig, onFatal: OnFatal): void {
   if (isEnding) return;
   isEnding = true;
-  if (server === undefined) endProcess(0);
+  if (server === undefined || mustRestart) endProcess(0);
   const endWithin = (ms: number): void => void setTimeout(() => endProcess(0), ms).unref();
   endWithin(STOP_DEADLINE_MS + finishBackupMs(config));
   void server.member.backup?.finished.then(() => endWithin(STOP_DEADLINE_MS));

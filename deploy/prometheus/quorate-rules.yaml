@@ -19,3 +19,39 @@ groups:
         annotations:
           summary: The disk of a quorate member stalls repeatedly.
           description: The disk of {{ $labels.instance }} stalled {{ $value | humanize }} times in the last hour. Move the member to a faster volume.
+      - alert: quorateDamageDetected
+        expr: increase(quorate_damage_detected_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A quorate member has found damaged data.
+          description: '{{ $labels.instance }} found damaged data in the last hour, and repairs it by itself. Check its disk and its kernel log.'
+      - alert: quorateDamageRecurs
+        expr: increase(quorate_damage_detected_total[1d]) >= 3
+        labels:
+          severity: critical
+        annotations:
+          summary: A quorate member keeps finding damaged data.
+          description: '{{ $labels.instance }} found damaged data {{ $value | humanize }} times in the last day. Replace its disk.'
+      - alert: quorateRepairPending
+        expr: quorate_repair_pending == 1
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: The repair of a quorate member does not complete.
+          description: '{{ $labels.instance }} serves no clients until a healthy member has supplied its state. Check that one is reachable.'
+      - alert: quorateResultsDiffer
+        expr: increase(quorate_digest_mismatches_total[1h]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: quorate members got different results from the same writes.
+          description: The results of {{ $labels.instance }} differed from a peer's. Unless one of them has found damage, this is a bug or faulty memory.
+      - alert: quorateScrubOverdue
+        expr: increase(quorate_scrub_passes_total[1d]) == 0 and time() - process_start_time_seconds > 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: A quorate member has not verified its files for a day.
+          description: No scrub has completed on {{ $labels.instance }}. Check its log, its free space and --scrub-interval.

@@ -47,6 +47,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate. Reports stalled WAL or database writes, which etcd does not detect.',
   },
   {
+    names: ['quorate_damage_detected_total', 'quorate_digest_mismatches_total', 'quorate_repair*', 'quorate_scrub_*'],
+    kind: 'additional',
+    reason: 'Only in quorate. Reports the detection and the repair of damaged data.',
+  },
+  {
     names: ['etcd_debugging_mvcc_range_total'],
     kind: 'additional',
     until: '3.5',

@@ -1,8 +1,10 @@
-/** Opens the log after an interrupted snapshot installation: the log begins at a snapshot that the database lacks. */
+/** Opens a log that begins at a snapshot which the database lacks: after an interrupted installation, or during a repair. */
 import { must } from '../base/assert.ts';
 import type { SnapshotMetadata } from '../gen/raftpb.ts';
 import type { Member } from '../membership/member.ts';
+import type { DurableLog } from '../server/raft/durable-log.ts';
 import { openWal } from '../storage/wal/open.ts';
+import type { WalContents } from '../storage/wal/recovery.ts';
 import type { WalOptions } from '../storage/wal/wal-options.ts';
 import { markSnapshotInWal, type OpenedLog } from './open-log.ts';
 
@@ -18,16 +20,30 @@ export async function openLogAtSnapshot(
 ): Promise<OpenedLog> {
   await markSnapshotInWal(options, snapshot);
   const { wal, log } = openWal(options, snapshot.index, { bytesMax });
-  const { nodeID, clusterID } = log.metadata;
   const { index, term = index === snapshot.index ? snapshot.term : undefined } = log.start;
+  return openedLog(wal, { ...log, start: { index, term } }, contacts);
+}
+
+/** As openLogAtSnapshot, while the snapshot is yet to come from a peer. It must be at `indexMin` or later. */
+export function openLogWithoutState(
+  options: WalOptions,
+  contacts: readonly Member[],
+  bytesMax: number,
+): { readonly opened: OpenedLog; readonly indexMin: number } {
+  const { wal, log } = openWal(options, undefined, { bytesMax });
+  return { opened: openedLog(wal, log, contacts), indexMin: Math.max(log.continuesFrom, 1) };
+}
+
+function openedLog(wal: DurableLog, log: WalContents, contacts: readonly Member[]): OpenedLog {
+  const { metadata, hardState, start, entries } = log;
   return {
-    memberId: nodeID,
-    clusterId: clusterID,
+    memberId: metadata.nodeID,
+    clusterId: metadata.clusterID,
     log: wal,
-    hardState: log.hardState,
-    logStart: { index, term: must(term, 'term of the entry that the log begins after') },
-    isRestored: false,
-    entries: log.entries,
+    hardState,
+    logStart: { index: start.index, term: must(start.term, 'term of the entry that the log begins after') },
+    isRestored: start.isRestored === true,
+    entries,
     contacts,
   };
 }

@@ -23,7 +23,7 @@ import { checkIdentity, hasEtcdData } from '../migrate/foreign-data.ts';
 import { listedInitialCluster, type FindInitialCluster } from './initial-members.ts';
 import { refuseDiverged } from './history-conflict.ts';
 import { importHere, type ImportDatabase } from '../migrate/import-database.ts';
-import { openLogAtSnapshot } from './awaited-snapshot.ts';
+import { openLogAtSnapshot, openLogWithoutState } from './awaited-snapshot.ts';
 import {
   discardIncoming,
   importIncoming,
@@ -34,6 +34,12 @@ import {
 } from '../snapshot/incoming-snapshot.ts';
 import { refuseLostDatabase } from './lost-database.ts';
 import { markSnapshotInWal, openLog, type OpenedLog } from './open-log.ts';
+import { openChecked } from './repair/checked-open.ts';
+import { KnownPeers } from './repair/known-peers.ts';
+import type { BackupSource } from './repair/repair.ts';
+import { RepairRecord } from './repair/repair-record.ts';
+import { RunMark } from './repair/run-mark.ts';
+import type { Verifier } from '../server/integrity/verifier.ts';
 import { StartTraces } from './start-traces.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
 import { rejoiningMark } from './rejoining-mark.ts';
@@ -48,7 +54,14 @@ const LOG_MEMORY_BYTES = 16 * 1024 ** 2;
 /** Poll interval while another process holds the directory lock. */
 const LOCK_POLL_MS = 100;
 
-export interface MemberState extends OpenedLog, StateMachines {
+/** The small files from which a repair starts. */
+interface RepairFiles {
+  readonly repairs: RepairRecord;
+  readonly knownPeers: KnownPeers;
+  readonly runMark: RunMark;
+}
+
+export interface MemberState extends OpenedLog, StateMachines, RepairFiles {
   readonly unlock: () => void;
   readonly backend: StoredBackend;
   readonly buffer: WriteBuffer;
@@ -57,6 +70,8 @@ export interface MemberState extends OpenedLog, StateMachines {
   readonly rejoining: RejoiningOptions | undefined;
   /** A leader's snapshot at which the log begins, and which is still to be installed: see snapshot/install.ts. */
   readonly awaited: SnapshotMetadata | undefined;
+  /** Set if the database was damaged, and a peer must supply a state at this index or a later one. */
+  readonly wantedIndexMin: number | undefined;
   readonly walProgress: WriteProgress;
   /** Where a temporary copy of the database may be put. */
   readonly databaseDir: string;
@@ -73,6 +88,8 @@ export interface Platform {
   /** Opens worker threads for large range reads. Default: ranges are read on the main thread. */
   readonly openReaders?:
     ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
+  /** Default: the files are neither scrubbed nor repaired. */
+  readonly verifier?: Verifier | undefined;
   /** Converts a database on a worker thread. Default: it is converted on the main thread. */
   readonly importDatabase?: ImportDatabase | undefined;
   /** Returns the size and free space of a directory's volume. Default: free space is not monitored. */
@@ -83,7 +100,14 @@ export interface Platform {
   readonly wal?: Pick<WalOptions, 'segmentBytes' | 'fillAhead'> | undefined;
 }
 
-export interface StateDeps {
+export interface RepairOptions {
+  /** The member's continuous backup, as a source for a repair. */
+  readonly backupSource?: BackupSource | undefined;
+  /** See RepairDeps.onLoss. With it, the files are always verified. */
+  readonly onLoss?: ((warning: string) => void) | undefined;
+}
+
+export interface StateDeps extends RepairOptions {
   readonly config: ServerConfig;
   readonly platform: Platform;
   readonly clock: Clock;
@@ -107,7 +131,13 @@ export async function openMemberState(deps: StateDeps): Promise<MemberState> {
   const traces = new StartTraces(platform.files, dirs, config.walDir);
   for (const dir of dirs) platform.files.makeDir(dir, DIR_MODE);
   const lock = await lockWhenFree(deps, memberDir);
-  const opening: Opening = { databaseDir, lock, isRefusable: true, close: () => {} };
+  const { files } = platform;
+  const repairFiles: RepairFiles = {
+    repairs: new RepairRecord({ files, memberDir, clock: deps.clock, logger: deps.logger }),
+    knownPeers: new KnownPeers(files, memberDir),
+    runMark: new RunMark(files, memberDir),
+  };
+  const opening: Opening = { databaseDir, lock, repairFiles, isRefusable: true, close: () => {} };
   try {
     try {
       refuseDiverged(platform.files, config);
@@ -115,9 +145,10 @@ export async function openMemberState(deps: StateDeps): Promise<MemberState> {
     } finally {
       traces.keepDatabases();
     }
-    return await openLocked(deps, opening);
+    repairFiles.runMark.begin();
+    return await openRepaired(deps, opening);
   } catch (error) {
-    opening.close();
+    repairFiles.runMark.undo();
     if (opening.isRefusable) traces.remove();
     lock.release();
     throw error;
@@ -128,6 +159,7 @@ export async function openMemberState(deps: StateDeps): Promise<MemberState> {
 interface Opening {
   readonly databaseDir: string;
   readonly lock: DirectoryLock;
+  readonly repairFiles: RepairFiles;
   /** True until the log is first created or changed. Until then a failed start removes the files it created. */
   isRefusable: boolean;
   /** Closes whatever has been opened of the database. */
@@ -148,10 +180,33 @@ async function lockWhenFree({ config, platform, clock, logger }: StateDeps, memb
   }
 }
 
+/** Closes the database again if it rejects. */
+function openRepaired(deps: StateDeps, opening: Opening): Promise<MemberState> {
+  const { config, platform, clock, logger, backupSource: backup, onLoss } = deps;
+  const { files, verifier } = platform;
+  const { databaseDir: dir, lock, repairFiles } = opening;
+  const { repairs: record, knownPeers, runMark } = repairFiles;
+  const open = (): Promise<MemberState> =>
+    openLocked(deps, opening).catch((error: unknown) => {
+      opening.close();
+      opening.close = () => {};
+      throw error;
+    });
+  if (verifier === undefined) return open();
+  const sources = { cluster: knownPeers.read(), backup, onLoss };
+  const directory = { config, files, dir, lock, segmentBytes: platform.wal?.segmentBytes, record, runMark };
+  const checksAfterExits = config.scrub.intervalMs > 0;
+  return openChecked(
+    { ...directory, ...sources, ...importTools(platform), verifier, checksAfterExits, clock, logger },
+    open,
+  );
+}
+
 async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberState> {
-  const { databaseDir, lock } = opening;
+  const { databaseDir, lock, repairFiles } = opening;
+  const isReplacing = repairFiles.repairs.pending?.step !== undefined;
   const { config, platform, clock, logger, walMetrics, network } = deps;
-  const backend = await openDatabase(deps, databaseDir);
+  const backend = await openDatabase(deps, databaseDir, isReplacing);
   opening.close = () => backend.close();
   const walProgress = new WriteProgress();
   const buffer = new WriteBuffer(backend);
@@ -189,8 +244,14 @@ async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberStat
     logger,
     members: machines.cluster.members(),
   };
+  const known = applied.index === 0 ? repairFiles.knownPeers.read() : undefined;
+  const lacksState = isReplacing && applied.index === 0 && awaited === undefined;
+  const awaitsLeader = repairFiles.repairs.rejoining?.step !== undefined;
+  if ((lacksState || awaitsLeader) && config.forceNewCluster) throw new Error(forcedWithoutState(config.dataDir));
+  const stateless = lacksState ? openLogWithoutState(walOptions, [], logMemoryBytes(platform)) : undefined;
   const opened =
-    awaited === undefined
+    stateless?.opened ??
+    (awaited === undefined
       ? await openLog(walOptions, config, applied, network, initialCluster, (self, entries) =>
           mayForce(force, self, entries),
         )
@@ -199,12 +260,27 @@ async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberStat
           awaited,
           incomingMembers({ files: platform.files, dir: databaseDir, open: importTools(platform).open }, awaited),
           logMemoryBytes(platform),
-        );
+        ));
+  // The previous process may have ended between the installation of a snapshot and the record of it.
+  if (awaited === undefined && !lacksState) repairFiles.repairs.completed(isReplacing ? 'peer' : 'none');
   noteForced(force, config.forceNewCluster);
   await defragAtStart(backend, config.startDefragMegabytes, logger);
-  const unlock = (): void => lock.release();
+  const unlock = (): void => {
+    repairFiles.runMark.end();
+    lock.release();
+  };
   const rejoining = rejoiningMark(platform.files, config.dataDir);
-  return { ...opened, ...machines, unlock, backend, buffer, applied, awaited, rejoining, walProgress, databaseDir };
+  const isKnown = opened.contacts.length === 0 && known?.clusterId === opened.clusterId;
+  const contacts = isKnown ? known.members : opened.contacts;
+  const database = { backend, buffer, applied, awaited, wantedIndexMin: stateless?.indexMin, databaseDir };
+  return { ...opened, ...machines, ...repairFiles, ...database, contacts, unlock, rejoining, walProgress };
+}
+
+function forcedWithoutState(dataDir: string): string {
+  return (
+    `--force-new-cluster: the database in ${dataDir} was damaged, and no peer has replaced it yet. Force a healthy member ` +
+    `instead, or save what is readable with \`quorate snapshot save --data-dir ${dataDir} --salvage FILE\``
+  );
 }
 
 /** Converts a database of storage format 1, or etcd's, if the directory has one. */
@@ -219,7 +295,7 @@ async function migrate({ config, platform, logger, clock }: StateDeps, dir: stri
   await migrateEtcdData({ ...shared, pause: () => new Promise((resolve) => clock.soon(resolve)) });
 }
 
-async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend> {
+async function openDatabase(deps: StateDeps, dir: string, isReplacing: boolean): Promise<StoredBackend> {
   const { config, platform } = deps;
   const { files, openBackend } = platform;
   const path = join(dir, DATABASE_FILE);
@@ -228,7 +304,7 @@ async function openDatabase(deps: StateDeps, dir: string): Promise<StoredBackend
   // --force-new-cluster rewrites the log from the applied state, so the snapshot must be installed first.
   if (stored !== undefined && (config.forceNewCluster || deps.installAtOnce === true))
     await installNow(deps, dir, path, stored);
-  if (stored === undefined && !files.exists(path)) refuseLostDatabase(files, config);
+  if (stored === undefined && !isReplacing && !files.exists(path)) refuseLostDatabase(files, config);
   await platform.warmIndex?.(path);
   return openBackend(path, config.unsafeNoFsync);
 }

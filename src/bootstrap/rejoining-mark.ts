@@ -5,7 +5,7 @@
 import { dirname, join } from 'node:path';
 import { utf8Encode } from '../base/utf8.ts';
 import type { FileSystem } from '../ports/file-system.ts';
-import type { RejoiningOptions } from '../raft/types.ts';
+import type { LogPosition, RejoiningOptions } from '../raft/types.ts';
 import { readFileBytes, writeFileAtomic } from '../storage/atomic-files.ts';
 
 function pathIn(dataDir: string): string {
@@ -17,7 +17,7 @@ const VOTER = 'voter';
 const OTHER_OF_TWO = 'voter beside ';
 /** Prefixes the role if the loss is not certain. */
 const NEW = 'new ';
-const ROLLED_BACK = /^rolled back in term (\d+)$/;
+const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;
 
 /** Durable when it returns. A joining member must call it before it creates the WAL. */
 export function markRejoining(files: FileSystem, dataDir: string, rejoining: RejoiningOptions): void {
@@ -27,8 +27,9 @@ export function markRejoining(files: FileSystem, dataDir: string, rejoining: Rej
 }
 
 /** Durable when it returns. Earlier releases read this text as a voter that has lost its log, which is safe. */
-export function markRolledBack(files: FileSystem, dataDir: string, term: number): void {
-  writeFileAtomic(files, pathIn(dataDir), utf8Encode(`rolled back in term ${term}`));
+export function markRolledBack(files: FileSystem, dataDir: string, term: number, discardedEnd?: LogPosition): void {
+  const from = discardedEnd === undefined ? '' : `, from entry ${discardedEnd.index} of term ${discardedEnd.term}`;
+  writeFileAtomic(files, pathIn(dataDir), utf8Encode(`rolled back in term ${term}${from}`));
 }
 
 /** Reads the mark. Earlier releases stored the number of voters, not the other voter's ID: that grants no vote. */
@@ -36,9 +37,11 @@ export function rejoiningMark(files: FileSystem, dataDir: string): RejoiningOpti
   const path = pathIn(dataDir);
   if (!files.exists(path)) return undefined;
   const content = Buffer.from(readFileBytes(files, path)).toString();
-  const [, term] = ROLLED_BACK.exec(content) ?? [];
-  if (term !== undefined)
-    return { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: Number(term) };
+  const [, term, endIndex, endTerm] = ROLLED_BACK.exec(content) ?? [];
+  if (term !== undefined) {
+    const discardedEnd = endIndex === undefined ? undefined : { index: Number(endIndex), term: Number(endTerm) };
+    return { isCertain: true, isLearner: false, otherOfTwo: undefined, rollbackTerm: Number(term), discardedEnd };
+  }
   const isCertain = !content.startsWith(NEW);
   const text = isCertain ? content : content.slice(NEW.length);
   const otherOfTwo = text.startsWith(OTHER_OF_TWO) ? BigInt(`0x${text.slice(OTHER_OF_TWO.length)}`) : undefined;

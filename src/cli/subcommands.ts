@@ -76,7 +76,15 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
 ];
 
 /** The commands in data/, whose modules are loaded only when one of them runs. */
-export const DATA_COMMANDS: readonly string[] = ['snapshot', 'hashkv', 'inspect', 'backups', 'restore', 'to-etcd'];
+export const DATA_COMMANDS: readonly string[] = [
+  'snapshot',
+  'hashkv',
+  'inspect',
+  'backups',
+  'restore',
+  'to-etcd',
+  'verify',
+];
 
 export function isSubcommand(argv: readonly string[]): boolean {
   const [first = ''] = argv;

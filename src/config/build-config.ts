@@ -82,6 +82,7 @@ export function buildConfig(values: OptionValues, context: BuildContext): BuiltC
     },
     enableUi: values.get('enable-ui'),
     autoDisarm: values.get('auto-disarm'),
+    scrub: { intervalMs: values.get('scrub-interval'), bytesPerSecond: values.get('scrub-rate') * 1e6 },
     readerThreads: values.get('reader-threads') < 0 ? undefined : values.get('reader-threads'),
     openLogLevel: values.get('open-log-level'),
     backup: readBackupConfig(values),

@@ -19,6 +19,7 @@ export const COMMANDS = {
     usage: '<data-dir>...',
     description: 'compare the data directories of stopped members to find the newest',
   },
+  verify: { usage: '<data-dir>', description: "check a stopped member's database and WAL for damage" },
   'keep-history': {
     usage: '--data-dir <data-dir>',
     description: "keep a member's history, and reject peers whose history conflicts with it",

@@ -151,6 +151,8 @@ export interface ServerConfig {
   readonly autoDisarm: boolean;
   /** Number of threads for large ranges. If undefined, it is derived from the CPU count and memory. */
   readonly readerThreads: number | undefined;
+  /** Background verification. An interval of 0 turns it off. */
+  readonly scrub: { readonly intervalMs: number; readonly bytesPerSecond: number };
   /** Whether any client may change the log level while authentication is off. */
   readonly openLogLevel: boolean;
   /** undefined unless --backup-to is set. */

@@ -1,4 +1,5 @@
 /** Rules that etcd has for single options and for options together. Each throws a ConfigError with one line. */
+import { goDuration } from '../base/go-duration.ts';
 import { readAutoCompaction } from './auto-compaction.ts';
 import { ConfigError, invalidValue } from './config-error.ts';
 import { defaultOf, type OptionValues } from './option-values.ts';
@@ -16,6 +17,8 @@ type UrlOption =
 const ELECTION_MS_MAX = 50_000;
 const HEARTBEATS_PER_ELECTION = 5;
 const SAMPLES_PER_MILLION_MAX = 1_000_000;
+/** Three weeks. A timer cannot wait much longer. */
+const SCRUB_INTERVAL_MS_MAX = 21 * 24 * 3600_000;
 const READER_THREADS_MAX = 64;
 
 /** In a configuration file (`fromFile`), listen-client-urls does not require advertise-client-urls. */
@@ -30,6 +33,7 @@ export function validate(values: OptionValues, fromFile: boolean): void {
   checkCompaction(values);
   checkTracing(values);
   checkReaders(values);
+  checkScrub(values);
   checkSupport(values);
 }
 
@@ -62,6 +66,18 @@ function checkReaders(values: OptionValues): void {
   if (threads < -1 || threads > READER_THREADS_MAX) {
     throw invalid('reader-threads', String(threads), `it must be between -1 and ${READER_THREADS_MAX}`);
   }
+}
+
+function checkScrub(values: OptionValues): void {
+  const intervalMs = values.get('scrub-interval');
+  if (intervalMs < 0 || intervalMs > SCRUB_INTERVAL_MS_MAX) {
+    throw invalid(
+      'scrub-interval',
+      goDuration(intervalMs),
+      `it must be between 0 and ${goDuration(SCRUB_INTERVAL_MS_MAX)}`,
+    );
+  }
+  if (values.get('scrub-rate') === 0) throw invalid('scrub-rate', '0', 'it must be at least 1');
 }
 
 function checkTicks(values: OptionValues): void {

@@ -8,9 +8,9 @@ import { Flusher } from '../server/state/flusher.ts';
 import { handOver } from '../server/api/leadership.ts';
 import { DatabaseSnapshots } from '../storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '../server/state/applied-state.ts';
-import { appliedNow, type Consensus } from './consensus.ts';
+import { appliedNow } from './consensus.ts';
+import type { Integrity, IntegrityDeps } from './integrity.ts';
 import type { MemberDeps } from './member-deps.ts';
-import type { MemberState } from '../bootstrap/member-state.ts';
 import { compactionMetrics } from './metrics/metrics.ts';
 import type { Services } from './services.ts';
 
@@ -28,11 +28,12 @@ export interface Database {
   readonly snapshots: DatabaseSnapshots;
 }
 
-export function makeDatabase(deps: MemberDeps, state: MemberState, consensus: Consensus, services: Services): Database {
+export function makeDatabase(made: IntegrityDeps, integrity: Integrity): Database {
+  const { deps, state, consensus, services } = made;
   const { config, clock, logger, metrics, platform } = deps;
   const { store, buffer, cluster } = state;
   const { jobs } = services;
-  const flusher = makeFlusher(deps, state, consensus, services);
+  const flusher = makeFlusher(made, integrity);
   return {
     flusher,
     compactor: new Compactor({
@@ -66,7 +67,7 @@ export function makeDatabase(deps: MemberDeps, state: MemberState, consensus: Co
   };
 }
 
-function makeFlusher(deps: MemberDeps, state: MemberState, consensus: Consensus, services: Services): Flusher {
+function makeFlusher({ deps, state, consensus, services }: IntegrityDeps, integrity: Integrity): Flusher {
   const { config, clock, metrics, onFatal } = deps;
   const { backend, buffer, cluster, store } = state;
   const { applyLoop, logCompactor } = consensus;
@@ -89,6 +90,7 @@ function makeFlusher(deps: MemberDeps, state: MemberState, consensus: Consensus,
         assert(flushing.index === index, 'a flush of another index', { index, stamped: flushing.index });
         logCompactor.flushed(index, flushing.confState);
         if (readers !== undefined && store.keyCount > readers.keysMin) readers.prepare();
+        integrity.savePeers();
         applyLoop.resume();
       },
       hasRoom: () => volumes?.hasSpaceToCommit() !== false,

@@ -3,7 +3,6 @@ import { Applier } from '../apply/applier.ts';
 import { EntryType, decodeConfChange, type Entry } from '../gen/raftpb.ts';
 import type { ConfChangeOutcome, EntryHandler } from '../server/state/apply-loop.ts';
 import { ApplyThrottle } from '../server/state/apply-throttle.ts';
-import { DamagedDataError } from '../storage/database/damage.ts';
 import { ApplyObserver } from './metrics/apply-observer.ts';
 import { PENDING_BYTES_MAX } from './database.ts';
 import type { Membership } from '../server/raft/membership.ts';
@@ -46,10 +45,7 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
     takePauseMs: () => throttle.takePauseMs(),
     raiseNoSpace: () => core.raiseNoSpace(),
     applySeconds: (command, seconds, success) => observer.applied(command, seconds, success),
-    onFailure: (error) => {
-      flusher.abandonBuffer();
-      if (error instanceof DamagedDataError) deps.onFatal('failed to apply an entry', error);
-    },
+    onFailure: () => flusher.abandonBuffer(),
   };
 }
 

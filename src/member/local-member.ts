@@ -28,6 +28,7 @@ import { makeConsensus, type Consensus } from './consensus.ts';
 import { makeDatabase, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
+import { Integrity } from './integrity.ts';
 import type { MemberDeps } from './member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
@@ -46,6 +47,7 @@ class FullDisk {
 export class LocalMember {
   readonly state: MemberState;
   readonly backup: BackupWriter | undefined;
+  readonly integrity: Integrity;
   readonly #deps: MemberDeps;
   readonly #auth: AuthPlatform;
   readonly #consensus: Consensus;
@@ -86,9 +88,11 @@ export class LocalMember {
   private constructor(deps: MemberDeps, auth: AuthPlatform, state: MemberState) {
     const consensus = makeConsensus(deps, state);
     const services = makeServices(deps, auth, state, consensus);
-    const database = makeDatabase(deps, state, consensus, services);
+    const integrity = new Integrity({ deps, state, consensus, services });
+    const database = makeDatabase({ deps, state, consensus, services }, integrity);
     const version = new FollowedVersion(state.cluster, deps, consensus.logCompactor);
-    const made = { deps, state, consensus, services, database, version };
+    const made = { deps, state, consensus, services, database, version, integrity };
+    this.integrity = integrity;
     this.#exchange = makePeerExchange(made);
     this.#entryHandler = makeEntryHandler({ ...made, stopping: this.#stopping.signal });
     this.#failover = new StallFailover({
@@ -170,6 +174,7 @@ export class LocalMember {
     node.start({ ...partners, send: (messages) => partners.send(this.#failover.sendable(messages)) });
     this.server.disk.start();
     this.#consensus.leaderless.start();
+    this.integrity.start();
     if (awaited !== undefined) installer.begin(awaited);
     // Apply the committed entries first. On the first start, they define the voters.
     await new Promise<void>((resolve) => applyLoop.whenApplied(this.state.hardState.commit, resolve));
@@ -193,7 +198,7 @@ export class LocalMember {
     const observe = this.#entryObserver();
     const reached = Promise.withResolvers<void>();
     const onEntry = (entry: Entry): void => {
-      observe?.(entry);
+      observe(entry);
       if (store.currentRev < throughRevision) return;
       applyLoop.stop();
       reached.resolve();
@@ -221,6 +226,7 @@ export class LocalMember {
     background.stop();
     this.server.disk.stop();
     this.#failover.stop();
+    const verified = this.integrity.stop();
     await this.backup?.stop();
     membership.stop();
     this.#consensus.leaderless.stop();
@@ -233,6 +239,7 @@ export class LocalMember {
     node.stop();
     applyLoop.stop();
     await this.server.readers?.stop();
+    await verified;
     await installer.stop();
     calls.close();
     await transport.stop();
@@ -246,12 +253,13 @@ export class LocalMember {
     this.state.unlock();
   }
 
-  #entryObserver(): ((entry: Entry) => void) | undefined {
+  #entryObserver(): (entry: Entry) => void {
     const { onEntry } = this.#deps;
     const { backup } = this;
-    if (backup === undefined) return onEntry;
+    const { digests } = this.integrity;
     return (entry) => {
-      backup.applied(entry);
+      digests.applied(entry.index);
+      backup?.applied(entry);
       onEntry?.(entry);
     };
   }

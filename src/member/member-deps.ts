@@ -10,9 +10,9 @@ import type { FixedSlices } from '../server/state/apply-loop.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import type { AuthPlatform } from './auth.ts';
 import type { FindInitialCluster } from '../bootstrap/initial-members.ts';
-import type { Platform } from '../bootstrap/member-state.ts';
+import type { Platform, RepairOptions } from '../bootstrap/member-state.ts';
 
-export interface MemberDeps {
+export interface MemberDeps extends RepairOptions {
   readonly config: ServerConfig;
   readonly platform: Platform;
   readonly clock: Clock;
@@ -30,6 +30,8 @@ export interface MemberDeps {
   readonly onRemoved?: (() => void) | undefined;
   /** Called after a failure that makes it unsafe to acknowledge anything. The process must exit. */
   readonly onFatal: (what: string, error: Error) => void;
+  /** Called at most once, when damaged data has been recorded. The next start repairs it. Default: onFatal is called. */
+  readonly onDamage?: (() => void) | undefined;
   /** For tests: overrides the key count above which a write is applied in slices, and the slice size. */
   readonly largeWrites?: (FixedSlices & { readonly keysMax: number }) | undefined;
   /** For tests with little data: overrides CoreLimits.rangeChunkBytes. */

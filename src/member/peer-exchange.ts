@@ -11,6 +11,7 @@ import { appliedNow, type Consensus } from './consensus.ts';
 import type { Database } from './database.ts';
 import { DatabaseImages } from '../snapshot/database-images.ts';
 import type { FollowedVersion } from './followed-version.ts';
+import type { Integrity } from './integrity.ts';
 import { checkIdentity } from '../migrate/foreign-data.ts';
 import { handleConflict } from '../bootstrap/history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from '../snapshot/incoming-snapshot.ts';
@@ -40,10 +41,11 @@ export interface PeerExchangeDeps {
   readonly services: Services;
   readonly database: Database;
   readonly version: FollowedVersion;
+  readonly integrity: Integrity;
 }
 
 export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
-  const { deps, state, consensus, services, database } = made;
+  const { deps, state, consensus, services, database, integrity } = made;
   const { config, clock, logger, onFatal } = deps;
   const { memberId, cluster, log, lessor, store, backend } = state;
   const { transport, calls, raft, node, applyLoop, membership } = consensus;
@@ -67,9 +69,15 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
     logger: logger.child('replication'),
   });
   const snapshotDispatch = new SnapshotDispatch({
+    memberId,
     feed: logFeed,
     snapshots: database.snapshots,
-    images: new DatabaseImages({ backend, flusher: database.flusher, clock }),
+    images: new DatabaseImages({
+      backend,
+      flusher: database.flusher,
+      clock,
+      verify: () => integrity.scrubber.verifyNow(),
+    }),
     metadata: () => appliedNow(consensus),
     cluster,
     transport,
@@ -100,6 +108,8 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
     peerAdmission: admission,
     historyGuard: makeHistoryGuard(made),
     onMessage: (from) => consensus.rejoining.heardFrom(from),
+    onNote: (note) => integrity.receive(note, (to) => snapshotDispatch.supply(to)),
+    wantedIndexMin: () => integrity.wantedIndexMin,
     imageForm: backend.imageForm,
     ...snapshotStore(made, installer),
     onRemoved: () => membership.leave(),
@@ -132,7 +142,7 @@ function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps): History
 
 /** The peer service's callbacks for storing and installing a snapshot from the leader. */
 function snapshotStore(
-  { deps, state, consensus, services }: PeerExchangeDeps,
+  { deps, state, consensus, services, integrity }: PeerExchangeDeps,
   installer: SnapshotInstaller,
 ): Pick<PeerServiceDeps, 'storeSnapshot' | 'onSnapshotTaken'> {
   const { files } = deps.platform;
@@ -142,6 +152,7 @@ function snapshotStore(
     storeSnapshot: async (metadata, database, isImage) => {
       // Storing it would block the main thread.
       if (services.server.disk.isStalled) throw diskStalled();
+      integrity.beforeSnapshot();
       const openImage = isImage ? open : undefined;
       await storeIncoming(files, databaseDir, metadata, database, { openImage, measures: deps });
       return {
@@ -152,6 +163,7 @@ function snapshotStore(
     onSnapshotTaken: (metadata) => {
       consensus.membership.meet(incomingMembers({ files, dir: databaseDir, open }, metadata));
       consensus.rejoining.look();
+      integrity.snapshotStored();
       installer.begin(metadata);
     },
   };
@@ -185,7 +197,7 @@ function makeSnapshotInstaller(made: PeerExchangeDeps): SnapshotInstaller {
  * sees a mix of old and new state.
  */
 function reloadFromSnapshot(
-  { deps, state, consensus, services, version }: PeerExchangeDeps,
+  { deps, state, consensus, services, version, integrity }: PeerExchangeDeps,
   { index, term, confState }: SnapshotMetadata,
 ): void {
   const { config, onSnapshotInstalled } = deps;
@@ -195,8 +207,10 @@ function reloadFromSnapshot(
   consensus.membership.restart(must(confState, 'conf state of a snapshot'));
   consensus.logCompactor.restart(index);
   services.hub.restored();
+  integrity.digests.restart(index);
   consensus.applyLoop.restart(index, term);
   version.changed();
+  integrity.snapshotInstalled();
   onSnapshotInstalled?.(index);
 }
 

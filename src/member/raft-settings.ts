@@ -53,7 +53,7 @@ export function newRaft(
       isRestored,
       entries,
       applied: applied.index,
-      awaitsSnapshot: awaited !== undefined,
+      awaitsSnapshot: awaited !== undefined || state.wantedIndexMin !== undefined,
     },
     rejoining,
     onRollback,

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { equalBytes } from '../base/bytes.ts';
 import { uint64Bytes } from '../membership/ids.ts';
+import type { Reader } from '../mvcc/backend.ts';
 import { MEMBER_IDENTITY } from '../mvcc/meta.ts';
 import type { WriteBuffer } from '../mvcc/write-buffer.ts';
 import type { FileSystem } from '../ports/file-system.ts';
@@ -37,13 +38,23 @@ export function hasEtcdData(files: FileSystem, dir: string, own: string): boolea
  */
 export function checkIdentity(buffer: WriteBuffer, own: MemberIds, dataDir: string, walDir: string): void {
   const stored = buffer.get('meta', MEMBER_IDENTITY);
-  const bytes = new Uint8Array([...uint64Bytes(own.memberId), ...uint64Bytes(own.clusterId)]);
+  const bytes = identityOf(own);
   if (stored === undefined) {
     buffer.put('meta', MEMBER_IDENTITY, bytes);
     return;
   }
   if (equalBytes(stored, bytes)) return;
   throw new Error(`the database in ${dataDir} is ${shown(stored)}, the WAL in ${walDir} is ${shown(bytes)}`);
+}
+
+/** False if the database records other IDs. */
+export function isOwnedBy(database: Reader, own: MemberIds): boolean {
+  const stored = database.get('meta', MEMBER_IDENTITY);
+  return stored === undefined || equalBytes(stored, identityOf(own));
+}
+
+function identityOf({ memberId, clusterId }: MemberIds): Uint8Array {
+  return new Uint8Array([...uint64Bytes(memberId), ...uint64Bytes(clusterId)]);
 }
 
 function shown(identity: Uint8Array): string {

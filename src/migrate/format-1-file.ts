@@ -6,7 +6,8 @@ import type { Cursor, Table } from '../mvcc/backend.ts';
 import { DatabaseError } from '../storage/bbolt/database-error.ts';
 import type { SourceRows } from '../storage/bbolt/fill-database.ts';
 import { BUCKETS } from '../storage/bbolt/snapshot-job.ts';
-import { checkDataFile, readNewestCommit } from '../storage/lmdb/file-header.ts';
+import { checkDataFile } from '../storage/lmdb/file-header.ts';
+import { readNewestCommit } from '../storage/lmdb/meta-pages.ts';
 import { PageView } from '../storage/lmdb/reader/page-view.ts';
 
 /** Sorts at or before every key. */

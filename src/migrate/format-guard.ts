@@ -10,7 +10,7 @@ import { utf8Encode } from '../base/utf8.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { fileStartsWith, writeFileAtomic } from '../storage/atomic-files.ts';
 import { DATABASE_FILE, FORMAT_1_FILE } from '../storage/database-files.ts';
-import { MAGIC } from '../storage/lmdb/file-header.ts';
+import { MAGIC } from '../storage/lmdb/meta-pages.ts';
 
 /** Exactly as long as the page header that it replaces. LMDB's magic number follows it. */
 const BEGINNING = utf8Encode('quorate storage format 2');

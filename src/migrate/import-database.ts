@@ -1,4 +1,4 @@
-/** Converts a database of bbolt or of format 1 on a worker thread, so that the process keeps serving meanwhile. */
+/** Builds a database from another on a worker thread, so that the process keeps serving meanwhile. */
 import { asError } from '../base/thrown.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import { startWorker } from '../platform/start-worker.ts';
@@ -34,9 +34,9 @@ export type ImportDatabase = (options: ImportOptions) => Promise<void>;
 /** The thread's young generation can be larger than the server's, because its garbage collections delay no request. */
 const YOUNG_MEGABYTES = 32;
 
-export function importInThread({ source, isFormat1, target, onProgress, signal }: ImportOptions): Promise<void> {
+export function importInThread({ source, format, target, onProgress, signal }: ImportOptions): Promise<void> {
   return new Promise((resolve, reject) => {
-    const workerData: ImportTask = { source, isFormat1, target };
+    const workerData: ImportTask = { source, format, target };
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MEGABYTES };
     const worker = startWorker(workerUrl(import.meta.url, './import-worker.ts'), { workerData, resourceLimits });
     // oxlint-disable-next-line unicorn/require-post-message-target-origin

@@ -110,7 +110,7 @@ async function convert(deps: UpgradeDeps): Promise<void> {
   const { config, dir, openBackend, importDatabase, logger, monotonicMs } = deps;
   const target = join(dir, UPGRADE_FILE);
   const onProgress = progressLog(logger, monotonicMs, UPGRADING);
-  await importDatabase({ source: join(dir, FORMAT_1_FILE), isFormat1: true, target, onProgress });
+  await importDatabase({ source: join(dir, FORMAT_1_FILE), format: 1, target, onProgress });
   const backend = openBackend(target);
   const buffer = new WriteBuffer(backend);
   try {

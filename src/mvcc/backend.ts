@@ -2,6 +2,7 @@
  * The durable, ordered key-value store below MVCC. Two adapters: LMDB and memory, held to one conformance suite.
  * Keys are byte strings of any length (the empty one excepted), values byte strings of any length; order is memcmp order.
  */
+import type { DamagedDataError } from '../base/damage.ts';
 
 /**
  * rev      17- or 18-byte revision key (see revision.ts)  -> mvccpb.KeyValue bytes; exactly etcd's bucket `key`
@@ -199,6 +200,8 @@ export interface BackendImage {
 
 /** A backend that is stored on disk and can be replaced by another. */
 export interface StoredBackend extends Backend {
+  /** Set by the owner. Called whenever a read or a commit meets damaged data, before it fails. */
+  onDamage?: ((error: DamagedDataError) => void) | undefined;
   /** Identifies the format of this backend's images. A backend with the same value can open them. */
   readonly imageForm: string;
   /** Not while a commit is under way. */

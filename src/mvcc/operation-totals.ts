@@ -9,6 +9,8 @@ export class OperationTotals {
   txns = 0;
   /** The size of all keys and values that were put. */
   putBytes = 0;
+  /** A sum over the create revisions and versions that puts have assigned, modulo 2^32. It is equal on all members. */
+  versionSum = 0;
   /** Versions and tombstones that compactions deleted. */
   compactedRows = 0;
 
@@ -24,6 +26,7 @@ export class OperationTotals {
     this.puts += own.puts;
     this.deletes += own.deletes;
     this.putBytes += own.putBytes;
+    this.versionSum = (this.versionSum + own.versionSum) | 0;
     if (own.ranges + own.puts + own.deletes > 1) this.txns++;
   }
 }
@@ -34,4 +37,5 @@ export interface OperationTally {
   readonly puts: number;
   readonly deletes: number;
   readonly putBytes: number;
+  readonly versionSum: number;
 }

@@ -60,7 +60,7 @@ export class WriteTxn implements RangeSource {
   readonly #events: MvccEvent[] | undefined;
   #changes = 0;
   #ended = false;
-  readonly #tally: Writable<OperationTally> = { ranges: 0, puts: 0, deletes: 0, putBytes: 0 };
+  readonly #tally: Writable<OperationTally> = { ranges: 0, puts: 0, deletes: 0, putBytes: 0, versionSum: 0 };
 
   constructor(host: TxnHost, makesEvents = true) {
     this.#host = host;
@@ -137,6 +137,8 @@ export class WriteTxn implements RangeSource {
       valueBytes: value.length,
       lease,
     };
+    this.#tally.versionSum =
+      (this.#tally.versionSum + Math.imul(createRevision, 31) + version.version + value.length) | 0;
     const kv = encodeKeyValue(key, createRevision, main, version.version, value, lease);
     // Write `cur` first: the buffer remembers the position of the key object that was just looked up.
     buffer.put('cur', ownKey, encodePointer(version));

@@ -2,7 +2,7 @@
  * Opens a stopped member's data directory in the state that the member would have after a restart. The server's own
  * code opens or upgrades the database and applies the WAL, but on a copy, so the directory is unchanged.
  */
-import { messageOf } from '../base/thrown.ts';
+import { codeOf, messageOf } from '../base/thrown.ts';
 import { copyFileSync, constants, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseCommandLine } from '../config/command-line.ts';
@@ -11,20 +11,21 @@ import type { HardState } from '../gen/raftpb.ts';
 import { createEtcdMetrics } from '../observability/etcd-metrics.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import { MetricRegistry } from '../observability/metric-registry.ts';
-import { flockHolder } from '../platform/flock-holder.ts';
 import { NodeClock } from '../platform/node-clock.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { DirectoryAccess, DirectorySummary, OfflineDirectory } from '../ports/directory-access.ts';
 import { silentLogger } from '../ports/logger.ts';
 import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { NO_PEERS } from '../server/peers/no-peers.ts';
-import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockPaths } from '../storage/directory-lock.ts';
 import { openDatabase } from '../storage/database/open.ts';
-import { listSegments } from '../storage/wal/recovery.ts';
+import { presentSegments } from '../storage/wal/recovery.ts';
 import { findOwnDatabase } from '../migrate/own-database.ts';
 import { LocalMember } from '../member/local-member.ts';
 import type { MemberDeps } from '../member/member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
+import { openRepairs } from '../bootstrap/repair/repair-record.ts';
+import { threadVerifier } from '../workers/verify-thread.ts';
+import { lockIdle } from './idle-directory.ts';
 import { replayLog } from './replay-log.ts';
 import { copySparse, linkOrCopy } from '../storage/atomic-files.ts';
 
@@ -47,7 +48,11 @@ const logger: RootLogger = {
 };
 
 export const directoryAccess: DirectoryAccess = {
-  saveDirectory: (directory, file) => withOfflineMember(directory, (member) => saveTo(file, member)),
+  saveDirectory: (directory, file, onWarning) =>
+    withOfflineMember(directory, (member) => saveTo(file, member), onWarning),
+  salvageDirectory: async (directory, file) => (await import('./salvage.ts')).salvageDirectory(directory, file),
+  verifyDirectory: async (paths, onProgress) =>
+    (await import('./verify-directory.ts')).verifyDirectory(paths, onProgress),
   summarize: (directory) => withOfflineMember(directory, (member, end) => Promise.resolve(summaryOf(member, end))),
   saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
   convertToEtcd: async (conversion) => (await import('./to-etcd/convert.ts')).convertToEtcd(conversion),
@@ -91,16 +96,24 @@ interface LogEnd {
   readonly commit: number;
 }
 
+/** With `onLoss`, the copy is verified and repaired first. */
 async function withOfflineMember<T>(
   directory: OfflineDirectory,
   body: (member: LocalMember, end: LogEnd) => Promise<T>,
+  onLoss?: (warning: string) => void,
 ): Promise<T> {
   const { dataDir, workDir } = directory;
+  // Name the original directory, not the copy.
+  const renamed = (text: string): string => text.replaceAll(workDir, dataDir);
   rmSync(workDir, { recursive: true, force: true });
   try {
     copyDirectory(directory);
     const deps = memberDeps(workDir);
-    const end = await settleLog(deps, directory.committedOnly);
+    const repairing = onLoss && {
+      platform: { ...deps.platform, verifier: threadVerifier },
+      onLoss: (warning: string) => onLoss(renamed(warning)),
+    };
+    const end = await settleLog({ ...deps, ...repairing }, directory.committedOnly);
     const member = await LocalMember.open(deps);
     try {
       await member.replay();
@@ -109,23 +122,26 @@ async function withOfflineMember<T>(
       await member.stop();
     }
   } catch (error) {
-    // Name the original directory in errors, not the copy.
-    const text = messageOf(error);
-    throw new Error(text.replaceAll(workDir, dataDir), { cause: error });
+    const advice = codeOf(error) === 'EIO' && onLoss !== undefined ? ': --salvage saves what is readable' : '';
+    throw new Error(`${renamed(messageOf(error))}${advice}`, { cause: error });
   } finally {
     rmSync(workDir, { recursive: true, force: true });
   }
 }
 
 /** Copies the directory. Files that startup does not modify are hard-linked if the file system allows it. */
-function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
-  const files = new NodeFileSystem();
-  const memberDir = join(dataDir, 'member');
-  const from = { snap: join(memberDir, 'snap'), wal: walDir === '' ? join(memberDir, 'wal') : walDir };
-  if (!files.exists(memberDir)) throw new Error(`${dataDir} is no data directory: it has no folder member`);
-  const hadLock = files.exists(join(memberDir, LOCK_FILE));
-  const lock = lockIdle({ files, memberDir, walDir: from.wal, flockHolder });
+function copyDirectory(directory: OfflineDirectory): void {
+  const { dataDir, workDir } = directory;
+  const { files, databaseDir, walDir, release } = lockIdle(
+    directory,
+    'get a snapshot from the running server with --endpoints',
+  );
+  const from = { snap: databaseDir, wal: walDir };
   try {
+    if (openRepairs(files, join(dataDir, 'member')).rejoining?.step !== undefined) {
+      const advice = 'Use another member, or save what is readable with `snapshot save --salvage`';
+      throw new Error(`the database in ${dataDir} was damaged, and the leader has not replaced it yet. ${advice}`);
+    }
     const to = { snap: join(workDir, 'member/snap'), wal: join(workDir, 'member/wal') };
     for (const dir of Object.values(to)) mkdirSync(dir, { recursive: true, mode: DIR_MODE });
     const names = files.exists(from.snap) ? files.list(from.snap) : [];
@@ -138,23 +154,13 @@ function copyDirectory({ dataDir, walDir, workDir }: OfflineDirectory): void {
       if (IS_OPENED.test(name)) copyFileSync(source, target, constants.COPYFILE_FICLONE);
       else linkOrCopy(files, source, target);
     }
-    const segments = listSegments(files, from.wal);
+    const segments = presentSegments(files, from.wal);
     for (const [at, { name }] of segments.entries()) {
       const copy = at === segments.length - 1 ? copySparse : linkOrCopy;
       copy(files, join(from.wal, name), join(to.wal, name));
     }
   } finally {
-    if (!hadLock) files.remove(join(memberDir, LOCK_FILE));
-    lock.release();
-  }
-}
-
-function lockIdle(paths: LockPaths): DirectoryLock {
-  try {
-    return new DirectoryLock(paths);
-  } catch (error) {
-    if (!(error instanceof DirectoryInUseError)) throw error;
-    throw new Error(`${error.message}: get a snapshot from the running server with --endpoints`, { cause: error });
+    release();
   }
 }
 

@@ -2,6 +2,7 @@
  * Ends the process even if a file system call hangs, for example on a network mount whose server is gone.
  * process.exit() waits for the threads that make such calls, possibly forever.
  */
+import { existsSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 
 const POLL_MS = 2;
@@ -27,6 +28,17 @@ export function endProcess(exitCode: number): never {
     [process.execPath, '--disable-sigusr1', '--eval', `process.exit(${exitCode})`],
     environment,
   );
+}
+
+/**
+ * Runs this process's command again under the same PID, so that no supervisor is needed. Exits with `exitCode` if that is
+ * impossible, for example because an upgrade has removed the program.
+ */
+export function restartProcess(exitCode: number): never {
+  const [, script = '', ...args] = process.argv;
+  if (process.execve === undefined || ![process.execPath, script].every(existsSync)) return endProcess(exitCode);
+  process.emit('exit', 0);
+  return process.execve(process.execPath, [process.execPath, ...process.execArgv, script, ...args], process.env);
 }
 
 /** Exits once no thread or file operation is running. The caller must set its own deadline. */

@@ -3,10 +3,13 @@
  * entry point supplies the implementation.
  */
 
-export interface OfflineDirectory {
+export interface DirectoryPaths {
   readonly dataDir: string;
   /** Empty: inside the data directory. */
   readonly walDir: string;
+}
+
+export interface OfflineDirectory extends DirectoryPaths {
   /** Holds a working copy, so that the data directory stays unchanged. Must not exist, and is removed afterwards. */
   readonly workDir: string;
   /**
@@ -46,10 +49,7 @@ export interface DatabaseWithLog {
   readonly throughRevision: number | undefined;
 }
 
-export interface EtcdConversion {
-  readonly dataDir: string;
-  /** Empty: inside the data directory. */
-  readonly walDir: string;
+export interface EtcdConversion extends DirectoryPaths {
   /** `share`: from 0 to 1. */
   readonly onProgress: (share: number) => void;
 }
@@ -64,8 +64,12 @@ export interface ConvertedDirectory {
 
 /** All methods reject with an Error whose message is one line. */
 export interface DirectoryAccess {
-  /** Writes the directory's state as an etcd database, followed by its checksum. */
-  saveDirectory(directory: OfflineDirectory, file: string): Promise<void>;
+  /** Writes the directory's state as an etcd database, followed by its checksum. `onWarning` gets a line for each damage. */
+  saveDirectory(directory: OfflineDirectory, file: string, onWarning: (line: string) => void): Promise<void>;
+  /** Likewise, with the readable rows of a damaged database. Resolves to one line for each thing that is missing. */
+  salvageDirectory(directory: DirectoryPaths, file: string): Promise<readonly string[]>;
+  /** Resolves to one line for each damaged file. `onProgress` gets a share from 0 to 1. */
+  verifyDirectory(directory: DirectoryPaths, onProgress: (share: number) => void): Promise<readonly string[]>;
   summarize(directory: OfflineDirectory): Promise<DirectorySummary>;
   /** Writes the state after the entries as an etcd database, followed by its checksum. Resolves to its revision. */
   saveReplayed(source: DatabaseWithLog, file: string): Promise<number>;

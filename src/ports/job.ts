@@ -57,6 +57,13 @@ export class WorkJob<T> implements Job<T> {
   }
 }
 
+/** Runs the work, and waits for `pause` after each `units` of it. */
+export async function runWithPauses<T>(work: Work<T>, units: number, pause: () => Promise<unknown>): Promise<T> {
+  const job = new WorkJob(work);
+  while (!job.step(units)) await pause();
+  return job.result();
+}
+
 /** Runs a job inside a generator, and closes it afterwards. */
 export function* workOf<T>(job: Job<T>, unitsPerStep = 64): Work<T> {
   try {

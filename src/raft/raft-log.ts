@@ -66,7 +66,7 @@ export class RaftLog {
     // The hard state's commit index is not synced by itself, so a snapshot or the state machine can be ahead of it.
     this.#committed = Math.max(hardState.commit, snapshot.index, applied);
     this.#durableCommit = this.#committed;
-    this.#awaitsSnapshot = awaitsSnapshot && applied < snapshot.index;
+    this.#awaitsSnapshot = awaitsSnapshot && (applied < snapshot.index || applied === 0);
     assert(this.#committed <= this.lastIndex, 'the log ends before the commit index', {
       commit: this.#committed,
       lastIndex: this.lastIndex,

@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert, must } from '../base/assert.ts';
 import {
   EntryType,
   MessageType,
@@ -8,7 +8,7 @@ import {
   type SnapshotMetadata,
 } from '../gen/raftpb.ts';
 import { encodeAnyConfChange, type AnyConfChange } from './conf-change.ts';
-import { confStateOf, type Configuration } from './configuration.ts';
+import { confStateOf, configurationFrom, type Configuration } from './configuration.ts';
 import { campaign, onVoteRequest, onVoteResponse, sticksToLeader } from './elections.ts';
 import { onAppend, onHeartbeat, onSnapshot, onSnapshotInstalled } from './following.ts';
 import { isForwardedRequest, isFromLeader, isLocalMessage, isPeerResponse, newMessage } from './messages.ts';
@@ -84,6 +84,11 @@ export class Raft {
   /** Stops this member from ever campaigning, because its state machine cannot be trusted. */
   neverLead(): void {
     this.#state.mayLead = false;
+  }
+
+  /** Whether the state machine is complete, and neverLead() has not been called. */
+  get isTrusted(): boolean {
+    return this.#state.mayLead && !this.#state.log.awaitsSnapshot;
   }
 
   setDiskHealth(health: DiskHealth): void {
@@ -342,6 +347,28 @@ export class Raft {
    */
   snapshotInstalled(index: number): void {
     onSnapshotInstalled(this.#state, index);
+  }
+
+  /** Whether adoptSnapshot() is possible now. The caller's own copy of the log must reach back to the snapshot. */
+  canAdoptSnapshot({ index, term }: SnapshotMetadata): boolean {
+    const { log } = this.#state;
+    return log.awaitsSnapshot && (index <= log.snapshot.index || (index <= log.durable && log.holds(index, term)));
+  }
+
+  /**
+   * For a member that has its log and no state machine: the state at a committed index, from any member, becomes the awaited
+   * snapshot. The log keeps its later entries. The caller continues as for Ready.snapshot.
+   */
+  adoptSnapshot(metadata: SnapshotMetadata): void {
+    assert(this.canAdoptSnapshot(metadata), 'the log does not hold the snapshot', { index: metadata.index });
+    const { log, awaitedConfigurations } = this.#state;
+    const { index, confState } = metadata;
+    log.commitTo(index);
+    log.compactTo(index);
+    awaitedConfigurations.push({
+      index,
+      configuration: configurationFrom(must(confState, 'conf state of a snapshot')),
+    });
   }
 
   /** The limit for compactLog(): the applied index or, while a snapshot is awaited, the last committed durable index. */

@@ -20,13 +20,16 @@
  * - A joining member whose peers confirmed that it never served may still have acknowledged entries before it lost its
  *   disk.
  * - A member's disk was rolled back to an older copy. It keeps the older log, which is a valid earlier state.
+ *
+ * A member that discards an intact log, to get a snapshot from an etcd leader, has forgotten nothing. It keeps voting as
+ * if it had that log, and follows any leader of a later term.
  */
 import { MessageType, type Message } from '../gen/raftpb.ts';
 import type { Logger } from '../ports/logger.ts';
 import { expectsLostEntries, type AcknowledgedState } from './acknowledged.ts';
 import { addsVoter } from './conf-change.ts';
 import { newMessage } from './messages.ts';
-import { NONE, type RejoiningOptions, type RejoiningRole } from './types.ts';
+import { NONE, type LogPosition, type RejoiningOptions, type RejoiningRole } from './types.ts';
 
 /** The part of RaftState that these rules read and change. */
 interface RejoiningState extends AcknowledgedState {
@@ -51,6 +54,7 @@ export class Rejoining {
   #isLearner = false;
   /** See RejoiningOptions.rollbackTerm; 0 for a member that started empty. */
   readonly #rollbackTerm: number;
+  readonly #discardedEnd: LogPosition | undefined;
   /**
    * The first term whose leader a learner may follow. A learner sees no vote requests and was never counted in a
    * quorum, so any leader elected after the first one that it met is safe.
@@ -61,14 +65,15 @@ export class Rejoining {
   /** Ticks until another leader may be made to step down. The pause lets an election finish. */
   #cooldownTicks = 0;
 
-  constructor(options: RejoiningRole & Pick<RejoiningOptions, 'rollbackTerm'>) {
+  constructor(options: RejoiningRole & Pick<RejoiningOptions, 'rollbackTerm' | 'discardedEnd'>) {
+    this.#discardedEnd = options.discardedEnd;
     this.#rollbackTerm = options.rollbackTerm ?? 0;
     this.setRole(options);
   }
 
   setRole({ isLearner, otherOfTwo }: RejoiningRole): void {
     this.#isLearner = isLearner;
-    this.#otherOfTwo = isLearner ? undefined : otherOfTwo;
+    this.#otherOfTwo = isLearner || this.#discardedEnd !== undefined ? undefined : otherOfTwo;
   }
 
   /**
@@ -77,7 +82,9 @@ export class Rejoining {
    * it. Any other candidate is refused, such as a member that has not learned of its removal: compared with an empty
    * log, every log is up to date.
    */
-  mayVoteFor({ from, entries }: Message): boolean {
+  mayVoteFor({ from, entries, index, logTerm }: Message): boolean {
+    const end = this.#discardedEnd;
+    if (end !== undefined) return logTerm > end.term || (logTerm === end.term && index >= end.index);
     return from === this.#otherOfTwo && !entries.some(addsVoter);
   }
 
@@ -99,6 +106,7 @@ export class Rejoining {
   /** Whether the leader of this term may be followed. */
   mayFollow(state: RejoiningState, term: number): boolean {
     if (term <= this.#rollbackTerm) return false;
+    if (this.#discardedEnd !== undefined) return true;
     return (term === state.term && state.vote !== NONE) || (this.#isLearner && term >= this.#termMin);
   }
 

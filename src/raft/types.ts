@@ -69,6 +69,11 @@ export interface RejoiningOptions {
    * hold entries and votes of those terms.
    */
   readonly rollbackTerm?: number | undefined;
+  /**
+   * Set if the member gave up an intact log in `rollbackTerm`, and kept its term and vote: where that log ended. The member
+   * then votes as if it still had the log.
+   */
+  readonly discardedEnd?: LogPosition | undefined;
   /** Called when an uncertain loss becomes certain. The callback must record that durably before it returns. */
   readonly onCertain?: (() => void) | undefined;
 }

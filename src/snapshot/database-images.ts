@@ -20,6 +20,8 @@ export interface DatabaseImagesDeps {
   readonly backend: StoredBackend;
   readonly flusher: Flusher;
   readonly clock: Clock;
+  /** Verifies the backend's newest commit. Resolves to true if that completed and found no damage. */
+  readonly verify: () => Promise<boolean>;
 }
 
 export class DatabaseImages implements ImageSource {
@@ -63,8 +65,8 @@ export class DatabaseImages implements ImageSource {
   }
 
   #take(): DatabaseImage {
-    const { backend, clock } = this.#deps;
-    const image = new OpenImage(backend.image(), clock, () => this.#open.delete(image));
+    const { backend, clock, verify } = this.#deps;
+    const image = new OpenImage(backend.image(), verify(), clock, () => this.#open.delete(image));
     this.#open.add(image);
     return image;
   }
@@ -73,12 +75,14 @@ export class DatabaseImages implements ImageSource {
 class OpenImage implements DatabaseImage {
   readonly metadata: SnapshotMetadata;
   readonly sizeBytes: number;
+  readonly isVerified: Promise<boolean>;
   readonly #image: BackendImage;
   readonly #clock: Clock;
   readonly #closed: () => void;
   #isClosed = false;
 
-  constructor(image: BackendImage, clock: Clock, closed: () => void) {
+  constructor(image: BackendImage, isVerified: Promise<boolean>, clock: Clock, closed: () => void) {
+    this.isVerified = isVerified;
     this.#image = image;
     this.#clock = clock;
     this.#closed = closed;

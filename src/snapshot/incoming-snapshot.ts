@@ -219,7 +219,7 @@ export async function importIncoming(
 ): Promise<void> {
   const source = databaseOf(files, dir, metadata);
   if (isImage(source)) await linkImage(files, source, target, clock);
-  else await importDatabase({ source, isFormat1: isFormat1Image(source), target, signal });
+  else await importDatabase({ source, format: isFormat1Image(source) ? 1 : undefined, target, signal });
   const backend = open(target);
   try {
     const confState = must(metadata.confState, 'conf state of a snapshot');
@@ -280,7 +280,8 @@ function inFile<T>(files: FileSystem, path: string, read: (reader: DatabaseReade
   }
 }
 
-function inImage<T>(path: string, open: (path: string) => Backend, read: (view: BackendView) => T): T {
+/** Opens a closed database for one read. */
+export function inImage<T>(path: string, open: (path: string) => Backend, read: (view: BackendView) => T): T {
   const backend = open(path);
   try {
     const view = backend.view();

@@ -5,6 +5,7 @@ import type { ClusterView } from './cluster-view.ts';
 import { el, setText } from './dom.ts';
 import { bytes, count, duration, NONE, percent, seconds, short } from './format.ts';
 import { History } from './history.ts';
+import { integrityTile } from './integrity.ts';
 import { freeSpace, MembersTable, nameOf } from './members-table.ts';
 import { figures, lagOf, REQUEST_KINDS, roundTripOf, sizeOf, type Reading } from './readings.ts';
 import { total } from './metrics-text.ts';
@@ -14,7 +15,17 @@ const COLOURS = 6;
 /** Lines in one chart that can still be told apart. */
 const LINES_MAX = 9;
 
-const TILES = ['Leader', 'Revision', 'Requests', 'Latency p99', 'Watchers', 'Space', 'Memory', 'Uptime'] as const;
+const TILES = [
+  'Leader',
+  'Revision',
+  'Requests',
+  'Latency p99',
+  'Watchers',
+  'Space',
+  'Damage',
+  'Memory',
+  'Uptime',
+] as const;
 type Tile = (typeof TILES)[number];
 
 export class Overview {
@@ -80,6 +91,8 @@ export class Overview {
     this.#tile('Latency p99', seconds(p99), 'server side');
     this.#tile('Watchers', count(watchers), `${short(events)} events/s`);
     if (self?.status !== undefined) this.#tile('Space', bytes(self.status.dbInUseBytes), freeSpace(self.status));
+    const { value, note } = integrityTile(metrics, now);
+    this.#tile('Damage', value, note);
     this.#tile('Memory', bytes(memory), `${percent(cpu)} CPU`);
     const uptime = started === undefined ? NONE : duration(now - started);
     this.#tile('Uptime', uptime, self === undefined ? '' : nameOf(self));

@@ -1,59 +1,107 @@
-/** A flipped bit in the data file never becomes a response with wrong data, or a write that other members would not make. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** Damage at chosen places of a member's files never yields a wrong result, and the member repairs it or names it. */
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+  truncateSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { utf8Encode } from '../../src/base/utf8.ts';
-import type { Table } from '../../src/mvcc/backend.ts';
-import { DATABASE_FILE } from '../../src/storage/database-files.ts';
-import { openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
-import type { TxnRequest } from '../support/api-messages.ts';
+import { WriteBatch } from '../../src/mvcc/backend.ts';
+import { CURRENT_REVISION, encodeMetaRevision, readMetaRevision } from '../../src/mvcc/meta.ts';
+import { commit } from '../../src/storage/bbolt/fill-database.ts';
+import { openDatabase } from '../../src/storage/database/open.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
+import { CertificateFolder } from '../support/certificates.ts';
+import { faultyDisksUnavailable } from '../support/faulty-disk.ts';
+import {
+  BadSectors,
+  databasePath,
+  flipBit,
+  lmdbPages,
+  walRecords,
+  zeroBlock,
+  type Page,
+  type WalRecord,
+} from '../support/file-damage.ts';
+import { sample } from '../support/metrics.ts';
 import { startQuorate } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import type { ServerProcess } from '../support/server-process.ts';
+import { NO_ETCD, etcdBinDir } from '../support/real-etcd.ts';
+import { quorateOutput, runQuorate } from '../support/run-subcommand.ts';
+import type { ServerKind, ServerProcess } from '../support/server-process.ts';
+import { TestCluster, Writer, type ClusterMember, type ClusterOptions } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+import { text } from '../support/values.ts';
 
-vi.setConfig({ testTimeout: 60_000 });
+vi.setConfig({ testTimeout: 120_000 });
 
 withBundleForFile();
 
-const KEYS = 300;
-const DAMAGED = 150;
-const INTERNAL = 13;
+const KEYS = 600;
+const DAMAGED = 250;
+const UNAVAILABLE = 14;
+const THREE: ServerKind[] = ['quorate', 'quorate', 'quorate'];
 
 const keyOf = (at: number): string => `/k/${String(at).padStart(6, '0')}`;
 const valueOf = (at: number): string => `value ${at};`.padEnd(1000, 'x');
+const ALL_ROWS = Array.from({ length: KEYS }, (_, at) => [keyOf(at), valueOf(at)]);
 
-/** Flips a bit of `text` in the block of `table` that contains it. */
-function flipBit(path: string, table: Table, text: string): void {
-  const backend = openLmdbBackend({ path });
-  const view = backend.view();
-  const cursor = view.cursor(table);
-  let block = Buffer.alloc(0);
-  for (let isRow = cursor.seek(new Uint8Array(1)); isRow && !block.includes(text); isRow = cursor.next())
-    block = Buffer.from(cursor.value);
-  view.close();
-  backend.close();
-  expect(block.includes(text)).toBe(true);
-  const file = readFileSync(path);
-  // Free pages may hold copies of the block.
-  for (let at = file.indexOf(block); at !== -1; at = file.indexOf(block, at + 1)) {
-    const byte = at + block.lastIndexOf(text);
-    file.writeUInt8(file.readUInt8(byte) ^ 1, byte);
-  }
-  writeFileSync(path, file);
+function temporaryDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'damaged-data-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  return dir;
 }
 
-/** Returns a running server with all keys, and the path of its data file. */
-async function startFilled(): Promise<{ server: ServerProcess; client: RawClient; path: string }> {
-  const server = await startQuorate();
-  const client = new RawClient(server.endpoint);
-  onTestFinished(async () => {
-    client.close();
-    await server.stop();
-  });
-  await Promise.all(Array.from({ length: KEYS }, (_, at) => client.put({ key: keyOf(at), value: valueOf(at) })));
-  await client.put({ key: '/last', value: 'x' });
-  return { server, client, path: join(server.dataDir, 'member/snap', DATABASE_FILE) };
+async function fill(client: RawClient): Promise<void> {
+  await Promise.all(ALL_ROWS.map(([key = '', value = '']) => client.put({ key, value })));
+}
+
+async function rowsOf(client: RawClient): Promise<string[][]> {
+  const { kvs } = await client.range({ key: '/k/', range_end: '/k0' }, { timeoutMs: 2000 });
+  return kvs.map(({ key, value }) => [text(key), text(value)]);
+}
+
+let snapshot: Buffer | undefined;
+
+/** With `isRestored`, the members start from a snapshot, so their WALs cannot rebuild their databases. */
+async function startFilled(
+  kinds: ServerKind[],
+  isRestored: boolean,
+  flags: string[] = [],
+  options: ClusterOptions = {},
+): Promise<TestCluster> {
+  const dir = temporaryDir();
+  const file = join(dir, 'filled.db');
+  if (isRestored && snapshot === undefined) {
+    const [source] = (await startFilled(['quorate'], false)).members as [ClusterMember];
+    await quorateOutput('snapshot', 'save', file, `--endpoints=${source.server.endpoint}`);
+    snapshot = readFileSync(file);
+  }
+  if (snapshot !== undefined) writeFileSync(file, snapshot);
+  const prepare: ClusterOptions['prepare'] = async ({ name, peerUrl }, initial) => {
+    const member = [`--name=${name}`, `--initial-cluster=${initial}`, `--initial-advertise-peer-urls=${peerUrl}`];
+    await quorateOutput('snapshot', 'restore', file, `--data-dir=${join(dir, name)}`, ...member);
+    return join(dir, name);
+  };
+  const cluster = await TestCluster.start(kinds, flags, { ...options, ...(isRestored && { prepare }) });
+  onTestFinished(() => cluster.stop());
+  if (!isRestored) await fill((await cluster.leader()).client);
+  return cluster;
+}
+
+async function startSingle(
+  isRestored: boolean,
+  flags: string[] = [],
+  options: ClusterOptions = {},
+): Promise<ClusterMember> {
+  return (await startFilled(['quorate'], isRestored, flags, options)).members[0] as ClusterMember;
 }
 
 async function terminate(server: ServerProcess): Promise<void> {
@@ -61,47 +109,380 @@ async function terminate(server: ServerProcess): Promise<void> {
   await server.exited();
 }
 
-/** If the first put were stored alone, the comparison would fail on replay, and the entry would apply without an error. */
-const TXN: TxnRequest = {
-  compare: [{ key: keyOf(0), target: 'VALUE', result: 'EQUAL', value: valueOf(0) }],
-  success: [
-    { request_put: { key: keyOf(0), value: 'first' } },
-    { request_put: { key: keyOf(DAMAGED), value: 'second', prev_kv: true } },
-  ],
-};
+function pageOf({ dataDir }: ServerProcess, table: string, kind: Page['kind'], content = ''): Page {
+  const page = lmdbPages(databasePath(dataDir)).find(
+    (each) => each.table === table && each.kind === kind && each.bytes.includes(content),
+  );
+  if (page === undefined) throw new Error(`no ${kind} page of table ${table} with "${content}"`);
+  return page;
+}
 
-describe.each([
-  ['a value', 'rev', `value ${DAMAGED};`],
-  ['an index block', 'cur', keyOf(DAMAGED)],
-] as const)('a flipped bit in %s', (_, table, text) => {
-  const damage = `the database is damaged in table ${table}`;
+function flipIn(server: ServerProcess, table: string, content: string): void {
+  const { path, offset, bytes } = pageOf(server, table, 'value', content);
+  flipBit(path, offset + bytes.lastIndexOf(content));
+}
 
-  test('fails reads, and a write that needs it ends the process', async () => {
-    const { server, client, path } = await startFilled();
-    await terminate(server);
-    flipBit(path, table, text);
-    await server.restart();
-    await client.ready();
-    const failure = { code: INTERNAL, message: expect.stringContaining(damage) as unknown };
-    await expect(client.range({ key: keyOf(DAMAGED) })).rejects.toMatchObject(failure);
-    await expect(client.range({ key: '/k/', range_end: '/k0' })).rejects.toMatchObject(failure);
-    const { kvs } = await client.range({ key: keyOf(0) });
-    expect(kvs.map(({ value }) => new Uint8Array(value))).toEqual([utf8Encode(valueOf(0))]);
-    await expect(client.txn(TXN)).rejects.toThrow();
-    expect(await server.exited()).toBeGreaterThan(0);
-    await expect(server.restart()).rejects.toThrow(new RegExp(`failed to apply an entry.*${damage}`));
+const flipValue = (server: ServerProcess): void => flipIn(server, 'rev', `value ${DAMAGED};`);
+
+function zeroPage(server: ServerProcess, table: string, kind: Page['kind']): void {
+  const { path, offset } = pageOf(server, table, kind);
+  zeroBlock(path, offset);
+}
+
+/** Waits until the member serves all keys after a repair from `source`. Restarts it if it has died, as a supervisor would. */
+async function expectRepair({ server, client }: ClusterMember, source: string): Promise<void> {
+  await until(
+    `a repair from ${source}`,
+    async () => {
+      if (!server.running) await server.restart();
+      const rows = await rowsOf(client);
+      // A wrong result ends the wait, and fails below.
+      return (
+        JSON.stringify(rows) !== JSON.stringify(ALL_ROWS) ||
+        (await sample(server.endpoint, 'quorate_repairs_total', { source })) > 0
+      );
+    },
+    60_000,
+  ).catch((error: unknown) => {
+    throw new Error(server.logTail(), { cause: error });
+  });
+  expect(await rowsOf(client)).toEqual(ALL_ROWS);
+  expect(await sample(server.endpoint, 'quorate_repair_pending')).toBe(0);
+}
+
+async function expectAgreement(cluster: TestCluster): Promise<void> {
+  expect(new Set(await cluster.hashes()).size).toBe(1);
+  const { alarms } = await (await cluster.leader()).client.alarm({ action: 'GET' });
+  expect(alarms).toEqual([]);
+}
+
+async function restoredRows(file: string): Promise<string[][]> {
+  const dataDir = join(temporaryDir(), 'restored');
+  await quorateOutput('snapshot', 'restore', file, `--data-dir=${dataDir}`);
+  const server = await startQuorate({ dataDir, name: 'default' });
+  const client = new RawClient(server.endpoint);
+  try {
+    return await rowsOf(client);
+  } finally {
+    client.close();
+    await server.stop();
+  }
+}
+
+describe('a member of a cluster', () => {
+  test("fails the read of a flipped value, and gets a peer's state in the same process, while writes continue", async () => {
+    const cluster = await startFilled(THREE, true);
+    const [victim, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    await terminate(victim.server);
+    flipValue(victim.server);
+    await victim.server.restart();
+    await victim.client.ready();
+    const { pid } = victim.server;
+    const { raftTerm } = await other.client.status();
+    const writer = new Writer('/w/', () => [other.client]).start();
+    await expect(victim.client.range({ key: keyOf(DAMAGED) })).rejects.toMatchObject({
+      code: UNAVAILABLE,
+      message: expect.stringContaining('damaged in table rev') as unknown,
+    });
+    await expectRepair(victim, 'peer');
+    await writer.stop();
+    expect(await writer.missing(victim.client)).toEqual([]);
+    expect([victim.server.pid, (await other.client.status()).raftTerm]).toEqual([pid, raftTerm]);
+    expect(existsSync(join(victim.server.dataDir, 'member/snap/damaged.mdb'))).toBe(true);
+    await expectAgreement(cluster);
   });
 
-  test('fails every start that replays such a write, and no part of the write is stored', async () => {
-    const { server, client, path } = await startFilled();
+  test('rebuilds a damaged index from its own revisions, and applies no write on top of it', async () => {
+    const cluster = await startFilled(THREE, true);
+    const [victim, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    await terminate(victim.server);
+    flipIn(victim.server, 'cur', keyOf(DAMAGED));
+    await victim.server.restart();
+    const absent = { key: keyOf(DAMAGED), target: 'CREATE', result: 'EQUAL', create_revision: 0 } as const;
+    const created = await other.client.txn({
+      compare: [absent],
+      success: [{ request_put: { key: keyOf(DAMAGED), value: 'twice' } }],
+    });
+    expect(created.succeeded).toBe(false);
+    await expectRepair(victim, 'revisions');
+    await expectAgreement(cluster);
+  });
+
+  test('keeps voting without a database, so the last healthy member leads and repairs two damaged ones', async () => {
+    const cluster = await startFilled(THREE, true);
+    const [lagging, second] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    const leader = await cluster.leader();
+    await terminate(lagging.server);
+    await leader.client.put({ key: '/only-on-the-damaged', value: 'kept' });
+    for (const { server } of [leader, second]) {
+      await server.kill();
+      flipValue(server);
+    }
+    await Promise.all(cluster.members.map(({ server }) => server.restart()));
+    for (const victim of [leader, second]) await expectRepair(victim, 'peer');
+    expect((await lagging.client.range({ key: '/only-on-the-damaged' })).kvs).toHaveLength(1);
+    await expectAgreement(cluster);
+  });
+
+  test('gives up its log for the snapshot of an etcd leader', async ({ skip }) => {
+    if (etcdBinDir() === undefined) skip(NO_ETCD);
+    const cluster = await startFilled(['etcd', 'etcd'], false, ['--snapshot-count=100']);
+    const leader = await cluster.leader();
+    // etcd keeps 5,000 entries for followers, and a member that has replayed them could repair itself from its WAL.
+    for (let round = 0; round < 52; round++)
+      await Promise.all(Array.from({ length: 100 }, () => leader.client.put({ key: 'filler', value: '' })));
+    const peerUrl = await cluster.newPeerUrl();
+    await until('the addition', () =>
+      leader.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] }).then(() => true),
+    );
+    const victim = await cluster.join('quorate', peerUrl);
+    await terminate(victim.server);
+    flipValue(victim.server);
+    await expectRepair(victim, 'leader');
+    expect(existsSync(join(victim.server.dataDir, 'member/rejoining'))).toBe(false);
+    await expectAgreement(cluster);
+  });
+
+  test('does not send a damaged file to a lagging member, and a compaction keeps the quorum', async () => {
+    const certificates = new CertificateFolder();
+    onTestFinished(() => certificates.remove());
+    const authority = await certificates.authority('ca');
+    const flags = [
+      ...authority.peerFlags(await authority.issue('peer')),
+      '--snapshot-count=20',
+      '--snapshot-catchup-entries=10',
+    ];
+    const cluster = await startFilled(THREE, true, flags, { peerScheme: 'https' });
+    const [victim, lagging] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    await terminate(lagging.server);
+    await terminate(victim.server);
+    flipValue(victim.server);
+    await victim.server.restart();
+    await until('the victim leads', async () => {
+      const leader = await cluster.leader();
+      if (leader !== victim) await leader.client.moveLeader(victim.id);
+      return leader === victim;
+    });
+    // The leader keeps entries for a lagging member, up to 16 MB.
+    for (let round = 0; round < 40; round++) await victim.client.put({ key: 'filler', value: 'x'.repeat(1e6) });
+    await lagging.server.restart();
+    await expectRepair(victim, 'peer');
+    await victim.client.compact({ revision: (await victim.client.status()).header.revision, physical: true });
+    expect(await rowsOf(lagging.client)).toEqual(ALL_ROWS);
+    expect(await sample(lagging.server.endpoint, 'quorate_damage_detected_total')).toBe(0);
+    await expectAgreement(cluster);
+  });
+
+  test('while it waits for the leader, no tool takes its empty database for its state', async () => {
+    const cluster = await startFilled(THREE, true);
+    const [{ server }] = (await cluster.followers()) as [ClusterMember];
+    for (let at = 0; at < 50; at++) await (await cluster.leader()).client.put({ key: '/later', value: 'x' });
+    await Promise.all(cluster.members.map((member) => terminate(member.server)));
+    flipValue(server);
+    const { path, offset } = walRecords(server.dataDir).at(-40) as WalRecord;
+    truncateSync(path, offset);
+    void server.restart().catch(() => {});
+    await until('the rejoin', () =>
+      Promise.resolve(server.logTail(200).includes('does not vote until it has caught up')),
+    );
+    await sleep(500);
+    await server.kill();
+    const save = ['snapshot', 'save', `--data-dir=${server.dataDir}`, join(temporaryDir(), 'saved.db')];
+    expect((await runQuorate(...save)).error).toContain('the leader has not replaced it yet');
+    await runQuorate(...save, '--salvage');
+    expect(await restoredRows(save.at(-1) as string)).toEqual(ALL_ROWS.toSpliced(DAMAGED, 1));
+  });
+
+  test('gets the entries that its WAL has lost from a new leader', async () => {
+    const cluster = await startFilled(THREE, false);
+    const [victim] = (await cluster.followers()) as [ClusterMember];
+    await loseUnflushedEntries(victim);
+    await expectRepair(victim, 'leader');
+    expect(victim.server.logTail(200)).toContain('the leader may count on entries that this member lost');
+    await expectAgreement(cluster);
+  });
+});
+
+/** Leaves a stopped member whose WAL has a zeroed block among acknowledged entries that its database lacks. */
+async function loseUnflushedEntries({ server, client }: ClusterMember): Promise<void> {
+  await terminate(server);
+  const flushed = readFileSync(databasePath(server.dataDir));
+  await server.restart();
+  await client.ready();
+  for (let at = 0; at < 60; at++) await client.put({ key: `/late/${at}`, value: 'x'.repeat(300) });
+  await terminate(server);
+  writeFileSync(databasePath(server.dataDir), flushed);
+  const { path, offset } = walRecords(server.dataDir)
+    .filter(({ type }) => type === 2)
+    .at(-30) as WalRecord;
+  zeroBlock(path, offset);
+}
+
+describe('results that differ without any damage to a checksum', () => {
+  async function raiseRevision({ server }: ClusterMember, by: number): Promise<void> {
     await terminate(server);
-    const beforeWrite = readFileSync(path);
+    const database = openDatabase({ path: databasePath(server.dataDir) });
+    const [view, batch] = [database.view(), new WriteBatch()];
+    batch.put('meta', CURRENT_REVISION, encodeMetaRevision((readMetaRevision(view, CURRENT_REVISION) ?? 0) + by));
+    view.close();
+    await commit(database, batch);
+    database.close();
+    await server.restart();
+  }
+
+  test('make the member that the majority outvotes take their state', async () => {
+    const cluster = await startFilled(THREE, false);
+    const [victim, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    await raiseRevision(victim, 7);
+    const writer = new Writer('/w/', () => [other.client]).start();
+    await expectRepair(victim, 'peer');
+    await writer.stop();
+    expect(await sample(other.server.endpoint, 'quorate_damage_detected_total')).toBe(0);
+    await expectAgreement(cluster);
+  });
+
+  test('raise CORRUPT and repair nothing if no majority agrees', async () => {
+    const cluster = await startFilled(THREE, false);
+    const leader = await cluster.leader();
+    const followers = await cluster.followers();
+    for (const { server } of followers) server.signal('SIGTERM');
+    await Promise.all(followers.map((member, at) => raiseRevision(member, at + 1)));
+    const writer = new Writer('/w/', () => [leader.client]).start();
+    await until('the alarm', async () =>
+      (await leader.client.alarm({ action: 'GET' })).alarms.some(({ alarm }) => alarm === 'CORRUPT'),
+    );
+    await writer.stop();
+    for (const { server } of cluster.members)
+      expect(await sample(server.endpoint, 'quorate_damage_detected_total')).toBe(0);
+  });
+});
+
+describe('a single member', () => {
+  test.each([['leaf'], ['value']] as const)(
+    'repairs a zeroed %s page from its WAL, after one crash at most',
+    async (kind) => {
+      const member = await startSingle(false);
+      await terminate(member.server);
+      zeroPage(member.server, 'rev', kind);
+      await member.server.restart().catch(() => {});
+      await rowsOf(member.client).catch(() => []);
+      await sleep(500);
+      if (!member.server.running) await member.server.restart();
+      const { pid } = member.server;
+      await expectRepair(member, 'wal');
+      expect(member.server.pid).toBe(pid);
+    },
+  );
+
+  test('repairs an unreadable block at the start after its crash', async ({ skip }) => {
+    const unavailable = faultyDisksUnavailable();
+    if (unavailable !== undefined) skip(unavailable);
+    const sectors = new BadSectors();
+    onTestFinished(() => sectors.remove());
+    const member = await startSingle(false, [], { quorate: sectors.command });
+    await terminate(member.server);
+    const { path, offset } = pageOf(member.server, 'rev', 'value', `value ${DAMAGED};`);
+    sectors.spoil(path, offset);
+    await member.server.restart();
+    await member.client.ready();
+    await expect(member.client.range({ key: keyOf(DAMAGED) })).rejects.toThrow();
+    await member.server.exited();
+    await member.server.restart();
+    expect(member.server.logTail()).toContain('EIO');
+    await expectRepair(member, 'wal');
+  });
+
+  test.each([['meta'], ['older meta']] as const)('starts without its %s page', async (kind) => {
+    const member = await startSingle(true);
+    await terminate(member.server);
+    zeroPage(member.server, '', kind);
+    await expectRepair(member, 'meta-page');
+  });
+
+  test('repairs its database from its backup and its WAL, with the same IDs and revision', async () => {
+    const member = await startSingle(true, [`--backup-to=file://${temporaryDir()}`]);
+    await until('a snapshot in the backup', () =>
+      Promise.resolve(member.server.logTail().includes('wrote a snapshot')),
+    );
+    const { header } = await member.client.put({ key: '/not-yet-in-the-backup', value: 'kept' });
+    await member.server.kill();
+    flipValue(member.server);
+    await expectRepair(member, 'backup');
+    const after = await member.client.range({ key: '/not-yet-in-the-backup' });
+    expect(after.kvs).toHaveLength(1);
+    expect(after.header).toMatchObject({
+      cluster_id: header.cluster_id,
+      member_id: header.member_id,
+      revision: header.revision,
+    });
+  });
+
+  test('a scrub finds damage in the applied part of the WAL, which the member then drops', async () => {
+    const member = await startSingle(false);
+    const { path, offset } = walRecords(member.server.dataDir).filter(({ type }) => type === 2)[100] as WalRecord;
+    await member.client.put({ key: '/later', value: 'x' });
+    flipBit(path, offset + 40);
+    member.server.signal('SIGUSR2');
+    await expectRepair(member, 'database');
+    expect(
+      readdirSync(join(member.server.dataDir, 'member/wal')).filter((name) => name.endsWith('.damaged')),
+    ).toHaveLength(1);
+  });
+
+  test('without a source it refuses to start, and --salvage saves all but the damaged key', async () => {
+    const { server, client } = await startSingle(true);
+    await terminate(server);
+    expect(await quorateOutput('verify', server.dataDir)).toContain('intact');
+    flipValue(server);
+    const damage = `${databasePath(server.dataDir)}: the database is damaged in table rev`;
+    expect(await runQuorate('verify', server.dataDir)).toMatchObject({
+      exitCode: 1,
+      error: expect.stringContaining(damage) as unknown,
+    });
     await server.restart();
     await client.ready();
-    await client.txn(TXN);
+    await expect(rowsOf(client)).rejects.toMatchObject({ code: UNAVAILABLE });
+    expect(await server.exited()).toBe(1);
+    await expect(server.restart()).rejects.toThrow(new RegExp(`${damage}.*no peer and no backup.*--salvage`));
+    const file = join(temporaryDir(), 'salvaged.db');
+    expect(await runQuorate('snapshot', 'save', file, `--data-dir=${server.dataDir}`)).toMatchObject({
+      exitCode: 1,
+      error: expect.stringContaining('--salvage') as unknown,
+    });
+    const { out, error } = await runQuorate('snapshot', 'save', file, `--data-dir=${server.dataDir}`, '--salvage');
+    expect(out).toContain('Incomplete snapshot');
+    expect(error).toContain(`of key "${keyOf(DAMAGED)}"`);
+    expect(await restoredRows(file)).toEqual(ALL_ROWS.toSpliced(DAMAGED, 1));
+  });
+
+  test('refuses to drop acknowledged entries behind zeros in its WAL', async () => {
+    const member = await startSingle(false);
+    await loseUnflushedEntries(member);
+    await expect(member.server.restart()).rejects.toThrow(/is corrupt at offset \d+: .*snapshot save/);
+  });
+
+  test('refuses a WAL that is older than its database, from which `snapshot save` still saves everything', async () => {
+    const { server, client } = await startSingle(true);
+    const [wal, older] = [join(server.dataDir, 'member/wal'), join(temporaryDir(), 'wal')];
+    cpSync(wal, older, { recursive: true });
+    await client.put({ key: keyOf(KEYS), value: valueOf(KEYS) });
     await terminate(server);
-    writeFileSync(path, beforeWrite);
-    flipBit(path, table, text);
-    for (const start of ['first', 'second']) await expect(server.restart(), start).rejects.toThrow(damage);
+    cpSync(older, wal, { recursive: true });
+    await expect(server.restart()).rejects.toThrow('does not fit the database');
+    const file = join(temporaryDir(), 'saved.db');
+    const { exitCode, error } = await runQuorate('snapshot', 'save', file, `--data-dir=${server.dataDir}`);
+    expect([exitCode, error]).toEqual([0, expect.stringMatching(/^Warning: the WAL in .* does not fit/)]);
+    expect(await restoredRows(file)).toEqual([...ALL_ROWS, [keyOf(KEYS), valueOf(KEYS)]]);
+  });
+
+  test('backs off and advises a new disk when damage recurs', async () => {
+    const member = await startSingle(false);
+    for (const round of [1, 2, 3]) {
+      await terminate(member.server);
+      flipIn(member.server, 'cur', keyOf(DAMAGED));
+      await member.server.restart();
+      await until('the repair', async () => (await rowsOf(member.client)).length === KEYS);
+      expect(member.server.logTail().includes('replace the disk')).toBe(round === 3);
+    }
   });
 });

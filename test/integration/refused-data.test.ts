@@ -79,7 +79,7 @@ async function expectRefused(
 describe('of quorate', () => {
   test.each<[string, (dataDir: string) => void | Promise<void>, RegExp]>([
     ['a cluster of a later version', (at) => alterDatabase(at, '3.7.0', '9.7.0'), /invalid downgrade/],
-    ['a damaged log', (at) => flipByte(newestLog(at), 2000), /is corrupt at offset/],
+    ['a truncated log', (at) => truncateSync(newestLog(at), 2000), /is corrupt at offset/],
     ['no log', (at) => rmSync(walOf(at), { recursive: true }), /its WAL in .* is not/],
     [
       'the log of another member',
@@ -95,9 +95,16 @@ describe('of quorate', () => {
         rmSync(walOf(at), { recursive: true });
         copy(walOf(earlier), walOf(at));
       },
-      /before the stored state's index/,
+      /does not fit the database/,
     ],
-    ['a damaged database', (at) => truncateSync(join(at, 'member/snap/quorate-2.mdb'), 10_000), /quorate-2\.mdb/],
+    [
+      'a damaged database that its damaged log cannot rebuild',
+      (at) => {
+        truncateSync(join(at, 'member/snap/quorate-2.mdb'), 10_000);
+        flipByte(newestLog(at), 2000);
+      },
+      /quorate-2\.mdb/,
+    ],
   ])('%s', async (_name, change, reason) => {
     // As a copy by a backup tool has it, and as a release before the guard.
     for (const left of ['member/lock', 'member/snap/quorate-2.mdb-lock', 'member/snap/db']) {

@@ -1,7 +1,7 @@
 /** Mistakes in what protects a cluster from a member that lost data. */
 import type { SourceMutation } from './source-mutations.ts';
 
-function mutation(name: string, file: string, before: string, after: string): SourceMutation {
+export function mutation(name: string, file: string, before: string, after: string): SourceMutation {
   return { name, edits: [{ file, before, after }] };
 }
 

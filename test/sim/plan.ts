@@ -12,6 +12,8 @@ export interface Plan {
 }
 
 export interface Knobs {
+  /** Set in runs with damage. `ignoresNotes`: the members treat each other's requests for a state as etcd members do. */
+  readonly damage?: { readonly scrubMs: number; readonly ignoresNotes: boolean };
   /** How many members there are. */
   readonly members: number;
   /** When the faults stop. */
@@ -177,6 +179,9 @@ export interface WatchAction {
 export type DiskTrouble =
   'hung' | 'walHung' | 'databaseHung' | 'slow' | 'verySlow' | 'databaseVerySlow' | 'longCommits';
 
+/** `source`: a table from which the indexes derive. */
+export type DamageTarget = 'source' | 'index' | 'wal';
+
 interface FaultBase {
   readonly atMs: number;
   /** Which member it befalls; the first one if not told, or if there is no leader. */
@@ -209,6 +214,8 @@ export type Fault = FaultBase &
     | { readonly kind: 'rollBackDisk'; readonly afterMs: number; readonly downMs: number }
     /** The database is gone, the log is not; likewise. */
     | { readonly kind: 'loseDatabase'; readonly downMs: number }
+    /** Bytes on the disk change, wherever the cluster must survive that. With `downMs`, the process is killed first. */
+    | { readonly kind: 'damage'; readonly target: DamageTarget; readonly downMs?: number }
     /** Of the next machine that starts without data: at the operation on its disk that comes so many from then. */
     | { readonly kind: 'powerLossInJoin'; readonly steps: number; readonly downMs: number }
     /** Another server is started on the directory of this one. */

@@ -4,7 +4,13 @@ import type { SourceMutation } from './source-mutations.ts';
 export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
   {
     name: 'the log begins at a snapshot that a start would not find',
-    edits: [{ file: 'src/server/peers/peer-service.ts', before: '    stored.commit();\n', after: '' }],
+    edits: [
+      {
+        file: 'src/server/peers/peer-service.ts',
+        before: '    stored.commit();\n    if (!(await',
+        after: '    if (!(await',
+      },
+    ],
   },
   {
     name: 'a stored snapshot is removed before its database stands',

@@ -1,4 +1,5 @@
 /** Mistakes that are put into the source itself as it is loaded: each is what somebody could have written. */
+import { DAMAGE_MUTATIONS } from './damage-mutations.ts';
 import { DATA_LOSS_MUTATIONS } from './data-loss-mutations.ts';
 import { LARGE_WRITE_MUTATIONS } from './large-write-mutations.ts';
 import { SNAPSHOT_MUTATIONS } from './snapshot-mutations.ts';
@@ -263,6 +264,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: '    return commitMs;',
   }),
   ...DATA_LOSS_MUTATIONS,
+  ...DAMAGE_MUTATIONS,
   ...LARGE_WRITE_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
 ];

@@ -119,6 +119,12 @@ export class MemoryBackend implements Backend {
     this.#failNext = error;
   }
 
+  /** Changes rows behind the owner's back, as a failing disk does. Open views and a commit in flight keep the old rows. */
+  overwrite(batch: Batch): void {
+    this.#tables = applyBatch(this.#tables, batch);
+    this.#visible = applyBatch(this.#visible, batch);
+  }
+
   /** What a process would find after a crash now: the commits whose `done` was called, and no others. */
   afterCrash(options: MemoryBackendOptions = {}): MemoryBackend {
     return new MemoryBackend(options, this.#tables);

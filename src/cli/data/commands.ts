@@ -6,6 +6,7 @@ import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, valueOf, type Args } from './command-parts.ts';
 import { toEtcdCommand } from './to-etcd.ts';
+import { verifyCommand } from './verify.ts';
 import { WRITE_OUT, writeOut, type Fact, type WriteOut } from '../write-out.ts';
 
 /** `ended` receives the exit code. */
@@ -34,7 +35,7 @@ export function dataCommands(
       'save <filename>',
       "save a snapshot of a running server, or of a stopped member's data directory",
       saveOptions(process.env),
-      (args) => (text(args, 'data-dir') === '' ? save(args) : saveOffline(args, access)),
+      (args) => (text(args, 'data-dir') === '' ? save(args) : saveOffline(args, access, output)),
     ),
     make(
       'status <filename>',
@@ -59,7 +60,13 @@ export function dataCommands(
     handler: () => {},
   };
   const hash = make('hashkv <filename>', COMMANDS.hashkv.description, HASH_OPTIONS, hashKv);
-  return [snapshot, hash, inspection(output, access, ended), toEtcdCommand(output, access, ended)];
+  return [
+    snapshot,
+    hash,
+    inspection(output, access, ended),
+    verifyCommand(output, access, ended),
+    toEtcdCommand(output, access, ended),
+  ];
 }
 
 function inspection(
@@ -140,12 +147,18 @@ function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
       default: false,
       describe: 'with --data-dir: omit entries that are not known to be committed',
     },
+    salvage: {
+      type: 'boolean',
+      default: false,
+      describe: 'with --data-dir: save the readable part of a damaged database, and list what is missing',
+    },
     'dial-timeout': { type: 'string', default: '2s', describe: 'how long connecting may take' },
     'write-out': WRITE_OUT_OPTION,
   };
 }
 
 async function save(args: Args): Promise<string> {
+  if (args['salvage'] === true) throw new BadArguments('--salvage needs --data-dir');
   const { saveSnapshot } = await import('./save.ts');
   const endpoints = text(args, 'endpoints').split(',');
   const [endpoint = ''] = endpoints;
@@ -168,14 +181,17 @@ async function save(args: Args): Promise<string> {
   return `Snapshot saved at ${file}`;
 }
 
-async function saveOffline(args: Args, access: () => Promise<DirectoryAccess>): Promise<string> {
-  const [dataDir, file] = [text(args, 'data-dir'), text(args, 'filename')];
+async function saveOffline(args: Args, access: () => Promise<DirectoryAccess>, output: Output): Promise<string> {
+  const file = text(args, 'filename');
+  const paths = { dataDir: text(args, 'data-dir'), walDir: text(args, 'wal-dir') };
   const directories = await access();
-  const committedOnly = args['committed-only'] === true;
-  await directories.saveDirectory(
-    { dataDir, walDir: text(args, 'wal-dir'), workDir: `${file}.work`, committedOnly },
-    file,
-  );
+  if (args['salvage'] === true) {
+    const losses = await directories.salvageDirectory(paths, file);
+    for (const loss of losses) output.error(`Missing: ${loss}`);
+    return losses.length === 0 ? `Snapshot saved at ${file}` : `Incomplete snapshot saved at ${file}`;
+  }
+  const directory = { ...paths, workDir: `${file}.work`, committedOnly: args['committed-only'] === true };
+  await directories.saveDirectory(directory, file, (line) => output.error(`Warning: ${line}`));
   return `Snapshot saved at ${file}`;
 }
 

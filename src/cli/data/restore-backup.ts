@@ -146,7 +146,7 @@ async function restoreOnce(
 }
 
 /** A database in etcd's format that holds the state at the target. */
-interface Assembled {
+export interface Assembled {
   readonly file: string;
   readonly hasHash: boolean;
   readonly revision: number;
@@ -154,8 +154,9 @@ interface Assembled {
   readonly voters: readonly Member[];
 }
 
-async function assemble(
-  { target, access }: RestoreBackupOptions,
+/** `work` is a directory for the result and for temporary files. Rejects with DamagedObject. */
+export async function assemble(
+  { target, access }: Pick<RestoreBackupOptions, 'target' | 'access'>,
   source: BackupSource,
   chain: Chain,
   work: string,

@@ -45,6 +45,20 @@ export const OWN_OPTIONS = [
     help: 'Threads that read large ranges and watch history. 0 reads on the main thread. -1 uses the CPU count minus one, limited to one per 256 MB of memory and to 8.',
   },
   {
+    name: 'scrub-interval',
+    type: 'duration',
+    default: '12h',
+    support: 'supported',
+    help: 'Time between two background verifications of the database and the WAL. 0 turns them off, and also the verification after an abnormal exit.',
+  },
+  {
+    name: 'scrub-rate',
+    type: 'uint',
+    default: '32',
+    support: 'supported',
+    help: 'Megabytes per second that a background verification reads.',
+  },
+  {
     name: 'container-defaults',
     type: 'bool',
     default: 'false',

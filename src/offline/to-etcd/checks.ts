@@ -3,6 +3,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { comparedBefore } from '../../bootstrap/compared-data.ts';
 import { refuseDiverged } from '../../bootstrap/history-conflict.ts';
+import { openRepairs } from '../../bootstrap/repair/repair-record.ts';
 import { rejoiningMark } from '../../bootstrap/rejoining-mark.ts';
 import { humanSize } from '../../cli/human-size.ts';
 import { FORMAT_1_MARKER, MARKER } from '../../migrate/foreign-data.ts';
@@ -56,6 +57,8 @@ export function checkSettled(directory: Directory): void {
         'without it: remove the member from the cluster, and add it again with an empty data directory',
     );
   }
+  const { pending, rejoining } = openRepairs(files, directory.memberDir);
+  if ((pending ?? rejoining) !== undefined) throw startOnce(`the data in ${dataDir} awaits a repair`);
   const has = (name: string): boolean => files.exists(join(snapDir, name));
   if ([SNAPSHOT_METADATA, FORMAT_1_SNAPSHOT_METADATA].some(has)) {
     throw startOnce(`the member in ${dataDir} was installing a snapshot from its leader`);

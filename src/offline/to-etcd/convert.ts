@@ -25,7 +25,7 @@ import { volumeSpace } from '../../platform/volume.ts';
 import { readFileBytes, removeIfThere, writeFileAtomic } from '../../storage/atomic-files.ts';
 import { isGuard } from '../../storage/bbolt/guard.ts';
 import { DATABASE_FILE, FORMAT_1_FILE, UPGRADE_FILE } from '../../storage/database-files.ts';
-import { DamagedDataError } from '../../storage/database/damage.ts';
+import { DamagedDataError } from '../../base/damage.ts';
 import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../../storage/directory-lock.ts';
 import { isDiskFull } from '../../storage/disk-full.ts';
 import { snapName, writeSnapFile } from '../../storage/snap/snap-files.ts';
@@ -133,7 +133,7 @@ async function writeEtcdFiles(
 }
 
 function nextStepAfter(error: unknown): string | undefined {
-  if (error instanceof DamagedDataError) return 'Restore this member from a backup, or replace it';
+  if (error instanceof DamagedDataError) return 'Start quorate, which repairs it if it can, and retry';
   return isDiskFull(error) ? 'Its data is intact: free some space and retry' : undefined;
 }
 

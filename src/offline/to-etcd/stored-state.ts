@@ -14,6 +14,7 @@ import { SnapshotJob, type MetaRows } from '../../storage/bbolt/snapshot-job.ts'
 import { SnapshotFileJob } from '../../storage/bbolt/snapshot-file-job.ts';
 import { DATABASE_FILE } from '../../storage/database-files.ts';
 import { openDatabase } from '../../storage/database/open.ts';
+import { SEGMENT_BYTES } from '../../storage/wal/format.ts';
 import { readWal, type WalContents } from '../../storage/wal/recovery.ts';
 import { startOnce, type Directory } from './checks.ts';
 
@@ -62,7 +63,7 @@ export class StoredState {
     const { index, term } = this.applied;
     // etcd needs a snapshot record with members. In the bootstrap term, the WAL also records whether the data was restored.
     if (term <= BOOTSTRAP_TERM) throw startOnce(`the database in ${dataDir} holds no entry from a leader yet`);
-    this.log = readWal(files, walDir, index);
+    this.log = readWal(files, walDir, index, { segmentBytes: SEGMENT_BYTES });
     const { metadata, start } = this.log;
     checkIdentity(buffer, { memberId: metadata.nodeID, clusterId: metadata.clusterID }, dataDir, walDir);
     if (start.index !== index) {

@@ -83,12 +83,14 @@ export class DataLossCheck {
     const { memberId, joined } = this.#deps;
     const all = [...responses.values()];
     this.responses = all;
-    if (all.length === 0 && joined === undefined) return TOO_FEW_RESPONSES;
+    // A peer without a database lists no members, which is no sign of a new cluster.
+    const informed = all.filter(({ members }) => members.length > 0);
+    if (informed.length === 0 && joined === undefined) return TOO_FEW_RESPONSES;
     const served = all.flatMap(({ members }) => members.filter(({ clientURLs }) => clientURLs.length > 0));
     if (served.some(({ id }) => id === memberId)) return { kind: 'has-run' };
     const hasBeenLed = all.some(({ progress }) => (progress?.logTerm ?? 0) > BOOTSTRAP_TERM);
     if (!hasBeenLed && served.length === 0 && joined === undefined) return { kind: 'new' };
-    const lists = this.#voterLists(all);
+    const lists = this.#voterLists(informed);
     const others = new Map(lists.flat().map((voter) => [voter.id, voter]));
     others.delete(memberId);
     this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));

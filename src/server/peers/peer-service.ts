@@ -1,4 +1,5 @@
 /** The server side of the peer protocol: passes Raft messages to the node, and serves peers' requests. */
+import { equalBytes } from '../../base/bytes.ts';
 import { etcdError } from '../../base/etcd-error.ts';
 import { MessageType, type Message, type SnapshotMetadata } from '../../gen/raftpb.ts';
 import type {
@@ -13,6 +14,7 @@ import { storageVersionOf } from '../../membership/versions.ts';
 import { ownVersion } from './member-versions.ts';
 import type { ClusterApi } from '../api/cluster-api.ts';
 import type { Server } from '../core.ts';
+import { REQUESTED_STATE, noteIn, type ReceivedNote } from '../integrity/notes.ts';
 import { hashKv } from '../state/worker-job.ts';
 import type { PeerAdmission } from './peer-admission.ts';
 import type { HistoryGuard } from './history-guard.ts';
@@ -21,6 +23,10 @@ import type { MemberProgress, PeerHandler, PeerVersions } from './peer-transport
 
 /** How long isDowngradeEnabled() waits for a linearizable read. */
 const QUORUM_TIMEOUT_MS = 500;
+
+/** How long a requested state waits for the log to reach it. A leader's snapshot cannot be received meanwhile. */
+const ADOPT_TIMEOUT_MS = 3000;
+const ADOPT_POLL_MS = 20;
 
 export interface StoredSnapshot {
   /** Durably makes this the snapshot from which a restart resumes. */
@@ -51,6 +57,9 @@ export interface PeerServiceDeps {
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
   /** Called with the sender of each Raft message that the guard admits. */
   readonly onMessage: (from: bigint) => void;
+  readonly onNote: (note: ReceivedNote) => void;
+  /** The lowest index at which this member accepts a requested state; undefined if it needs none. */
+  readonly wantedIndexMin: () => number | undefined;
   readonly cluster: ClusterApi;
   readonly leases: LeaseApi;
   /** The format of the database images that this member can open. */
@@ -78,8 +87,10 @@ export class PeerService implements PeerHandler {
   process(message: Message): void {
     // A MsgSnap is valid only together with its database: see receiveSnapshot().
     if (message.type === MessageType.MsgSnap) return;
-    const { server, peerAdmission, historyGuard, onMessage } = this.#deps;
+    const { server, peerAdmission, historyGuard, onMessage, onNote } = this.#deps;
     if (!historyGuard.admits(message)) return;
+    const note = noteIn(message);
+    if (note !== undefined) return onNote(note);
     onMessage(message.from);
     if (peerAdmission === undefined) server.node.step(message);
     else peerAdmission.take(message);
@@ -110,6 +121,8 @@ export class PeerService implements PeerHandler {
     const metadata = message.snapshot?.metadata;
     if (metadata?.confState === undefined) throw new Error('the snapshot says nothing of the members');
     if (!this.#deps.historyGuard.admits(message)) throw new Error('the sender may have a conflicting history');
+    const store = (): Promise<StoredSnapshot> => this.#deps.storeSnapshot(metadata, database, isImage);
+    if (equalBytes(message.context, REQUESTED_STATE)) return this.#exclusively(() => this.#adopt(metadata, store));
     this.#checkTerm(message);
     if (node.holds(metadata.index, metadata.term)) {
       // The log already covers the snapshot. Discard the database, and let Raft respond to the leader.
@@ -119,16 +132,41 @@ export class PeerService implements PeerHandler {
     }
     const { voters, learners } = metadata.confState;
     if (!voters.includes(memberId) && !learners.includes(memberId)) throw new Error('the snapshot lacks this member');
+    await this.#exclusively(async () => {
+      if ((await this.#deps.peerAdmission?.admits(message.from)) === false)
+        throw new Error('it may be of another cluster');
+      await this.#storeAndMark(message, metadata, store);
+    });
+  }
+
+  async #exclusively(receive: () => Promise<void>): Promise<void> {
     if (this.#isReceiving) throw new Error('another snapshot is being received');
     this.#isReceiving = true;
     try {
-      if ((await this.#deps.peerAdmission?.admits(message.from)) === false)
-        throw new Error('it may be of another cluster');
-      const store = (): Promise<StoredSnapshot> => this.#deps.storeSnapshot(metadata, database, isImage);
-      await this.#storeAndMark(message, metadata, store);
+      await receive();
     } finally {
       this.#isReceiving = false;
     }
+  }
+
+  /** Stores a state that this member has requested (integrity/state-request.ts). The log continues from it. */
+  async #adopt(metadata: SnapshotMetadata, store: () => Promise<StoredSnapshot>): Promise<void> {
+    const { server, wantedIndexMin, onSnapshotTaken } = this.#deps;
+    const { node, core, clock, logger } = server;
+    const { index, term } = metadata;
+    if (index < (wantedIndexMin() ?? Infinity)) throw new Error('this member does not need that state');
+    const stored = await store();
+    try {
+      const deadlineMs = clock.monotonicMs() + ADOPT_TIMEOUT_MS;
+      while (!node.canAdoptSnapshot(metadata)) await core.pause(ADOPT_POLL_MS, deadlineMs);
+    } catch (error) {
+      stored.discard();
+      throw new Error('the log of this member has not reached that state', { cause: error });
+    }
+    stored.commit();
+    node.adoptSnapshot(metadata);
+    logger.info("stored a healthy member's state", { index, term });
+    onSnapshotTaken(metadata);
   }
 
   /**

@@ -3,16 +3,19 @@
  * format gets an image of the database file. Any other member gets a copy in etcd's bbolt format.
  */
 import { EMPTY } from '../../base/bytes.ts';
-import type { Message, Snapshot, SnapshotMetadata } from '../../gen/raftpb.ts';
+import { MessageType, type Message, type Snapshot, type SnapshotMetadata } from '../../gen/raftpb.ts';
 import type { Cluster } from '../../membership/cluster.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { newMessage } from '../../raft/messages.ts';
+import { REQUESTED_STATE } from '../integrity/notes.ts';
 import { encodeLegacyStore } from './legacy-store.ts';
 import type { LogFeed } from './log-feed.ts';
 import type { PeerCalls, PeerTransport } from './peer-transport.ts';
 import type { DatabaseImage, DatabaseSnapshot, ImageSource, SnapshotSource } from '../state/snapshot-source.ts';
 
 export interface SnapshotDispatchDeps {
+  readonly memberId: bigint;
   readonly snapshots: SnapshotSource;
   readonly images: ImageSource;
   /** The position and configuration at the applied index. */
@@ -34,8 +37,13 @@ interface PreparedSnapshot {
   readonly isImage: boolean;
 }
 
+/** Follows one transfer. */
+type TransferObserver = Pick<LogFeed, 'begin' | 'ended'>;
+
 export class SnapshotDispatch {
   readonly #deps: SnapshotDispatchDeps;
+  /** The members whose state request is being served. */
+  readonly #supplied = new Set<bigint>();
   #isStopped = false;
 
   constructor(deps: SnapshotDispatchDeps) {
@@ -48,8 +56,16 @@ export class SnapshotDispatch {
    */
   send(message: Message): void {
     this.#deps.clock.soon(() => {
-      if (!this.#isStopped && !this.#deps.feed.feed(message.to)) void this.#send(message);
+      if (!this.#isStopped && !this.#deps.feed.feed(message.to)) void this.#send(message, this.#deps.feed);
     });
+  }
+
+  /** Sends this member's state to one that has requested it, unless that is under way. */
+  supply(to: bigint): void {
+    if (this.#supplied.has(to)) return;
+    this.#supplied.add(to);
+    const message = { ...newMessage(MessageType.MsgSnap, to), from: this.#deps.memberId, context: REQUESTED_STATE };
+    void this.#send(message, { begin: () => {}, ended: () => this.#supplied.delete(to) });
   }
 
   /** After this returns, no image reads the database. */
@@ -58,13 +74,13 @@ export class SnapshotDispatch {
     this.#deps.images.stop();
   }
 
-  async #send(message: Message): Promise<void> {
-    const { transport, logger, feed, failed } = this.#deps;
+  async #send(message: Message, feed: TransferObserver): Promise<void> {
+    const { transport, logger, failed } = this.#deps;
     const { to } = message;
     try {
-      const image = await this.#makeImage(to);
+      const image = await this.#makeImage(to, feed);
       if (this.#isStopped) return image?.database.close();
-      const { snapshot, database, isImage } = image ?? (await this.#makeCopy(to));
+      const { snapshot, database, isImage } = image ?? (await this.#makeCopy(to, feed));
       if (this.#isStopped) return database.close();
       const done = (isAccepted: boolean): void => {
         database.close();
@@ -80,19 +96,23 @@ export class SnapshotDispatch {
   }
 
   /** Returns undefined if the member cannot open an image, or if a bbolt copy is preferable. */
-  async #makeImage(to: bigint): Promise<PreparedSnapshot | undefined> {
-    const { images, cluster, calls, feed } = this.#deps;
+  async #makeImage(to: bigint, feed: TransferObserver): Promise<PreparedSnapshot | undefined> {
+    const { images, cluster, calls } = this.#deps;
     const urls = cluster.member(to)?.peerURLs ?? [];
     const versions = await calls.versions(urls).catch(() => undefined);
     if (this.#isStopped || versions?.imageForm !== images.form) return undefined;
     const image = await images.open();
     if (image === undefined) return undefined;
     feed.begin(to, image.metadata);
+    if (!(await image.isVerified)) {
+      image.close();
+      return undefined;
+    }
     return { snapshot: { data: EMPTY, metadata: image.metadata }, database: image, isImage: true };
   }
 
-  async #makeCopy(to: bigint): Promise<PreparedSnapshot> {
-    const { snapshots, cluster, feed } = this.#deps;
+  async #makeCopy(to: bigint, feed: TransferObserver): Promise<PreparedSnapshot> {
+    const { snapshots, cluster } = this.#deps;
     // The metadata, the membership and the database are all captured before the first await, so they are consistent.
     const metadata = this.#deps.metadata();
     const data = encodeLegacyStore(cluster);

@@ -4,7 +4,14 @@
  */
 import { assert, must } from '../../base/assert.ts';
 import { EtcdError, etcdError, Code } from '../../base/etcd-error.ts';
-import { MessageType, type ConfChange, type ConfState, type Message, type Snapshot } from '../../gen/raftpb.ts';
+import {
+  MessageType,
+  type ConfChange,
+  type ConfState,
+  type Message,
+  type Snapshot,
+  type SnapshotMetadata,
+} from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { isSoleVoter } from '../../raft/configuration.ts';
 import { payloadBytes } from '../../raft/raft-log.ts';
@@ -207,6 +214,17 @@ export class RaftNode {
     await marked;
     this.#isMarkingSnapshot = false;
     return true;
+  }
+
+  /** See Raft.canAdoptSnapshot(). */
+  canAdoptSnapshot(metadata: SnapshotMetadata): boolean {
+    return !this.#stopped && this.#deps.raft.canAdoptSnapshot(metadata);
+  }
+
+  /** See Raft.adoptSnapshot(). The snapshot's database must already be stored durably. */
+  adoptSnapshot(metadata: SnapshotMetadata): void {
+    this.#deps.raft.adoptSnapshot(metadata);
+    this.#pump();
   }
 
   start(partners: RaftNodePartners): void {

@@ -34,6 +34,8 @@ export interface DatabaseImage {
   /** The log position that the image covers. */
   readonly metadata: SnapshotMetadata;
   readonly sizeBytes: number;
+  /** An image is sent without being read through its checksums. It may be sent only if this resolves to true. */
+  readonly isVerified: Promise<boolean>;
   /** Rejects when the image is closed meanwhile. */
   pieces(): AsyncIterable<Uint8Array>;
   /** Idempotent. */

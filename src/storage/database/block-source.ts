@@ -1,8 +1,10 @@
 /** Finds the blocks of a table in the file, and verifies that each is the block that was asked for. */
 import { EMPTY, equalBytes } from '../../base/bytes.ts';
+import { DamagedDataError } from '../../base/damage.ts';
+import { messageOf } from '../../base/thrown.ts';
 import type { Cursor, Reader, Table, ValueVisitor } from '../../mvcc/backend.ts';
 import { Block, emptyBlock } from './block.ts';
-import { DamagedDataError } from './damage.ts';
+import type { TableSums } from './table-sums.ts';
 
 /** The first byte of a block's key in the file. The last block has no upper bound, and sorts after all others. */
 const BOUNDED = 0;
@@ -36,49 +38,74 @@ class ReusedCopy implements ValueVisitor {
 export class BlockSource {
   readonly #table: Table;
   readonly #stored: Cursor;
+  readonly #sums: TableSums;
   readonly #copy: ReusedCopy | undefined;
+  /** The sum of the blocks from the first one to the one read last; undefined if a read has skipped any of them. */
+  #sum: number | undefined;
+  /** The upper bound of the block read last, while #sum is defined. */
+  #summedTo = EMPTY;
 
   /** With `isTransient`, a block is valid only until the next one is read, and reading allocates no memory for it. */
-  constructor(file: Reader, table: Table, isTransient: boolean) {
+  constructor(file: Reader, sums: TableSums, table: Table, isTransient: boolean) {
     this.#table = table;
     this.#stored = file.cursor(table);
+    this.#sums = sums;
     this.#copy = isTransient ? new ReusedCopy() : undefined;
   }
 
   /** The block that covers `key`. */
   find(key: Uint8Array): Block {
     // The padding makes it the first upper bound above the key.
-    const block = this.#seek(boundedKey(key, 1));
-    if (!block.covers(key)) throw this.#misplaced();
-    return block;
+    const block = this.#fetch(boundedKey(key, 1));
+    if (block?.covers(key) !== true) throw this.#misplaced();
+    return this.#summed(block);
   }
 
   /** The block that ends at `upper`, which must be the bound of a block. */
   endingAt(upper: Uint8Array): Block {
-    const block = this.#seek(blockKey(upper));
-    if (!equalBytes(block.upper(), upper)) throw this.#misplaced();
-    return block;
+    const block = this.#fetch(blockKey(upper));
+    if (block === undefined || !equalBytes(block.upper(), upper)) throw this.#misplaced();
+    return this.#summed(block);
   }
 
   /** The block after `block`, which must be the block that was read last, and not the table's last. */
   after(block: Block): Block {
     const upper = block.upper();
-    const next = this.#stored.next() ? this.#read() : undefined;
+    const next = this.#fetch(undefined);
     if (next?.compareLower(upper) !== 0) throw this.#misplaced();
-    return next;
+    return this.#summed(next);
   }
 
-  #seek(key: Uint8Array): Block {
-    if (this.#stored.seek(key)) return this.#read();
-    if (this.#stored.seek(EMPTY)) throw this.#misplaced();
-    return emptyBlock(this.#table);
-  }
-
-  #read(): Block {
+  /** Reads the first block at or after `key`, or without a key the next block. */
+  #fetch(key: Uint8Array | undefined): Block | undefined {
+    const stored = this.#stored;
     const copy = this.#copy;
-    if (copy === undefined) return new Block(this.#table, this.#stored.value);
-    this.#stored.visitValue(copy);
-    return new Block(this.#table, copy.bytes, copy.length);
+    let bytes: Uint8Array;
+    try {
+      if (!(key === undefined ? stored.next() : stored.seek(key))) {
+        return key === undefined || stored.seek(EMPTY) ? undefined : emptyBlock(this.#table);
+      }
+      if (copy !== undefined) stored.visitValue(copy);
+      bytes = copy?.bytes ?? stored.value;
+    } catch (error) {
+      // The file's own pages have no checksums, so their damage surfaces as any kind of error.
+      throw new DamagedDataError(this.#table, `a block is unreadable: ${messageOf(error)}`, { cause: error });
+    }
+    return new Block(this.#table, bytes, copy?.length);
+  }
+
+  #summed(block: Block): Block {
+    if (block.isFirst) this.#sum = 0;
+    else if (this.#sum === undefined || block.compareLower(this.#summedTo) !== 0) {
+      this.#sum = undefined;
+      return block;
+    }
+    this.#sum = (this.#sum + block.summand) >>> 0;
+    this.#summedTo = block.upper();
+    if (block.isLast && this.#sum !== this.#sums.of(this.#table)) {
+      throw new DamagedDataError(this.#table, 'a block is outdated: the checksums do not add up');
+    }
+    return block;
   }
 
   #misplaced(): DamagedDataError {

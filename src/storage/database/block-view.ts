@@ -1,10 +1,15 @@
 /** Reads the rows of tables that are stored as blocks. Every read throws DamagedDataError rather than use damaged bytes. */
 import { assert } from '../../base/assert.ts';
 import { EMPTY } from '../../base/bytes.ts';
+import { DamagedDataError } from '../../base/damage.ts';
 import { copyRange } from '../../base/slab.ts';
 import type { BackendView, Cursor, Table, ValueVisitor } from '../../mvcc/backend.ts';
 import type { Block } from './block.ts';
 import { BlockSource } from './block-source.ts';
+import type { TableSums } from './table-sums.ts';
+
+/** Called before a read throws the error. */
+export type OnDamage = (error: DamagedDataError) => void;
 
 class Copier implements ValueVisitor {
   #copy: Uint8Array = EMPTY;
@@ -27,11 +32,15 @@ export class BlockView implements BackendView {
   readonly #file: BackendView;
   /** One cursor per table for point reads. It keeps its block, in which the next key often is. */
   readonly #finders = new Map<Table, BlockCursor>();
+  readonly #sums: TableSums;
+  readonly onDamage: OnDamage | undefined;
   isOpen = true;
 
   /** Takes ownership of `file`, a view of the stored blocks. */
-  constructor(file: BackendView) {
+  constructor(file: BackendView, sums: TableSums, onDamage?: OnDamage) {
     this.#file = file;
+    this.#sums = sums;
+    this.onDamage = onDamage;
   }
 
   get(table: Table, key: Uint8Array): Uint8Array | undefined {
@@ -46,7 +55,7 @@ export class BlockView implements BackendView {
   }
 
   cursor(table: Table): BlockCursor {
-    return new BlockCursor(new BlockSource(this.#file, table, true), this);
+    return new BlockCursor(new BlockSource(this.#file, this.#sums, table, true), this);
   }
 
   last(table: Table, before?: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
@@ -68,14 +77,14 @@ export class BlockView implements BackendView {
 
 class BlockCursor implements Cursor {
   readonly #source: BlockSource;
-  readonly #view: { readonly isOpen: boolean };
+  readonly #view: Pick<BlockView, 'isOpen' | 'onDamage'>;
   /** The block that #source read last. undefined before the first read, and after a read has failed. */
   #block: Block | undefined;
   /** The current row of #block, or -1 if the cursor is on no row. */
   #row = -1;
   #key: Uint8Array | undefined;
 
-  constructor(source: BlockSource, view: { readonly isOpen: boolean }) {
+  constructor(source: BlockSource, view: Pick<BlockView, 'isOpen' | 'onDamage'>) {
     this.#source = source;
     this.#view = view;
   }
@@ -124,7 +133,11 @@ class BlockCursor implements Cursor {
   }
 
   visitValue(visitor: ValueVisitor): void {
-    this.#current().visitValue(this.#row, visitor);
+    try {
+      this.#current().visitValue(this.#row, visitor);
+    } catch (error) {
+      throw this.#reported(error);
+    }
   }
 
   compareKey(key: Uint8Array): number {
@@ -156,7 +169,16 @@ class BlockCursor implements Cursor {
   #read(read: (source: BlockSource) => Block): Block {
     this.#block = undefined;
     this.#moveTo(-1);
-    return (this.#block = read(this.#source));
+    try {
+      return (this.#block = read(this.#source));
+    } catch (error) {
+      throw this.#reported(error);
+    }
+  }
+
+  #reported(error: unknown): unknown {
+    if (error instanceof DamagedDataError) this.#view.onDamage?.(error);
+    return error;
   }
 
   #moveTo(row: number): boolean {

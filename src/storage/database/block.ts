@@ -10,7 +10,7 @@ import { EMPTY, compareBytesAt, getUint32LE, putUint32LE } from '../../base/byte
 import { copyRange } from '../../base/slab.ts';
 import { ALL_TABLES, type Table, type ValueVisitor } from '../../mvcc/backend.ts';
 import { ROWS } from '../../mvcc/row-bytes.ts';
-import { DamagedDataError } from './damage.ts';
+import { DamagedDataError } from '../../base/damage.ts';
 
 const WORD_BYTES = 4;
 /** Header offsets. The checksum at offset 0 covers the rest of the head. */
@@ -19,6 +19,8 @@ const COUNT_AT = 8;
 const TABLE_AT = 12;
 /** How the values are encoded. The only encoding is 0, uncompressed. */
 const ENCODING_AT = 13;
+/** 1 if the block counts in its table's sum (table-sums.ts). */
+const SUMMED_AT = 14;
 /** The end offsets of the items follow the header. The items are the lower bound, the upper bound and the rows. */
 const ENDS_AT = 16;
 const BOUNDS = 2;
@@ -82,7 +84,7 @@ export class BlockEncoder {
   #buffer: Uint8Array = EMPTY;
 
   /** The result is valid until the next call. */
-  encode(table: Table, { lower, upper, rows }: BlockContent): Uint8Array {
+  encode(table: Table, { lower, upper, rows }: BlockContent, isSummed = true): Uint8Array {
     const size = rows.reduce((sum, row) => sum + rowBytes(row), EMPTY_BLOCK_BYTES + lower.length + upper.length);
     if (size > this.#buffer.length) this.#buffer = new Uint8Array(2 * size);
     const out = this.#buffer;
@@ -100,6 +102,7 @@ export class BlockEncoder {
     putUint32LE(out, HEAD_BYTES_AT, at);
     putUint32LE(out, COUNT_AT, rows.length);
     out[TABLE_AT] = ALL_TABLES.indexOf(table);
+    out[SUMMED_AT] = isSummed ? 1 : 0;
     putUint32LE(out, 0, crc32(out.subarray(WORD_BYTES, at)));
     for (const { longValue } of rows) {
       if (longValue.length === 0) continue;
@@ -112,7 +115,12 @@ export class BlockEncoder {
 
 /** The only block of a table that was never written. */
 export function emptyBlock(table: Table): Block {
-  return new Block(table, new BlockEncoder().encode(table, { lower: EMPTY, upper: EMPTY, rows: [] }));
+  return new Block(table, new BlockEncoder().encode(table, { lower: EMPTY, upper: EMPTY, rows: [] }, false));
+}
+
+/** What an encoded block adds to its table's sum. The head's checksum covers the checksums of the long values. */
+export function summandOf(block: Uint8Array): number {
+  return block[SUMMED_AT] === 1 ? getUint32LE(block, 0) : 0;
 }
 
 /** Reads a stored block. Visitors and row() get its bytes without a copy. */
@@ -143,6 +151,10 @@ export class Block {
     this.#table = table;
     this.#bytes = bytes;
     this.#longStart = headBytes;
+  }
+
+  get summand(): number {
+    return summandOf(this.#bytes);
   }
 
   get isFirst(): boolean {

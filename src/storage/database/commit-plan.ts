@@ -1,5 +1,6 @@
 /** Turns the rows of one batch into writes of the file: blocks, journal segments, and a slice of the checkpoint. */
 import { assert } from '../../base/assert.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { type Reader, TABLES, type Table } from '../../mvcc/backend.ts';
 import { type Layer, rowsOf } from '../../mvcc/layer.ts';
 import { mergeRows } from '../../mvcc/merged-rows.ts';
@@ -7,7 +8,7 @@ import { RowPacker } from '../../mvcc/packed-layer.ts';
 import { DELETED } from '../../mvcc/row-bytes.ts';
 import type { RowSequence } from '../../mvcc/sorted-rows.ts';
 import { HEADER_BYTES } from '../lmdb/page-format.ts';
-import { type FileWrites, rewriteTable } from './block-writer.ts';
+import { type FileWrites, type RewriteBase, rewriteTable } from './block-writer.ts';
 import { CHECKPOINT_START, type CheckpointPosition, type CheckpointSlice, checkpointSlice } from './checkpoint.ts';
 import {
   CHECKSUM_BYTES,
@@ -17,9 +18,10 @@ import {
   emptyGeneration,
   segmentWrite,
 } from './journal.ts';
+import { TableSums } from './table-sums.ts';
 
 /** The tables whose rows go through the journal. */
-const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 'leaseKeys']);
+export const INDEX_TABLES: ReadonlySet<Table> = new Set(['cur', 'hist', 'runs', 'leaseKeys']);
 
 /** A full segment wastes no part of a page. */
 const SEGMENT_BYTES = 16 * 1024 - HEADER_BYTES - CHECKSUM_BYTES;
@@ -56,6 +58,7 @@ export class CommitPlan {
   /** Set once all writes have been produced. */
   result: IndexState | undefined;
   readonly #base: CommitBase;
+  readonly #rewriting: RewriteBase;
   readonly #layers: readonly Layer[];
   readonly #older: Generation | undefined;
   readonly #slice: CheckpointSlice | undefined;
@@ -68,11 +71,12 @@ export class CommitPlan {
 
   /** `layers` are the batch's rows, newest first. */
   constructor(base: CommitBase, layers: readonly Layer[], { generationBytes, checkpointRowsMin }: JournalLimits) {
-    const { active, older } = base.journal;
+    const { active, older, sums } = base.journal;
     const beginsCheckpoint = older === undefined && active.bytes > 0 && active.bytes >= generationBytes;
     const rows = indexRows(layers);
     const sliceRows = Math.min(Math.max(Math.ceil(CHECKPOINT_PACE * rows), checkpointRowsMin), CHECKPOINT_ROWS_MAX);
     this.#base = base;
+    this.#rewriting = { file: base.file, pageBytes: base.pageBytes, sums, nextSums: new TableSums(sums.bytes) };
     this.#layers = layers;
     this.#older = beginsCheckpoint ? active : older;
     this.#slice = this.#older && checkpointSlice(this.#older.rows, base.checkpoint, sliceRows);
@@ -82,11 +86,11 @@ export class CommitPlan {
   }
 
   *writes(): FileWrites {
-    const { file, pageBytes, journal } = this.#base;
+    const { journal } = this.#base;
     for (const table of TABLES) {
       const rows = rowsOf(this.#layers, table);
       if (INDEX_TABLES.has(table)) yield* this.#writeIndex(table, rows);
-      else yield* rewriteTable(file, table, rows, pageBytes);
+      else yield* rewriteTable(this.#rewriting, table, rows);
     }
     this.#packer.endSegment();
     yield* this.#segments();
@@ -94,20 +98,23 @@ export class CommitPlan {
     if (older !== undefined && next === undefined) {
       for (let at = 0; at < older.segments; at++) yield segmentWrite(older.number, at);
     }
-    const isChanged = older !== undefined || this.#active.segments > this.#before.segments;
-    const result = isChanged ? { active: this.#active, older: next && older } : journal;
+    const sums = this.#rewriting.nextSums;
+    const isChanged =
+      older !== undefined ||
+      this.#active.segments > this.#before.segments ||
+      !equalBytes(sums.bytes, journal.sums.bytes);
+    const result = isChanged ? { active: this.#active, older: next && older, sums } : journal;
     if (isChanged) yield directoryWrite(result);
     this.result = { journal: result, checkpoint: next ?? CHECKPOINT_START };
   }
 
   *#writeIndex(table: Table, rows: RowSequence): FileWrites {
-    const { file, pageBytes } = this.#base;
     const sources: RowSequence[] = [];
     if (this.#isDirect) sources.push(tapRows(rows, () => this.#keepJournalCurrent(table, rows)));
     else yield* this.#journalRows(table, rows);
     const slice = this.#slice?.rows.get(table);
     if (slice !== undefined) sources.push(slice);
-    for (const write of rewriteTable(file, table, mergeRows(sources), pageBytes)) {
+    for (const write of rewriteTable(this.#rewriting, table, mergeRows(sources))) {
       yield write;
       yield* this.#segments();
     }

@@ -2,7 +2,7 @@
 import type { BackendView, Cursor, Table, ValueVisitor } from '../../mvcc/backend.ts';
 import { CursorPool, LayeredReader } from '../../mvcc/overlay.ts';
 import { assert } from '../../base/assert.ts';
-import { BlockView } from './block-view.ts';
+import { BlockView, type OnDamage } from './block-view.ts';
 import { type Journal, generationsOf } from './journal.ts';
 
 export class DatabaseView implements BackendView {
@@ -12,9 +12,9 @@ export class DatabaseView implements BackendView {
   readonly #journaled: ReadonlySet<Table>;
 
   /** Takes ownership of `file`. `journal` must be the journal of the same commit. */
-  constructor(file: BackendView, journal: Journal) {
+  constructor(file: BackendView, journal: Journal, onDamage?: OnDamage) {
     const layers = generationsOf(journal).map(({ rows }) => rows);
-    this.#blocks = new BlockView(file);
+    this.#blocks = new BlockView(file, journal.sums, onDamage);
     this.#layered = new LayeredReader(layers, this.#blocks, new CursorPool(this.#blocks));
     this.#journaled = new Set(layers.flatMap(({ tables }) => [...tables.keys()]));
   }

@@ -4,10 +4,12 @@
  */
 import { assert, must } from '../../base/assert.ts';
 import { EMPTY, copyBytes } from '../../base/bytes.ts';
+import { DamagedDataError } from '../../base/damage.ts';
 import type { BackendImage, BackendView, Batch, Operations, StoredBackend, Table } from '../../mvcc/backend.ts';
 import { Layer } from '../../mvcc/layer.ts';
 import { LayersBatch } from '../../mvcc/layers-batch.ts';
 import { DELETED } from '../../mvcc/row-bytes.ts';
+import type { OnDamage } from './block-view.ts';
 import type { FileWrites } from './block-writer.ts';
 import { CHECKPOINT_START } from './checkpoint.ts';
 import { CommitPlan, type IndexState, type JournalLimits } from './commit-plan.ts';
@@ -23,6 +25,7 @@ export interface DatabaseSettings {
 
 export class Database implements StoredBackend {
   readonly file: StoredBackend;
+  onDamage: OnDamage | undefined;
   readonly #settings: DatabaseSettings;
   /** As of the last commit whose `done` was called. */
   #index: IndexState;
@@ -44,7 +47,14 @@ export class Database implements StoredBackend {
     const file = this.file.view();
     // The file's view may already include the commit in flight.
     const next = this.#plan?.result?.journal;
-    return new DatabaseView(file, next !== undefined && isStored(file, next) ? next : this.#index.journal);
+    try {
+      const journal = next !== undefined && isStored(file, next) ? next : this.#index.journal;
+      return new DatabaseView(file, journal, this.#report);
+    } catch (error) {
+      file.close();
+      this.#report(error);
+      throw error;
+    }
   }
 
   commit(batch: Batch, done: (error: Error | undefined) => void): void {
@@ -65,6 +75,7 @@ export class Database implements StoredBackend {
       this.file.commit(writes, (error) => {
         end();
         if (error === undefined) this.#index = must(plan.result, 'result of a committed plan');
+        else this.#report(error);
         done(error);
       });
     } catch (error) {
@@ -76,7 +87,7 @@ export class Database implements StoredBackend {
   image(): BackendImage {
     const image = this.file.image();
     return {
-      view: new DatabaseView(image.view, this.#index.journal),
+      view: new DatabaseView(image.view, this.#index.journal, this.#report),
       sizeBytes: image.sizeBytes,
       read: (into, position) => image.read(into, position),
       close: () => image.close(),
@@ -114,6 +125,10 @@ export class Database implements StoredBackend {
   close(): void {
     this.file.close();
   }
+
+  readonly #report = (error: unknown): void => {
+    if (error instanceof DamagedDataError) this.onDamage?.(error);
+  };
 
   #readIndex(): IndexState {
     const file = this.file.view();

@@ -20,11 +20,13 @@ import {
   putUint32LE,
   putUint64BE,
 } from '../../base/bytes.ts';
+import { DamagedDataError } from '../../base/damage.ts';
+import { messageOf } from '../../base/thrown.ts';
 import type { Reader } from '../../mvcc/backend.ts';
 import { Layer } from '../../mvcc/layer.ts';
 import { unpackSegment } from '../../mvcc/packed-layer.ts';
 import type { FileWrite } from './block-writer.ts';
-import { DamagedDataError } from './damage.ts';
+import { TableSums } from './table-sums.ts';
 
 export interface Generation {
   /** Increases by one with each generation of a file, so a number and a segment count identify the rows. */
@@ -40,6 +42,8 @@ export interface Generation {
 export interface Journal {
   readonly active: Generation;
   readonly older: Generation | undefined;
+  /** Stored with the directory, because every commit changes both. */
+  readonly sums: TableSums;
 }
 
 export const CHECKSUM_BYTES = 4;
@@ -47,6 +51,8 @@ export const CHECKSUM_BYTES = 4;
 const DIRECTORY_KEY = new Uint8Array([0]);
 /** Two numbers: a generation, and a segment or a count of segments. */
 const PAIR_BYTES = 16;
+/** In the directory, the tables' sums follow the pairs of two generations. Generation 0 stands for none. */
+const SUMS_AT = 2 * PAIR_BYTES;
 
 export function emptyGeneration(number: number): Generation {
   return { number, segments: 0, bytes: 0, rows: new Layer() };
@@ -65,7 +71,7 @@ export function readJournal(file: Reader, known?: Journal): Journal {
   const directory = readRow(file, DIRECTORY_KEY);
   if (directory === undefined) {
     if (file.cursor('journal').seek(EMPTY)) throw new DamagedDataError('journal', 'its directory is missing');
-    return { active: emptyGeneration(1), older: undefined };
+    return { active: emptyGeneration(1), older: undefined, sums: new TableSums() };
   }
   const knownGenerations = known === undefined ? [] : generationsOf(known);
   const read = (at: number): Generation => {
@@ -73,7 +79,17 @@ export function readJournal(file: Reader, known?: Journal): Journal {
     const start = knownGenerations.find((each) => each.number === number && each.segments <= segments);
     return extend(file, start ?? emptyGeneration(number), segments);
   };
-  return { active: read(0), older: directory.length > PAIR_BYTES ? read(PAIR_BYTES) : undefined };
+  const hasOlder = directory.length > PAIR_BYTES && getUint64BE(directory, PAIR_BYTES) !== 0;
+  return { active: read(0), older: hasOlder ? read(PAIR_BYTES) : undefined, sums: sumsIn(directory) };
+}
+
+/** Reads only the tables' sums, so that damaged segments do not matter. Throws DamagedDataError. */
+export function readSums(file: Reader): TableSums {
+  return sumsIn(readRow(file, DIRECTORY_KEY) ?? EMPTY);
+}
+
+function sumsIn(directory: Uint8Array): TableSums {
+  return new TableSums(directory.subarray(SUMS_AT));
 }
 
 function extend(file: Reader, start: Generation, segments: number): Generation {
@@ -105,8 +121,8 @@ export function segmentWrite(generation: number, at: number, segment?: Uint8Arra
   return segment === undefined ? { table: 'journal', key, value: undefined } : rowWrite(key, segment);
 }
 
-function encodeDirectory(journal: Journal): Uint8Array {
-  return concatBytes(...generationsOf(journal).map(({ number, segments }) => pair(number, segments)));
+function encodeDirectory({ active, older, sums }: Journal): Uint8Array {
+  return concatBytes(pair(active.number, active.segments), pair(older?.number ?? 0, older?.segments ?? 0), sums.bytes);
 }
 
 function pair(first: number, second: number): Uint8Array {
@@ -125,7 +141,12 @@ function rowWrite(key: Uint8Array, content: Uint8Array): FileWrite {
 }
 
 function readRow(file: Reader, key: Uint8Array): Uint8Array | undefined {
-  const value = file.get('journal', key);
+  let value: Uint8Array | undefined;
+  try {
+    value = file.get('journal', key);
+  } catch (error) {
+    throw new DamagedDataError('journal', `a row is unreadable: ${messageOf(error)}`, { cause: error });
+  }
   if (value === undefined) return undefined;
   const content = value.subarray(CHECKSUM_BYTES);
   if (content.length === 0 || crc32(content, crc32(key)) !== getUint32LE(value, 0)) {

@@ -1,5 +1,8 @@
 /** The Backend port on LMDB: one data file, one named database per table. storage/database stores its blocks in it. */
+import { closeSync, openSync } from 'node:fs';
 import { assert, must } from '../../base/assert.ts';
+import { DamagedDataError } from '../../base/damage.ts';
+import { codeOf } from '../../base/thrown.ts';
 import {
   NoSpaceError,
   type BackendImage,
@@ -10,7 +13,7 @@ import {
 import { mapSizeBytes } from './address-space.ts';
 import { Committer } from './commit.ts';
 import type { Environment } from './environment.ts';
-import { FORMAT_VERSION } from './file-header.ts';
+import { FORMAT_VERSION, readCheckedCommit } from './meta-pages.ts';
 import { LmdbImage } from './image.ts';
 import { sharePages, type SharedPages } from './shared-pages.ts';
 import { LmdbView } from './view.ts';
@@ -169,6 +172,17 @@ export class LmdbBackend implements StoredBackend {
     return sharePages(this.#options.path, this.#file, () => this.view());
   }
 
+  /** Throws DamagedDataError if the file's meta pages are damaged. Checks nothing while the file is being written. */
+  checkMetaPages(): void {
+    if (this.#state !== 'ready') return;
+    const fd = openSync(this.#options.path, 'r');
+    try {
+      readCheckedCommit(fd);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
   /**
    * Avoids stat, which blocks on a hung network volume. A successful commit can only extend the file to the end of the
    * database, so the size is the larger of that end and the last known length.
@@ -246,8 +260,13 @@ export class LmdbBackend implements StoredBackend {
  */
 const NO_SPACE_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'EIO']);
 
+/** LMDB's codes for a page that is not what the tree expects. */
+const DAMAGE_CODES: ReadonlySet<unknown> = new Set(['MDB_CORRUPTED', 'MDB_PAGE_NOTFOUND']);
+
 function commitFailure(path: string, error: Error): Error {
+  if (error instanceof DamagedDataError) return error;
+  if (DAMAGE_CODES.has(codeOf(error))) return new DamagedDataError(undefined, error.message, { cause: error });
   const message = `commit to ${path} failed: ${error.message}`;
-  const isNoSpace = 'code' in error && NO_SPACE_CODES.has(error.code);
+  const isNoSpace = NO_SPACE_CODES.has(codeOf(error));
   return isNoSpace ? new NoSpaceError(message, { cause: error }) : new Error(message, { cause: error });
 }

@@ -18,7 +18,8 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { checkDataFile, readNewestCommit } from './file-header.ts';
+import { checkDataFile } from './file-header.ts';
+import { readNewestCommit } from './meta-pages.ts';
 import { Environment } from './environment.ts';
 import type { EnvironmentOptions } from './environment.ts';
 import { warmUpEnds } from './warm-up.ts';

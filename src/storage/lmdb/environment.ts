@@ -16,6 +16,7 @@ import {
   nativeError,
 } from './native/native.ts';
 import type { NativeDbi, NativeEnv, NativeStat, NativeTxn } from './native/native.ts';
+import { META_PAGES } from './page-format.ts';
 
 /** Where the parts of keys that are too long for LMDB live; see long-keys.ts. */
 export const LONG_KEYS = 'longKeys';
@@ -27,7 +28,6 @@ const FILE_MODE = 0o600;
 const READERS_MAX = 1024;
 /** Ended read transactions kept for reuse: a tenth of the cost of a new one. */
 const IDLE_TXNS_MAX = 16;
-const META_PAGES = 2;
 
 export interface EnvironmentOptions {
   /** The data file; the lock file is `<path>-lock`. */

@@ -12,6 +12,12 @@ export const NODE_HEADER_BYTES = 8;
 export const PAGE_BRANCH = 0x01;
 export const PAGE_LEAF = 0x02;
 export const NODE_BIG_DATA = 0x01;
+export const PAGE_OVERFLOW = 0x04;
+export const META_PAGES = 2;
+/** Header offset of the ID of the transaction that wrote the page. */
+export const PAGE_TXN_AT = 8;
+/** A page number with all bits set, which marks an empty tree, is at least this. */
+export const NO_PAGE_MIN = 2 ** 48;
 /** Header offsets of the page's flags and of the end of its node offsets. */
 export const FLAGS_AT = 18;
 export const LOWER_AT = 20;

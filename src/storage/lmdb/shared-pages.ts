@@ -1,7 +1,7 @@
 /** One commit of a data file for another thread, which reads it through page-view.ts. */
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import type { BackendView } from '../../mvcc/backend.ts';
-import { readNewestCommit, type StoredCommit } from './file-header.ts';
+import { hasOwnRoot, readNewestCommit, type StoredCommit } from './meta-pages.ts';
 
 /** A commit and the descriptor of its file. It can be sent to another thread. */
 export interface StoredPages extends StoredCommit {
@@ -16,9 +16,6 @@ export interface SharedPages {
   readonly close: () => void;
 }
 
-/** Header offset of the ID of the transaction that wrote the page. */
-const PAGE_TXN_AT = 8;
-
 /** `openView` opens a view of the newest commit in the file at `path`. Another commit may be in flight. */
 export function sharePages(path: string, file: number, openView: () => BackendView): SharedPages | undefined {
   const fd = openSync(path, 'r');
@@ -32,21 +29,12 @@ export function sharePages(path: string, file: number, openView: () => BackendVi
     // commits.
     view = openView();
     const commit = readNewestCommit(fd);
-    if (isConsistent(fd, commit)) return { pages: { fd, file, ...commit }, close };
+    // The meta page may have been read while a commit was writing it.
+    if (hasOwnRoot(fd, commit)) return { pages: { fd, file, ...commit }, close };
   } catch (error) {
     close();
     throw error;
   }
   close();
   return undefined;
-}
-
-/**
- * Detects a torn read of the meta page. Every commit rewrites the main root, so that page must carry the same
- * transaction ID.
- */
-function isConsistent(fd: number, { txn, mainRoot, pageBytes }: StoredCommit): boolean {
-  const header = Buffer.alloc(PAGE_TXN_AT + 8);
-  readSync(fd, header, 0, header.length, mainRoot * pageBytes);
-  return Number(header.readBigUInt64LE(0)) === mainRoot && Number(header.readBigUInt64LE(PAGE_TXN_AT)) === txn;
 }

@@ -7,7 +7,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { getUint64LE } from '../../base/bytes.ts';
 import type { Table } from '../../mvcc/backend.ts';
-import { readNewestCommit } from './file-header.ts';
+import { readNewestCommit } from './meta-pages.ts';
 import { DB_ROOT } from './page-format.ts';
 import {
   LARGE_VALUE_START,

@@ -55,6 +55,11 @@ export function valuePage(bytes: Uint8Array, node: number): number {
   return getUint64LE(bytes, keyStart(node) + keyLength(bytes, node));
 }
 
+/** The number of overflow pages. It follows the first page's number and its transaction ID. */
+export function valuePageCount(bytes: Uint8Array, node: number): number {
+  return getUint64LE(bytes, keyStart(node) + keyLength(bytes, node) + 16);
+}
+
 /** As compareBytes(key of the node, key). */
 export function compareNode(bytes: Uint8Array, node: number, key: Uint8Array): number {
   return compareBytesAt(bytes, keyStart(node), keyLength(bytes, node), key);

@@ -33,6 +33,8 @@ export class LogAssembler {
   readonly marks: SnapshotMark[] = [];
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   entries: Entry[] = [];
+  /** The records hold every entry after this index, kept or not. */
+  continuesFrom: number;
 
   /** Whether the start advances with each mark that takes effect. */
   readonly #startMoves: boolean;
@@ -59,6 +61,7 @@ export class LogAssembler {
     this.#startMoves = from === undefined;
     this.#startProvisional = from === undefined;
     this.#last = Math.max(firstIndex - 1, 0);
+    this.continuesFrom = this.#last;
     const index = from ?? this.#last;
     this.#start = { index, term: index === 0 ? 0 : undefined };
   }
@@ -143,6 +146,7 @@ export class LogAssembler {
     }
     if (index > this.#last + 1) return `entry ${index} follows entry ${this.#last}`;
     this.#last = index;
+    this.continuesFrom = Math.min(this.continuesFrom, index - 1);
     return undefined;
   }
 
@@ -174,6 +178,7 @@ export class LogAssembler {
   #replaceBy(mark: SnapshotMark): void {
     const isRestored = this.#isRestored(mark);
     this.#last = mark.index;
+    this.continuesFrom = mark.index;
     if (mark.index < this.#start.index) return;
     this.#keepFrom(this.entries.length);
     this.#start = { index: mark.index, term: mark.term, ...(isRestored && { isRestored }) };
@@ -182,7 +187,11 @@ export class LogAssembler {
 
   #dropThrough(mark: SnapshotMark): void {
     const count = mark.index - this.#start.index;
-    if (count < 0) return;
+    if (count < 0) {
+      // The window has already dropped the mark's entry.
+      if (mark.index >= this.continuesFrom) this.#startProvisional = false;
+      return;
+    }
     this.#keepFrom(count);
     this.#start = { index: mark.index, term: mark.term };
     this.#startProvisional = false;

@@ -1,9 +1,8 @@
 import { encodeMetadata, type MetadataInit } from '../../gen/etcdserver.ts';
 import type { HardState } from '../../gen/raftpb.ts';
 import { encodeSnapshot } from '../../gen/walpb.ts';
-import type { RecoveredLog } from '../../server/raft/durable-log.ts';
 import { WalError } from './errors.ts';
-import { RecordType, SEGMENT_BYTES, TEMP_SUFFIX, segmentName, type SegmentName } from './format.ts';
+import { FRAME_HEADER_BYTES, RecordType, SEGMENT_BYTES, TEMP_SUFFIX, segmentName, type SegmentName } from './format.ts';
 import type { KeptWindow } from './log-assembler.ts';
 import { RecordEncoder } from './record-encoder.ts';
 import { listSegments, readWal, type WalContents } from './recovery.ts';
@@ -58,9 +57,9 @@ export function openWal(
   from: number | undefined,
   window?: KeptWindow,
   check?: (log: WalContents) => void,
-): { wal: Wal; log: RecoveredLog } {
+): { wal: Wal; log: WalContents } {
   const { fs, dir, logger } = options;
-  const contents = readWal(fs, dir, from, window);
+  const contents = readWal(fs, dir, from, { ...window, segmentBytes: options.segmentBytes ?? SEGMENT_BYTES });
   check?.(contents);
   options.beforeChange?.(contents.metadata);
   if (contents.torn) {
@@ -83,8 +82,12 @@ function openLast(options: WalOptions, contents: WalContents): SegmentFile {
   try {
     // Fragments of unacknowledged records may follow the last valid record. They must be erased, or they could later be
     // read as a continuation of new records.
-    file.truncate(contents.endOffset);
-    if (contents.endOffset < segmentBytes) file.truncate(segmentBytes);
+    const { endOffset, torn } = contents;
+    const hasSpace = endOffset + FRAME_HEADER_BYTES <= segmentBytes;
+    // A short file that ends without an empty frame header counts as damaged, so a crash must not leave one.
+    if (torn && hasSpace) file.writeDurable(new Uint8Array(FRAME_HEADER_BYTES), endOffset);
+    file.truncate(hasSpace ? endOffset + FRAME_HEADER_BYTES : endOffset);
+    if (hasSpace) file.truncate(segmentBytes);
     // This also makes the recovered records durable: a crashed process may have left them only in the page cache.
     file.sync();
   } catch (error) {

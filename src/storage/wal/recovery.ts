@@ -9,6 +9,7 @@ import type { FileSystem } from '../../ports/file-system.ts';
 import type { RecoveredLog } from '../../server/raft/durable-log.ts';
 import { WalError } from './errors.ts';
 import { RecordType, parseSegmentName, type SegmentName } from './format.ts';
+import { checkLogEnd } from './group-search.ts';
 import { LogAssembler, type KeptWindow } from './log-assembler.ts';
 import { SegmentReader } from './segment-reader.ts';
 
@@ -27,17 +28,30 @@ export interface WalContents extends RecoveredLog {
   readonly crc: number;
   /** The index of the last entry, or of a mark beyond it. */
   readonly lastIndex: number;
+  /** A state at this index or a later one can continue with the entries in the files that were read. */
+  readonly continuesFrom: number;
+}
+
+export interface ReadOptions extends Partial<KeptWindow> {
+  /** The length to which segments are preallocated. Default: a truncated last segment counts as a torn write. */
+  readonly segmentBytes?: number | undefined;
+  /** Reads only what follows this place, because earlier records are damaged. */
+  readonly resume?: ResumePoint | undefined;
+}
+
+/** The beginning of a group of writes. */
+export interface ResumePoint {
+  /** The file with the group, and all later ones. */
+  readonly segments: readonly SegmentName[];
+  readonly offset: number;
+  /** The index of the first entry from there on. */
+  readonly firstIndex: number;
+  readonly metadataBytes: Uint8Array;
 }
 
 /** The directory's WAL files in order; none when it is missing. */
 export function listSegments(fs: FileSystem, dir: string): SegmentName[] {
-  if (!fs.exists(dir)) return [];
-  const segments: SegmentName[] = [];
-  for (const name of fs.list(dir)) {
-    const parsed = parseSegmentName(name);
-    if (parsed !== undefined) segments.push(parsed);
-  }
-  segments.sort((a, b) => a.seq - b.seq);
+  const segments = presentSegments(fs, dir);
   for (let i = 1; i < segments.length; i++) {
     const [before, after] = [segments[i - 1] as SegmentName, segments[i] as SegmentName];
     // The indexes need not go up: the last entries before a cut may have replaced a longer tail.
@@ -48,15 +62,21 @@ export function listSegments(fs: FileSystem, dir: string): SegmentName[] {
   return segments;
 }
 
+/** As listSegments, but there may be gaps. */
+export function presentSegments(fs: FileSystem, dir: string): SegmentName[] {
+  const names = fs.exists(dir) ? fs.list(dir) : [];
+  return names.flatMap((name) => parseSegmentName(name) ?? []).sort((a, b) => a.seq - b.seq);
+}
+
 /**
  * Reads the log without changing anything on disk. With `from`, reading starts at the file that holds this index, and
  * only later entries are returned. Without it, the entire log is read, and the entries start after the newest snapshot
- * record (mark) that the commit index has reached. `window` limits the entries that are kept.
+ * record (mark) that the commit index has reached. `options.bytesMax` limits the entries that are kept.
  *
  * Memory holds the returned entries and a window of the file; without `from`, also the entries between two marks.
  */
-export function readWal(fs: FileSystem, dir: string, from: number | undefined, window?: KeptWindow): WalContents {
-  return runToEnd(readWalInSteps(fs, dir, from, window));
+export function readWal(fs: FileSystem, dir: string, from: number | undefined, options?: ReadOptions): WalContents {
+  return runToEnd(readWalInSteps(fs, dir, from, options));
 }
 
 /** readWal in steps of STEP_BYTES, because reading hundreds of megabytes takes seconds. */
@@ -64,20 +84,25 @@ export function* readWalInSteps(
   fs: FileSystem,
   dir: string,
   from: number | undefined,
-  window?: KeptWindow,
+  options: ReadOptions = {},
 ): Work<WalContents> {
-  const segments = listSegments(fs, dir);
+  const { resume } = options;
+  const segments = resume?.segments ?? listSegments(fs, dir);
   if (segments.length === 0) throw new WalError(`no WAL files in ${dir}`);
-  // A later file named with index 0 replaces all before it (offline/to-etcd/restart-wal.ts).
-  const first = from === undefined ? Math.max(segmentOf(segments, 0), 0) : segmentOf(segments, from);
+  const first = resume !== undefined ? 0 : from === undefined ? firstSegment(segments) : segmentOf(segments, from);
   if (first === -1) {
     throw new WalError(`WAL files in ${dir} begin at index ${segments[0]?.index}, after index ${from}`);
   }
-  const reading = new Reading(from, (segments[first] as SegmentName).index, window);
+  const reading = new Reading(from, resume?.firstIndex ?? (segments[first] as SegmentName).index, options);
   for (let i = first; i < segments.length; i++) {
-    yield* reading.readSegment(fs, `${dir}/${(segments[i] as SegmentName).name}`, i === segments.length - 1);
+    const path = `${dir}/${(segments[i] as SegmentName).name}`;
+    yield* reading.readSegment(fs, path, i === segments.length - 1, i === 0 ? (resume?.offset ?? 0) : 0);
   }
-  return reading.result(dir, segments);
+  const contents = reading.result(dir, segments);
+  // The term of the entry before the first file is unknown.
+  return resume
+    ? contents
+    : { ...contents, continuesFrom: Math.max(contents.continuesFrom, segments[first]?.index ?? 0) };
 }
 
 /** Reads only the member and cluster IDs, which every file repeats. Returns undefined if there is no log. */
@@ -95,6 +120,11 @@ export function readWalMetadata(fs: FileSystem, dir: string): Metadata | undefin
   }
 }
 
+/** Position of the segment with which the log begins. A later one that is named with index 0 replaces all before it (replace.ts). */
+export function firstSegment(segments: readonly SegmentName[]): number {
+  return Math.max(segmentOf(segments, 0), 0);
+}
+
 /** Position of the last segment that begins at or before `index`; -1 when there is none. */
 export function segmentOf(segments: readonly SegmentName[], index: number): number {
   return segments.findLastIndex((segment) => segment.index <= index);
@@ -108,27 +138,35 @@ class Reading {
   #endOffset = 0;
   #torn = false;
 
-  constructor(from: number | undefined, firstIndex: number, window: KeptWindow | undefined) {
-    this.#log = new LogAssembler(from, firstIndex, window);
+  readonly #options: ReadOptions;
+
+  constructor(from: number | undefined, firstIndex: number, options: ReadOptions) {
+    const { through, bytesMax = Infinity, resume } = options;
+    this.#log = new LogAssembler(from, firstIndex, { through, bytesMax });
+    this.#options = options;
+    if (resume !== undefined) this.#takeMetadata(resume.metadataBytes);
   }
 
-  *readSegment(fs: FileSystem, path: string, isLast: boolean): Work<void> {
+  *readSegment(fs: FileSystem, path: string, isLast: boolean, offset: number): Work<void> {
     const file = fs.open(path, 'read');
     try {
-      const reader = new SegmentReader(file, path, isLast, this.#crc);
+      const reader = new SegmentReader(file, path, isLast, this.#crc, offset);
       let read = reader.next();
       if (read === 'record' && reader.type !== RecordType.crc)
         throw reader.corrupt('the file begins without a crc record');
-      let described = false;
+      let described = offset > 0;
+      let hasGroups = false;
       let pauseAt = STEP_BYTES;
       for (; read === 'record'; read = reader.next()) {
         described ||= reader.type === RecordType.metadata;
+        hasGroups ||= reader.type === RecordType.crc && reader.offset > 0;
         this.#take(reader);
         if (reader.end < pauseAt) continue;
         pauseAt = reader.end + STEP_BYTES;
         yield 1;
       }
       if (!described) throw reader.corrupt('the file has no metadata record');
+      if (isLast) checkLogEnd(file, reader, hasGroups, this.#options.segmentBytes ?? 0);
       this.#torn = read === 'torn';
       this.#crc = reader.crc;
       this.#endOffset = reader.end;
@@ -138,14 +176,14 @@ class Reading {
   }
 
   result(dir: string, segments: readonly SegmentName[]): WalContents {
-    const { entries, hardState, marks, start, lastIndex } = this.#log;
+    const { entries, hardState, marks, start, lastIndex, continuesFrom } = this.#log;
     if (hardState.commit > lastIndex) {
       throw new WalError(`WAL in ${dir} ends at index ${lastIndex}, before its commit index ${hardState.commit}`);
     }
     if (lastIndex < start.index) {
       throw new WalError(`WAL in ${dir} ends at index ${lastIndex}, before the stored state's index ${start.index}`);
     }
-    if (!this.#log.hasStart) {
+    if (!this.#log.hasStart && this.#options.resume === undefined) {
       throw new WalError(`WAL in ${dir} begins at index ${start.index} and has no snapshot mark to start from`);
     }
     return {
@@ -161,6 +199,7 @@ class Reading {
       torn: this.#torn,
       crc: must(this.#crc, 'WAL crc'),
       lastIndex,
+      continuesFrom,
     };
   }
 
@@ -183,6 +222,8 @@ class Reading {
       case RecordType.metadata:
         return this.#takeMetadata(reader.data);
       case RecordType.snapshot:
+        // The checksum does not cover the type, and a crc record has no data.
+        if (reader.data.length === 0) return 'a snapshot record without data';
         this.#log.addMark(decodeSnapshot(reader.data));
         return undefined;
       case RecordType.crc:

@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.ts';
 import { getUint32LE } from '../../base/bytes.ts';
 import { crc32cRange } from '../../base/crc32c.ts';
+import { codeOf } from '../../base/thrown.ts';
 import { WireError } from '../../base/wire.ts';
 import { decodeRecord } from '../../gen/walpb.ts';
 import type { File } from '../../ports/file-system.ts';
@@ -8,6 +8,7 @@ import { WalCorruptError } from './errors.ts';
 import { FRAME_HEADER_BYTES, RecordType, SECTOR_BYTES, paddingOf } from './format.ts';
 
 const WINDOW_BYTES = 1 << 20;
+export const READ_BLOCK_BYTES = 4096;
 
 /**
  * - `record`: a record was read.
@@ -33,6 +34,8 @@ export class SegmentReader {
   end = 0;
   /** The CRC chain after the last record read. Undefined until the first file's crc record has been read. */
   crc: number | undefined;
+  /** Whether the file's end, and not zeros or a bad record, ended the reading. */
+  isAtFileEnd = false;
 
   readonly #file: File;
   readonly #path: string;
@@ -59,6 +62,7 @@ export class SegmentReader {
   next(): ReadResult {
     this.offset = this.end;
     const left = this.#fileBytes - this.offset;
+    this.isAtFileEnd = left < FRAME_HEADER_BYTES;
     if (left === 0) return 'end';
     if (left < FRAME_HEADER_BYTES) return this.#tornOr('the file ends inside a frame header');
 
@@ -73,6 +77,7 @@ export class SegmentReader {
       throw this.corrupt(`frame header with size ${size} and padding byte 0x${top.toString(16)}`);
     }
     const frameBytes = FRAME_HEADER_BYTES + size + padding;
+    this.isAtFileEnd = frameBytes > left;
     if (frameBytes > left) return this.#tornOr(`a record of ${size} bytes passes the end of the file`);
 
     const body = this.#load(this.offset, frameBytes) + FRAME_HEADER_BYTES;
@@ -191,9 +196,28 @@ export class SegmentReader {
     }
     this.#window.set(old.subarray(at, at + kept));
     this.#windowStart = position;
-    this.#windowBytes = kept + this.#file.read(this.#window.subarray(kept), position + kept);
-    assert(this.#windowBytes >= bytes, 'WAL file got shorter while it was read', { position, bytes });
+    this.#windowBytes = kept + readUntilError(this.#file, this.#window.subarray(kept), position + kept);
+    if (this.#windowBytes < bytes) throw this.corrupt(`the disk cannot read offset ${position + this.#windowBytes}`);
     return 0;
+  }
+}
+
+/** As File.read, but ends before the first block for which the disk returns EIO. */
+export function readUntilError(file: File, into: Uint8Array, position: number): number {
+  const read = (from: number, to: number): number | undefined => {
+    try {
+      return file.read(into.subarray(from, to), position + from);
+    } catch (error) {
+      if (codeOf(error) !== 'EIO') throw error;
+      return undefined;
+    }
+  };
+  const all = read(0, into.length);
+  if (all !== undefined) return all;
+  for (let at = 0; ;) {
+    const count = read(at, at + READ_BLOCK_BYTES - ((position + at) % READ_BLOCK_BYTES)) ?? 0;
+    if (count === 0) return at;
+    at += count;
   }
 }
 

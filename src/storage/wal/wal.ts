@@ -76,6 +76,8 @@ export class Wal implements DurableLog {
   #parts: Part[] = [];
   #encoderBegins: SegmentName | undefined;
   #dones: LogDone[] = [];
+  /** No record of the next group is encoded yet. Each group begins with a crc record: see group-search.ts. */
+  #beginsGroup = true;
 
   /** The index of the newest mark that is on disk. */
   #markIndex: number | undefined;
@@ -126,7 +128,7 @@ export class Wal implements DurableLog {
   markSnapshot(mark: SnapshotMarkInit, done: LogDone): void {
     if (!this.#accepts()) return this.#refuse(done);
     // The hard state goes first, because a mark takes effect once the commit index has reached it.
-    this.#encode(NO_ENTRIES);
+    this.#encode(NO_ENTRIES, true);
     this.#record(RecordType.snapshot, encodeSnapshot(mark));
     if (mark.index > this.#hardState.commit) this.#commitMark(mark);
     this.#lastIndex = Math.max(this.#lastIndex, mark.index);
@@ -213,11 +215,14 @@ export class Wal implements DurableLog {
     });
   }
 
-  /** Encodes the entries, then the hard state if it changed. */
-  #encode(entries: readonly EntryInit[]): void {
+  /** Encodes the entries, then the hard state if it changed. `isFollowed`: the caller adds another record. */
+  #encode(entries: readonly EntryInit[], isFollowed = false): void {
+    if (entries.length === 0 && !this.#isStatePending && !isFollowed) return;
     if (this.#position >= this.#segmentBytes) this.#beginSegment();
     const encoder = this.#encoder;
     const before = encoder.length;
+    if (this.#beginsGroup) encoder.crcRecord();
+    this.#beginsGroup = false;
     for (const entry of entries) encoder.entry(entry);
     this.#position += encoder.length - before;
     const last = entries.at(-1);
@@ -286,6 +291,7 @@ export class Wal implements DurableLog {
     this.#endPart();
     const group = { parts: this.#parts, dones: this.#dones };
     this.#parts = [];
+    this.#beginsGroup = true;
     this.#dones = [];
     return group;
   }

@@ -190,7 +190,8 @@ describe.runIf(available)('with a real etcd', () => {
     client.close();
     await server.kill();
 
-    const { wal: again, log: both } = openWal(options(copy, { segmentBytes: 4096 }), 0);
+    // etcd has truncated the file, which quorate takes for damage below the segment size. to-etcd writes a segment that is exempt.
+    const { wal: again, log: both } = openWal(options(copy, { segmentBytes: 64 }), 0);
     expect(puts(both.entries)).toEqual([...found, 'after=etcd']);
     await finished(again);
   });

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
 import { readJournal } from '../../../src/storage/database/journal.ts';
-import { readNewestCommit } from '../../../src/storage/lmdb/file-header.ts';
+import { readNewestCommit } from '../../../src/storage/lmdb/meta-pages.ts';
 import { PageView } from '../../../src/storage/lmdb/reader/page-view.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';

@@ -53,6 +53,8 @@ function inflict(world: SimWorld, node: SimNode, clients: readonly SimClient[], 
       if (process === undefined || !world.survivesLossOf(node)) return;
       marks.hit('databaseLost');
       return node.loseDatabase(fault.downMs);
+    case 'damage':
+      return world.damage.inflict(node, fault.target, fault.downMs);
     case 'powerLossInJoin':
       world.joinFaults.push(fault);
       return;

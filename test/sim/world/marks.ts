@@ -102,6 +102,14 @@ export const CLUSTER_MARKS = [
   'learnerRefuses',
   'servedByLearner',
   'clientMoved',
+  'damage',
+  'damageOnTwoMembers',
+  'damageDuringRepair',
+  'indexRebuilt',
+  'repairedFromWal',
+  'walRestarted',
+  'repairedFromPeer',
+  'repairedByLeader',
 ] as const;
 
 export type Mark = (typeof MARKS)[number] | (typeof CLUSTER_MARKS)[number];

@@ -29,6 +29,8 @@ const LEASE_GONE_WITHIN_MS = 9000;
 /** A sync or commit that begins during one of these faults ends up to OUTLASTS_MS after it. */
 const OUTLASTING = new Set(['verySlow', 'databaseVerySlow', 'longCommits']);
 const OUTLASTS_MS = 12_000;
+/** A scrub finds the damage, the repair backs off, and the member waits in vain for a state before it gives up its log. */
+const REPAIRS_WITHIN_MS = 40_000;
 const POLL_MS = 50;
 const LAST_DOWN_MS = 100;
 
@@ -64,6 +66,8 @@ export class Scenario {
     // What fails of what was begun before ends the process.
     if (world.nodes.some(({ process }) => process?.hadFault === true))
       await world.sleep(FAILS_WITHIN_MS, 'last failures');
+    await this.#until(() => !world.damage.isUnrepaired, REPAIRS_WITHIN_MS + this.#withinMs, 'damage stays');
+    world.damage.checkForFalseAlarms();
     await this.#serves();
     const settlesMs = world.plan.knobs.lookCostMs > SLOW_LOOK_MS ? SLOW_SETTLES_WITHIN_MS : SETTLES_WITHIN_MS;
     await Promise.race([done, this.#until(() => running === 0, settlesMs, 'requests hang')]);

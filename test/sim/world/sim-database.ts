@@ -86,6 +86,11 @@ export class SimDatabase {
     });
   }
 
+  /** The database in that file, as the running process has it. */
+  contentOf(files: FileSystem, path: string): MemoryBackend | undefined {
+    return files.exists(path) ? this.#stored.get(readFileBytes(files, path)[0] ?? 0)?.content : undefined;
+  }
+
   /** The process is gone, and with `powerLoss` what only the kernel knew. */
   crash(powerLoss: boolean): void {
     this.#era++;

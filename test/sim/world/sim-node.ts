@@ -3,6 +3,7 @@ import type { ServerConfig } from '../../../src/config/server-config.ts';
 import { LocalMember } from '../../../src/member/local-member.ts';
 import type { MemberDeps } from '../../../src/member/member-deps.ts';
 import type { Platform } from '../../../src/bootstrap/member-state.ts';
+import type { StoredBackend } from '../../../src/mvcc/backend.ts';
 import type { Member } from '../../../src/membership/member.ts';
 import { createEtcdMetrics } from '../../../src/observability/etcd-metrics.ts';
 import type { RootLogger } from '../../../src/observability/logger.ts';
@@ -29,6 +30,8 @@ import { SimClock } from './sim-clock.ts';
 import { withSmallJournal } from '../../support/databases.ts';
 import { DATABASE_PAGE_BYTES, JOURNAL_GENERATION_BYTES, SimDatabase } from './sim-database.ts';
 import { SimReaders } from './sim-readers.ts';
+import { simImport, simVerifier } from './sim-verifier.ts';
+import { isDamage } from '../../../src/base/damage.ts';
 import { SimDisk } from './sim-disk.ts';
 import type { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
@@ -41,6 +44,9 @@ const SUPERVISOR_MS = 300;
 const STOP_DEADLINE_MS = 1400;
 /** How long calls under way get to end when the server stops. */
 const STOP_GRACE_MS = 800;
+
+/** How long the verification of an open database takes. */
+const VERIFY_MS = 20;
 
 const DATABASE_DIR = '/data/member/snap';
 /** Some KeyValues. */
@@ -92,6 +98,10 @@ export class SimNode {
   #isImpaired = false;
   /** How often its disk or database was lost or rolled back. */
   losses = 0;
+  /** Its files were damaged at some time. Otherwise any report of damage is a false alarm. */
+  wasDamaged = false;
+  /** A repair has announced that it gives up log entries, and no process has opened the log since. */
+  givesUpLog = false;
   /**
    * Set while it has a history of its own, which no client sees and no check follows. `recorded`: it has stopped because of the
    * conflict, and must refuse to start.
@@ -139,6 +149,9 @@ export class SimNode {
       const told = this.#starts % 2 === 0 ? [] : this.#host.membersTold();
       this.#config = roster.configOf(this.name, this.joins, told);
     }
+    const { damage } = this.#knobs;
+    if (damage !== undefined)
+      this.#config = { ...this.#config, scrub: { intervalMs: damage.scrubMs, bytesPerSecond: 1 } };
     if (isNew) this.#host.joining(this);
     this.#starts++;
     this.machine.reset();
@@ -165,17 +178,24 @@ export class SimNode {
     const { segmentBytes, fillAhead, logBytes } = this.#knobs;
     const { mutation } = this.#host;
     const files = new ProcessFiles(this.disk.files, () => process.alive);
+    const openBackend = (path: string): StoredBackend => {
+      const file = this.database.open(files, path, () => process.alive);
+      const backend = withSmallJournal(file, JOURNAL_GENERATION_BYTES, DATABASE_PAGE_BYTES);
+      const mutated = mutation?.backend?.(backend);
+      if (mutated === undefined) return backend;
+      const { imageForm } = backend;
+      const stored = { imageForm, image: () => backend.image(), replaceBy: backend.replaceBy.bind(backend) };
+      return Object.assign(mutated, stored);
+    };
+    const later = (run: () => void): void => {
+      this.#host.scheduler.at(this.machine.nowMs + VERIFY_MS, 'verified', () => process.alive && run(), this.machine);
+    };
+    const machine = { files, database: this.database, later };
     return {
       files: mutation?.files?.(files) ?? files,
-      openBackend: (path) => {
-        const file = this.database.open(files, path, () => process.alive);
-        const backend = withSmallJournal(file, JOURNAL_GENERATION_BYTES, DATABASE_PAGE_BYTES);
-        const mutated = mutation?.backend?.(backend);
-        if (mutated === undefined) return backend;
-        const { imageForm } = backend;
-        const stored = { imageForm, image: () => backend.image(), replaceBy: backend.replaceBy.bind(backend) };
-        return Object.assign(mutated, stored);
-      },
+      openBackend,
+      verifier: simVerifier(machine),
+      importDatabase: simImport(machine, openBackend),
       ...(this.#hasReaders && {
         openReaders: (backend) =>
           new SimReaders(backend, {
@@ -297,6 +317,10 @@ export class SimNode {
     else if (process.hasExited) this.crash(false, SUPERVISOR_MS);
   }
 
+  get ignoresNotes(): boolean {
+    return this.#knobs.damage?.ignoresNotes === true;
+  }
+
   get largeWrites(): Knobs['largeWrites'] {
     return this.#knobs.largeWrites;
   }
@@ -393,6 +417,8 @@ export class SimProcess {
       const { finishedCompactRev, compactRev } = member.state.store;
       if (finishedCompactRev < compactRev) this.#host.marks.hit('compactionResumed');
       this.#host.mutation?.member?.(member);
+      if (this.node.givesUpLog) this.#host.lostLog(this.node);
+      this.node.givesUpLog = false;
       this.#host.opened(this);
       this.#register(member);
       await member.start();
@@ -446,7 +472,9 @@ export class SimProcess {
 
   /** Whether an error of a handler is nobody's fault: the disk failed, or the process is dead. */
   mayFailWith(error: unknown): boolean {
-    return !this.alive || (this.hadFault && !(error instanceof AssertionError));
+    return (
+      !this.alive || (this.hadFault && !(error instanceof AssertionError)) || (this.node.wasDamaged && isDamage(error))
+    );
   }
 
   fail(violation: Violation): void {
@@ -494,7 +522,8 @@ export class SimProcess {
     // Its operator does as he is told: an empty directory, and another start.
     this.lacksData =
       this.node.isImpaired && /^the database in \/data is gone, |has already been bootstrapped/.test(text);
-    if (this.hadFault || this.lacksData || this.#mayFailToJoin(text)) return;
+    if (this.hadFault || this.lacksData || this.#mayFailToJoin(text) || (this.node.wasDamaged && isDamage(error)))
+      return;
     const details = error instanceof Error ? error.stack : text;
     this.fail(new Violation('fatal', `${this.name} ended itself without reason: ${what}: ${details}`));
   }
@@ -506,6 +535,17 @@ export class SimProcess {
     return /^cannot fetch cluster info|^error validating peerURLs|^incompatible with current running cluster: its members say unknown/.test(
       error,
     );
+  }
+
+  /** As the command: it stops in order if it serves, and then starts again. */
+  #restart(): void {
+    const { scheduler } = this.#host;
+    const stop = (): void => {
+      if (this.node.process !== this) return;
+      if (this.isServing) this.node.stop(1);
+      else this.node.crash(false, 1);
+    };
+    scheduler.after(0, `${this.name} restarts`, stop);
   }
 
   #leave(): void {
@@ -525,6 +565,7 @@ export class SimProcess {
       platform,
       network: this.peers,
       onRemoved: () => this.#leave(),
+      onDamage: () => this.#restart(),
       clock: mutation?.clock?.(this.#clock) ?? this.#clock,
       logger: this.#logger(),
       metrics: METRICS,
@@ -555,6 +596,13 @@ export class SimProcess {
       if (!this.alive) return;
       const mark = MARK_OF_MESSAGE.get(message);
       if (mark !== undefined) this.#host.marks.hit(mark);
+      if (message === 'repaired damaged data') this.#host.marks.hit(MARK_OF_SOURCE[String(fields?.['source'])] as Mark);
+      this.node.givesUpLog ||= GIVES_UP_LOG.test(message);
+      if (
+        message.startsWith('another member got different results') ||
+        (message === 'found damaged data' && !this.node.wasDamaged)
+      )
+        this.fail(new Violation('false alarm', `${this.name} logs: ${message} ${show(fields ?? {})}`));
       const { scheduler, trace } = this.#host;
       trace.line(scheduler.nowMs, `${this.name} logs: ${message}`, fields && (() => show(fields)));
     };
@@ -581,6 +629,15 @@ const MARK_OF_MESSAGE: ReadonlyMap<string, Mark> = new Map([
   ['sending a member the log from the disk', 'fedFromDisk'],
   ['handed the leadership over', 'handedOver'],
 ]);
+
+const MARK_OF_SOURCE: Readonly<Record<string, Mark>> = {
+  revisions: 'indexRebuilt',
+  wal: 'repairedFromWal',
+  database: 'walRestarted',
+  peer: 'repairedFromPeer',
+  leader: 'repairedByLeader',
+};
+const GIVES_UP_LOG = /^the WAL has lost entries|giving up the log/;
 
 function show(fields: Record<string, unknown>): string {
   return JSON.stringify(fields, (_key, value: unknown) => (typeof value === 'bigint' ? String(value) : value));

@@ -247,7 +247,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
       if (handler.isRemoved(from)) return sender.#hearOfRemoval(this.#process.node);
       this.#remotes.set(from, sender.#process.node);
     }
-    handler.process(message);
+    if (message.type !== MessageType.MsgSnapStatus || !this.#process.node.ignoresNotes) handler.process(message);
   }
 
   #hearOfRemoval(from: SimNode): void {

@@ -13,6 +13,8 @@ import type { MembershipChange } from '../model/reference-cluster.ts';
 import { describeEntry } from '../model/reference-member.ts';
 import type { Mutation } from '../mutations.ts';
 import type { Fault, Plan } from '../plan.ts';
+import { isDamage } from '../../../src/base/damage.ts';
+import { Damage } from './damage.ts';
 import { Incidents } from './incidents.ts';
 import { Links } from './links.ts';
 import { Marks } from './marks.ts';
@@ -44,6 +46,7 @@ export class SimWorld implements NodeHost {
   readonly locks = new LockBook();
   readonly raftLogs: RaftLogs;
   readonly incidents = new Incidents(this);
+  readonly damage = new Damage(this);
   violation: Violation | undefined;
   /** For whoever receives a snapshot next. */
   readonly snapshotFaults: Extract<Fault, { kind: 'powerLossInSnapshot' }>[] = [];
@@ -280,6 +283,7 @@ export class SimWorld implements NodeHost {
       if (this.nodes.length === 1) this.#checkOnlyMember(process);
       checkState(process, reference);
     } catch (error) {
+      if (process.node.wasDamaged && isDamage(error)) return;
       if (!(error instanceof Violation)) throw error;
       this.failed(error);
     }

@@ -46,6 +46,7 @@ describe('the configuration', () => {
       maxRequestBytes: 1_572_864,
       maxConcurrentStreams: 4_294_967_295,
       startDefragMegabytes: 0,
+      scrub: { bytesPerSecond: 32_000_000, intervalMs: 12 * 3600_000 },
       reusePort: false,
       raftReadTimeoutMs: 5_000,
       raftWriteTimeoutMs: 5_000,

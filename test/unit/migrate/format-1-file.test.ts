@@ -14,16 +14,17 @@ const ARCHIVE = join(import.meta.dirname, '../../releases/0.2.0-plain.tar.gz');
 
 function revisionsIn(path: string, bytes: Buffer): number | 'refused' {
   writeFileSync(path, bytes);
-  const rows = new Format1Rows(path, ['rev']);
+  let rows: Format1Rows | undefined;
   try {
+    rows = new Format1Rows(path, ['rev']);
     let count = 0;
     while (rows.next()) count++;
     return count;
   } catch (error) {
-    if (error instanceof DatabaseError) return 'refused';
+    if (error instanceof DatabaseError || String(error).includes('damaged or foreign database file')) return 'refused';
     throw error;
   } finally {
-    rows.close();
+    rows?.close();
   }
 }
 

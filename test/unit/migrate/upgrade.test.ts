@@ -38,7 +38,7 @@ class Format1Directory extends DataDirectory {
       ...super.platform,
       volume: () => ({ freeBytes: this.freeBytes, totalBytes: Infinity }),
       importDatabase: async (options) => {
-        if (options.isFormat1 !== true) return importBbolt(options);
+        if (options.format !== 1) return importBbolt(options);
         const file = files.open(options.target, 'create');
         // An unfinished file names no database, so a start that uses it fails.
         file.writeDurable(new Uint8Array([0xff]), 0);

@@ -53,3 +53,15 @@ test('a peer that always takes 1.5 s is heard in the end', async () => {
   }
   expect(findings).toEqual([UNDECIDED, UNDECIDED, { kind: 'new' }]);
 });
+
+test('a peer that waits for a state does not make an initial member believe that it is new', async () => {
+  const progress = { lastIndex: 500, logTerm: 4, appliedIndex: 0 };
+  const members = (urls: readonly string[]): Promise<PeerMembers> =>
+    urls[0] === '1' ? Promise.resolve({ clusterId: 7n, members: [], progress }) : Promise.reject(new Error('down'));
+  const check = new DataLossCheck({
+    memberId: SELF,
+    calls: { ...NO_PEERS.calls(undefined), members },
+    clock: new ManualClock(),
+  });
+  expect(await check.poll(new Map([1n, 2n].map((id) => [id, [`${id}`]])))).toEqual(UNDECIDED);
+});

@@ -27,6 +27,7 @@ function world() {
     isStopped: false,
   };
   const dispatch = new SnapshotDispatch({
+    memberId: 1n,
     snapshots: {
       open: async () => {
         await state.opened.promise;
@@ -91,7 +92,7 @@ describe('SnapshotDispatch', () => {
     const { clock, state, dispatch, settle } = world();
     const close = vi.fn<() => void>();
     const metadata = { index: 15, term: 2, confState: undefined };
-    state.image = { metadata, sizeBytes: 3, pieces: async function* () {}, close };
+    state.image = { metadata, sizeBytes: 3, isVerified: Promise.resolve(true), pieces: async function* () {}, close };
     state.takes = takes;
     state.opened.resolve();
     dispatch.send(WANTED);

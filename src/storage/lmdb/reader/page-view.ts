@@ -11,14 +11,11 @@ import { lastRow } from '../last-row.ts';
 import { getLong, isLongKey } from '../long-keys.ts';
 import { PageCache } from './page-cache.ts';
 import { PageFile } from './page-file.ts';
-import { DB_PAGE_COUNTS, DB_ROOT } from '../page-format.ts';
+import { DB_PAGE_COUNTS, DB_ROOT, NO_PAGE_MIN } from '../page-format.ts';
 import type { StoredPages } from '../shared-pages.ts';
 import type { StoredCursor, StoredRows } from '../stored-rows.ts';
 import { TreeCursor } from './tree-cursor.ts';
 import { tableNameIn } from '../tree-pages.ts';
-
-/** The root of a table without rows has all bits set. */
-const NO_PAGE_MIN = 2 ** 48;
 
 class TreeRows implements StoredRows {
   tablePages = 0;

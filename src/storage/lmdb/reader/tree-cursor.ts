@@ -16,6 +16,7 @@ import {
   nodeCount,
   valueLength,
   valuePage,
+  valuePageCount,
 } from '../tree-pages.ts';
 
 /** Deeper than any tree that fits into a file. */
@@ -138,6 +139,9 @@ export class TreeCursor implements StoredCursor {
     const { bytes } = this.#window;
     const length = valueLength(bytes, this.#node);
     if (isLargeValue(bytes, this.#node)) {
+      // A damaged length must not size a buffer.
+      if (length > valuePageCount(bytes, this.#node) * this.#file.pageBytes)
+        throw new Error('a value exceeds its pages');
       this.#largeValues.visit(valuePage(bytes, this.#node), length, visitor);
     } else {
       const at = keyStart(this.#node) + this.keyBytes;

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { EMPTY } from '../../../../src/base/bytes.ts';
 import { ALL_TABLES, type StoredBackend, type Table } from '../../../../src/mvcc/backend.ts';
-import { DamagedDataError } from '../../../../src/storage/database/damage.ts';
+import { DamagedDataError } from '../../../../src/base/damage.ts';
 import { bytes, commit, scan, withView } from '../../../conformance/backend/support.ts';
 import { withSmallJournal } from '../../../support/databases.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';

@@ -69,9 +69,9 @@ describe('files', () => {
 
 describe('damaged and foreign files are refused with their name', () => {
   const cases: [name: string, damage: (bytes: Buffer) => Buffer, reason: RegExp][] = [
-    ['empty', () => Buffer.alloc(0), /has only 0 bytes/],
-    ['half a meta page', (bytes) => bytes.subarray(0, 100), /has only 100 bytes/],
-    ['one meta page', (bytes) => bytes.subarray(0, 4096), /has only 4096 bytes/],
+    ['empty', () => Buffer.alloc(0), /has fewer than 192 bytes/],
+    ['half a meta page', (bytes) => bytes.subarray(0, 100), /has fewer than 192 bytes/],
+    ['one meta page', (bytes) => bytes.subarray(0, 4096), /has fewer than 4288 bytes/],
     ['text', () => Buffer.from('not a database\n'.repeat(1000)), /not an LMDB file/],
     ['zeros', (bytes) => Buffer.alloc(bytes.length), /not an LMDB file/],
     ['second meta page overwritten', (bytes) => bytes.fill(0, 4096, 8192), /second meta page/],

@@ -328,7 +328,7 @@ describe('is refused with file and offset', () => {
   });
 });
 
-test('reading ends at the first zeros, and does not go through the rest of the file', () => {
+test('reading ends after 8 MB of zeros, and does not go through the rest of the file', () => {
   put(0, 0, small().bytes, SEGMENT_BYTES);
   let readBytes = 0;
   const open = fs.open.bind(fs);
@@ -342,7 +342,7 @@ test('reading ends at the first zeros, and does not go through the rest of the f
     return file;
   };
   expect(read().entries.length).toBeGreaterThan(0);
-  expect(readBytes).toBeLessThanOrEqual(1 << 20);
+  expect(readBytes).toBeLessThanOrEqual(9 << 20);
 });
 
 test('a later file named with index 0 replaces the earlier ones, also when no start is given', () => {

@@ -38,6 +38,11 @@ export class WalBytes {
     return this.record(RecordType.crc, new Uint8Array(0)).record(RecordType.metadata, METADATA);
   }
 
+  /** The record with which quorate begins each group of writes. */
+  group(): this {
+    return this.record(RecordType.crc, new Uint8Array(0));
+  }
+
   entry(entry: EntryInit): this {
     return this.record(RecordType.entry, encodeEntry(entry));
   }

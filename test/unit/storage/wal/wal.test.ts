@@ -196,7 +196,7 @@ describe('files', () => {
     expect(calls).toEqual(['entry 1', 'entry 2', 'entry 3', 'entry 4', 'entry 5', 'close']);
     expect(names()).toEqual([segmentName(0, 0).name, segmentName(1, 2).name, segmentName(2, 5).name]);
 
-    const first = new WalBytes().head().mark(0, 0).entry(entry(1, 1200)).record(3, hardState(2, 0));
+    const first = new WalBytes().head().mark(0, 0).group().entry(entry(1, 1200)).record(3, hardState(2, 0));
     const second = new WalBytes(first.crc).head().record(3, hardState(2, 0)).entry(entry(2)).entry(entry(3));
     second.entry(entry(4, 1200)).record(3, hardState(2, 2));
     const third = new WalBytes(second.crc).head().record(3, hardState(2, 2)).entry(entry(5));
@@ -490,7 +490,7 @@ describe('a disk that fails', () => {
     expect(calls[1]).toMatch(/^entry 2: failed to write the WAL in .*ENOSPC/);
     expect(calls[2]).toMatch(/^entry 3: failed/);
     fs.faults.create = undefined;
-    expect(openWal(options(), 0).log.entries.length).toBe(1);
+    expect(openWal(options({ segmentBytes: 500 }), 0).log.entries.length).toBe(1);
   });
 
   test('a next file that could not be prepared is tried again when it is needed', () => {
@@ -573,7 +573,7 @@ describe('what etcd writes', () => {
     '2264656661756c74227d0000000000001000000000000000080310a79dcbb80b1a0608011000180110000000000000000802109e94e5cd0f1a06080010021802' +
     '1800000000000000080310fdc286dd0d1a0e080210e7c5dcf8e1dc97aa0a1802';
 
-  test('comes out byte for byte when the same calls are made', () => {
+  test('comes out byte for byte when the same calls are made, apart from the crc record that begins a group', () => {
     const nodeID = 744324180880073447n;
     const wal = createWal(options(), { nodeID, clusterID: 15124259134801201400n });
     const context = Buffer.from('{"id":744324180880073447,"peerURLs":["http://127.0.0.1:38232"],"name":"default"}');
@@ -585,7 +585,10 @@ describe('what etcd writes', () => {
     wal.append({ term: 1, vote: 0n, commit: 1 }, [{ type: 1, term: 1, index: 1, data: join }], 'sync', note('join'));
     wal.append({ term: 2, vote: nodeID, commit: 2 }, [{ term: 2, index: 2 }], 'sync', note('empty'));
     loop.runAll();
-    expect(toHex(fs.bytesOf(`${DIR}/${segmentName(0, 0).name}`).subarray(0, 288))).toBe(GOLDEN);
+    const written = toHex(fs.bytesOf(`${DIR}/${segmentName(0, 0).name}`).subarray(0, 288 + 16));
+    // The crc record follows the head of 80 bytes.
+    expect(written.slice(160, 192)).toMatch(/^0[4-8]0{12}..080410/);
+    expect(written.slice(0, 160) + written.slice(192)).toBe(GOLDEN);
     expect(toHex(encodeEntry({ term: 2, index: 2 }))).toBe('080010021802');
   });
 });

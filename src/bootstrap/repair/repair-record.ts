@@ -1,0 +1,173 @@
+/** The file `member/repairs`: the damage that awaits repair, and the history of earlier repairs. */
+import { join } from 'node:path';
+import { utf8Encode } from '../../base/utf8.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { FileSystem } from '../../ports/file-system.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Finding } from '../../ports/verifier.ts';
+import { readFileBytes, writeFileAtomic } from '../../storage/atomic-files.ts';
+
+/** Where a repair took the data from. `none`: a second verification found no damage. */
+export const REPAIR_SOURCES = [
+  'meta-page',
+  'revisions',
+  'wal',
+  'database',
+  'backup',
+  'peer',
+  'leader',
+  'none',
+] as const;
+export type RepairSource = (typeof REPAIR_SOURCES)[number];
+
+/** Damage that is found this often within REPEAT_WINDOW_MS delays the repair, twice as long each time. */
+const REPEATS_FREE = 2;
+const REPEAT_WINDOW_MS = 3600_000;
+const DELAY_MS_FIRST = 2000;
+const DELAY_MS_MAX = 5 * 60_000;
+
+export interface PendingRepair {
+  readonly file: Finding['file'];
+  readonly fault: string;
+  /** Set if the state differs from that of these members, so that only theirs can repair it. Their IDs are in hexadecimal. */
+  readonly majority?: readonly string[] | undefined;
+  /**
+   * - `replacing`: the damaged database has been set aside, or is about to be. A database in its place is not damaged.
+   * - `discarding-log`: also, no peer supplies a state, so the next start gives up the log to get the leader's snapshot.
+   */
+  readonly step?: 'replacing' | 'discarding-log' | undefined;
+}
+
+interface Stored {
+  readonly pending?: PendingRepair | undefined;
+  /** A repair that has given up the log. The files are consistent, and the leader still has to supply the data. */
+  readonly rejoining?: PendingRepair | undefined;
+  readonly detections: number;
+  /** The wall times of the recent detections. */
+  readonly recentMs: readonly number[];
+  readonly repairs: Readonly<Partial<Record<RepairSource, number>>>;
+}
+
+export type OpenRepairs = Pick<Stored, 'pending' | 'rejoining'>;
+
+const FILE = 'repairs';
+const NO_HISTORY: Stored = { detections: 0, recentMs: [], repairs: {} };
+
+/** This file may be damaged too. A verification then shows whether a repair is due. */
+function read(files: FileSystem, memberDir: string): Stored {
+  const path = join(memberDir, FILE);
+  if (!files.exists(path)) return NO_HISTORY;
+  try {
+    const stored = JSON.parse(Buffer.from(readFileBytes(files, path)).toString()) as Stored;
+    return { ...stored, recentMs: [...stored.recentMs], repairs: { ...stored.repairs } };
+  } catch {
+    return { ...NO_HISTORY, pending: { file: 'database', fault: `${path} is unreadable` } };
+  }
+}
+
+/** The repairs of a stopped member that have not ended. */
+export function openRepairs(files: FileSystem, memberDir: string): OpenRepairs {
+  return read(files, memberDir);
+}
+
+/** Whether the member's own database is the damaged one that it has set aside. */
+export function isDatabaseSetAside({ pending, rejoining }: OpenRepairs): boolean {
+  return (pending?.step ?? rejoining?.step) !== undefined;
+}
+
+export interface RepairRecordDeps {
+  readonly files: FileSystem;
+  readonly memberDir: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Each change is durable when its method returns. */
+export class RepairRecord {
+  readonly #deps: RepairRecordDeps;
+  #stored: Stored;
+
+  constructor(deps: RepairRecordDeps) {
+    this.#deps = deps;
+    this.#stored = read(deps.files, deps.memberDir);
+  }
+
+  get pending(): PendingRepair | undefined {
+    return this.#stored.pending;
+  }
+
+  get rejoining(): PendingRepair | undefined {
+    return this.#stored.rejoining;
+  }
+
+  get history(): Pick<Stored, 'detections' | 'repairs'> {
+    return this.#stored;
+  }
+
+  /** How long the pending repair should wait, because a failing disk would otherwise keep the peers busy with snapshots. */
+  get delayMs(): number {
+    const repeats = this.#recentMs().length - REPEATS_FREE;
+    return repeats <= 0 ? 0 : Math.min(DELAY_MS_FIRST * 2 ** (repeats - 1), DELAY_MS_MAX);
+  }
+
+  detected({ file, fault, majority }: PendingRepair): void {
+    const { clock, logger } = this.#deps;
+    logger.error('found damaged data', { file, fault });
+    const { detections, pending } = this.#stored;
+    const recentMs = [...this.#recentMs(), Math.round(clock.wallMs())];
+    // A repair in progress keeps its step.
+    const next = { file, fault, majority: majority ?? pending?.majority, step: pending?.step };
+    this.#write({ ...this.#stored, pending: next, detections: detections + 1, recentMs });
+  }
+
+  advance(step: NonNullable<PendingRepair['step']>): void {
+    const { pending } = this.#stored;
+    if (pending !== undefined && pending.step !== step) this.#write({ ...this.#stored, pending: { ...pending, step } });
+  }
+
+  /** Does nothing unless a repair is pending. */
+  completed(source: RepairSource): void {
+    this.#end('pending', source);
+  }
+
+  /** The pending repair continues as a rejoin. */
+  awaitLeader(): void {
+    const { pending, rejoining } = this.#stored;
+    if (pending === undefined) return;
+    const step = pending.step ?? rejoining?.step;
+    this.#write({ ...this.#stored, pending: undefined, rejoining: { ...pending, step } });
+  }
+
+  /** Does nothing unless a repair awaits the leader. */
+  caughtUp(): void {
+    this.#end('rejoining', 'leader');
+  }
+
+  #end(which: keyof OpenRepairs, source: RepairSource): void {
+    const { [which]: repair, repairs } = this.#stored;
+    if (repair === undefined) return;
+    this.#write({ ...this.#stored, [which]: undefined, repairs: { ...repairs, [source]: (repairs[source] ?? 0) + 1 } });
+    const fields = { file: repair.file, fault: repair.fault, source };
+    const message =
+      source === 'none'
+        ? 'a second verification found no damage: check the disk and the memory'
+        : 'repaired damaged data';
+    this.#deps.logger.warn(message, fields);
+  }
+
+  /** The files that awaited the repair are gone. */
+  dropPending(): void {
+    if ((this.pending ?? this.rejoining) === undefined) return;
+    this.#write({ ...this.#stored, pending: undefined, rejoining: undefined });
+  }
+
+  #recentMs(): number[] {
+    const nowMs = this.#deps.clock.wallMs();
+    return this.#stored.recentMs.filter((timeMs) => Math.abs(nowMs - timeMs) < REPEAT_WINDOW_MS);
+  }
+
+  #write(stored: Stored): void {
+    writeFileAtomic(this.#deps.files, join(this.#deps.memberDir, FILE), utf8Encode(JSON.stringify(stored)));
+    this.#stored = stored;
+  }
+}

@@ -1,0 +1,207 @@
+/** Wires the detection of damaged data to its repair, which takes place at the next start (bootstrap/repair). */
+import { messageOf } from '../base/thrown.ts';
+import { makeSpaceForState } from '../bootstrap/repair/damaged-files.ts';
+import type { PendingRepair } from '../bootstrap/repair/repair-record.ts';
+import type { Logger } from '../ports/logger.ts';
+import type { Finding, Verification } from '../ports/verifier.ts';
+import { ApplyDigests } from '../server/integrity/apply-digests.ts';
+import { DivergenceCheck } from '../server/integrity/divergence-check.ts';
+import { sendNote, type ReceivedNote } from '../server/integrity/notes.ts';
+import { Scrubber } from '../server/integrity/scrubber.ts';
+import { StateRequest } from '../server/integrity/state-request.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
+import type { Consensus } from './consensus.ts';
+import type { MemberDeps } from './member-deps.ts';
+import type { Services } from './services.ts';
+
+/** The first request for a state waits this long for the connections to the peers. */
+const FIRST_TICK_MS = 200;
+
+export interface IntegrityDeps {
+  readonly deps: MemberDeps;
+  readonly state: MemberState;
+  readonly consensus: Consensus;
+  readonly services: Services;
+}
+
+export class Integrity {
+  readonly digests: ApplyDigests;
+  readonly scrubber: Scrubber;
+  readonly divergence: DivergenceCheck;
+  readonly #made: IntegrityDeps;
+  readonly #logger: Logger;
+  /** Set until a state for this member's log has been stored. */
+  #request: StateRequest | undefined;
+  /** A restart has been requested. */
+  #isDamaged = false;
+  #cancelTick: (() => void) | undefined;
+
+  constructor(made: IntegrityDeps) {
+    const { deps, state, services } = made;
+    const { config, clock } = deps;
+    const logger = deps.logger.child('integrity');
+    this.#made = made;
+    this.#logger = logger;
+    this.digests = new ApplyDigests(state, state.applied.index);
+    this.scrubber = new Scrubber(config.scrub, {
+      clock,
+      logger,
+      begin: (bytesPerSecond) => this.#beginVerification(bytesPerSecond),
+      fileBytes: () => state.backend.sizeBytes(),
+      isShortOfSpace: () => services.volumes?.isNearlyFull === true,
+      onFinding: (finding) => this.#reportFinding(finding),
+      onPassed: () => state.runMark.verified(),
+    });
+    this.divergence = new DivergenceCheck({
+      ...services.server,
+      logger,
+      digests: this.digests,
+      verify: () => this.scrubber.verifyNow(),
+      onOutvoted: (fault, ids) => this.#report({ file: 'database', fault, majority: ids.map((id) => id.toString(16)) }),
+    });
+    this.#request = this.#makeRequest();
+    state.backend.onDamage = ({ message }) => this.#report({ file: 'database', fault: message });
+  }
+
+  /** See PeerServiceDeps. */
+  get wantedIndexMin(): number | undefined {
+    return this.#request && this.#made.state.wantedIndexMin;
+  }
+
+  /** Whether this member has found damage, and is about to restart. */
+  get isDamaged(): boolean {
+    return this.#isDamaged;
+  }
+
+  start(): void {
+    const { deps, state } = this.#made;
+    if (this.#request !== undefined) this.#logger.warn('waiting for a healthy member to replace the damaged database');
+    if (deps.platform.verifier !== undefined) this.scrubber.start(state.runMark.abnormalExits > 0);
+    this.savePeers();
+    this.#tickAfter(FIRST_TICK_MS);
+  }
+
+  stop(): Promise<void> {
+    this.#cancelTick?.();
+    return this.scrubber.stop();
+  }
+
+  /** `supply` sends this member's state to a peer. */
+  receive(note: ReceivedNote, supply: (to: bigint) => void): void {
+    if (note.kind === 'state response') return this.#request?.receive(note);
+    if (note.kind !== 'state request') return this.divergence.receive(note);
+    const { server } = this.#made.services;
+    const { raft, applyLoop } = this.#made.consensus;
+    const isHealthy = !this.#isDamaged && raft.isTrusted && !this.divergence.isInDoubt && !server.disk.isStalled;
+    const isAffirmed =
+      isHealthy && applyLoop.appliedIndex >= note.from && server.cluster.member(note.sender) !== undefined;
+    sendNote(server, note.sender, { kind: 'state response', isAffirmed });
+    if (isAffirmed) supply(note.sender);
+  }
+
+  /** Call before a snapshot is stored. */
+  beforeSnapshot(): void {
+    const { deps, state } = this.#made;
+    const { files, volume } = deps.platform;
+    if (makeSpaceForState(files, state.databaseDir, volume?.(state.databaseDir))) {
+      this.#logger.warn('deleted the damaged database, because its replacement needs the space');
+    }
+  }
+
+  /** Call once a snapshot is durable. */
+  snapshotStored(): void {
+    this.#request = undefined;
+  }
+
+  /** Call once a snapshot has replaced the database. */
+  snapshotInstalled(): void {
+    if (!this.#isDamaged) this.#made.state.repairs.completed('peer');
+    this.savePeers();
+  }
+
+  /** Call after each flush. */
+  savePeers(): void {
+    const { knownPeers, memberId, clusterId, cluster } = this.#made.state;
+    // A member that replays its log passes through member lists that are long outdated.
+    if (this.#made.consensus.applyLoop.appliedIndex < this.#made.state.hardState.commit) return;
+    try {
+      knownPeers.save({ memberId, clusterId, members: cluster.members() });
+    } catch (error) {
+      this.#logger.debug('failed to save the member list', { error: messageOf(error) });
+    }
+  }
+
+  #tickAfter(delayMs: number): void {
+    const { clock, config } = this.#made.deps;
+    this.#cancelTick = clock.after(delayMs, () => {
+      this.#tickAfter(config.electionMs);
+      if (this.#isDamaged) return;
+      this.#request?.tick();
+      this.divergence.tick();
+      this.#noteCatchUp();
+    });
+  }
+
+  #noteCatchUp(): void {
+    const { state, consensus, services } = this.#made;
+    if (consensus.raft.isRejoining || services.server.disk.isStalled) return;
+    try {
+      state.repairs.caughtUp();
+    } catch (error) {
+      this.#logger.debug('failed to record the end of the repair', { error: messageOf(error) });
+    }
+  }
+
+  #beginVerification(bytesPerSecond: number | undefined): Verification | undefined {
+    const { deps, state, services } = this.#made;
+    const { verifier, wal: walSettings } = deps.platform;
+    // Opening a file on a stalled disk would block this thread.
+    if (this.#isDamaged || services.server.disk.isStalled) return undefined;
+    const wal = { dir: deps.config.walDir, segmentBytes: walSettings?.segmentBytes };
+    return verifier?.begin(state.backend, bytesPerSecond === undefined ? {} : { bytesPerSecond, wal });
+  }
+
+  #makeRequest(): StateRequest | undefined {
+    const { state, consensus, services } = this.#made;
+    const { wantedIndexMin: indexMin, repairs } = state;
+    if (indexMin === undefined) return undefined;
+    return new StateRequest({
+      ...services.server,
+      logger: this.#logger,
+      indexMin,
+      sources: repairs.pending?.majority?.map((id) => BigInt(`0x${id}`)),
+      liveLeader: () => (consensus.raft.hearsLeader ? consensus.raft.leader : undefined),
+      onUnsupported: () => {
+        this.#logger.warn('no peer supplies its state: giving up the log, so that the leader sends a snapshot');
+        this.#restart('the leader sends no snapshot while the log matches', () => repairs.advance('discarding-log'));
+      },
+    });
+  }
+
+  /** An outdated index block may have caused the differing results. The revisions are then wrong, although they verify. */
+  #reportFinding(finding: Finding): void {
+    const { cluster, memberId } = this.#made.state;
+    const hasDiverged = finding.areRevisionsSound === true && this.divergence.isInDoubt;
+    const others = cluster.members().filter(({ id }) => id !== memberId);
+    this.#report({ ...finding, ...(hasDiverged && { majority: others.map(({ id }) => id.toString(16)) }) });
+  }
+
+  #report(damage: PendingRepair): void {
+    this.#restart(damage.fault, () => this.#made.state.repairs.detected(damage));
+  }
+
+  /** Without the record, a restart could meet the same damage again and again. */
+  #restart(fault: string, record: () => void): void {
+    if (this.#isDamaged) return;
+    const { deps, consensus } = this.#made;
+    this.#isDamaged = true;
+    consensus.raft.neverLead();
+    try {
+      record();
+    } catch (error) {
+      return deps.onFatal('found damaged data, and cannot record that', new Error(`${fault}; ${messageOf(error)}`));
+    }
+    if (deps.onDamage === undefined) deps.onFatal('found damaged data, which the next start repairs', new Error(fault));
+    else deps.onDamage();
+  }
+}

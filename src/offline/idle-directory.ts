@@ -1,0 +1,34 @@
+/** Keeps servers out of a stopped member's data directory while a command reads it. */
+import { join } from 'node:path';
+import { flockHolder } from '../platform/flock-holder.ts';
+import { NodeFileSystem } from '../platform/node-file-system.ts';
+import type { DirectoryPaths } from '../ports/directory-access.ts';
+import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../storage/directory-lock.ts';
+
+export interface IdleDirectory {
+  readonly files: NodeFileSystem;
+  readonly databaseDir: string;
+  readonly walDir: string;
+  /** Leaves the directory as it was found. */
+  readonly release: () => void;
+}
+
+/** `advice`: what to do instead if a server is using the directory. */
+export function lockIdle({ dataDir, walDir: given }: DirectoryPaths, advice: string): IdleDirectory {
+  const files = new NodeFileSystem();
+  const memberDir = join(dataDir, 'member');
+  const walDir = given === '' ? join(memberDir, 'wal') : given;
+  if (!files.exists(memberDir)) throw new Error(`${dataDir} is no data directory: it has no folder member`);
+  const hadLock = files.exists(join(memberDir, LOCK_FILE));
+  try {
+    const lock = new DirectoryLock({ files, memberDir, walDir, flockHolder });
+    const release = (): void => {
+      if (!hadLock) files.remove(join(memberDir, LOCK_FILE));
+      lock.release();
+    };
+    return { files, databaseDir: join(memberDir, 'snap'), walDir, release };
+  } catch (error) {
+    if (!(error instanceof DirectoryInUseError)) throw error;
+    throw new Error(`${error.message}: ${advice}`, { cause: error });
+  }
+}

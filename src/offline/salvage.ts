@@ -1,0 +1,113 @@
+/**
+ * `snapshot save --salvage`: writes every row that passes its checksum to a snapshot, and lists what is missing. The WAL is not
+ * replayed, because its transactions could give other results on incomplete data.
+ */
+import { createHash } from 'node:crypto';
+import { closeSync, createReadStream, openSync, renameSync, rmSync } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { compareBytes, equalBytes, getUint64BE } from '../base/bytes.ts';
+import { utf8Encode } from '../base/utf8.ts';
+import { isDatabaseSetAside, openRepairs } from '../bootstrap/repair/repair-record.ts';
+import { histMain, histSub, histUserKey } from '../mvcc/key-index.ts';
+import { APPLIED, CURRENT_REVISION, MEMBER_IDENTITY } from '../mvcc/meta.ts';
+import { encodeRevision, revisionMain } from '../mvcc/revision.ts';
+import type { DirectoryPaths } from '../ports/directory-access.ts';
+import type { FileSystem } from '../ports/file-system.ts';
+import { DatabaseWriter } from '../storage/bbolt/database-writer.ts';
+import { BUCKETS } from '../storage/bbolt/snapshot-job.ts';
+import { DAMAGED_FILE, DATABASE_FILE } from '../storage/database-files.ts';
+import { SalvagedFile, type Gap } from '../storage/database/salvage.ts';
+import { GatheringFile } from '../storage/gathering-file.ts';
+import { readableEntries } from '../storage/wal/examine.ts';
+import { lockIdle } from './idle-directory.ts';
+
+/** Implements DirectoryAccess.salvageDirectory. */
+export async function salvageDirectory(paths: DirectoryPaths, target: string): Promise<string[]> {
+  const { files, databaseDir, walDir, release } = lockIdle(paths, 'stop that server first');
+  const part = `${target}.part`;
+  let fd: number | undefined;
+  try {
+    const path = sourceIn(files, databaseDir, paths.dataDir);
+    fd = openSync(path, 'r');
+    const source = new SalvagedFile(fd, path);
+    rmSync(part, { force: true });
+    const { losses, appliedIndex } = writeSnapshot(files, source, part);
+    const hash = createHash('sha256');
+    await pipeline(createReadStream(part), hash);
+    await appendFile(part, hash.digest(), { flush: true });
+    renameSync(part, target);
+    files.syncDir(dirname(target));
+    const unapplied = appliedIndex === undefined ? undefined : readableEntries(files, walDir, appliedIndex).length;
+    if (unapplied !== 0) losses.push(`${unapplied ?? 'the'} entries in the WAL that the database had not yet applied`);
+    return losses;
+  } finally {
+    rmSync(part, { force: true });
+    if (fd !== undefined) closeSync(fd);
+    release();
+  }
+}
+
+/** While a member waits for a peer's state, its own database is the one that it has set aside. */
+function sourceIn(files: FileSystem, dir: string, dataDir: string): string {
+  const path = join(
+    dir,
+    isDatabaseSetAside(openRepairs(files, join(dataDir, 'member'))) ? DAMAGED_FILE : DATABASE_FILE,
+  );
+  if (!files.exists(path)) throw new Error(`${path} does not exist, so there is nothing to salvage`);
+  return path;
+}
+
+function writeSnapshot(
+  files: FileSystem,
+  source: SalvagedFile,
+  path: string,
+): { losses: string[]; appliedIndex: number | undefined } {
+  const file = files.open(path, 'create');
+  try {
+    const gathered = new GatheringFile(file);
+    const writer = new DatabaseWriter(gathered);
+    const losses: string[] = [];
+    let appliedIndex: number | undefined;
+    for (const { name, table } of BUCKETS) {
+      writer.beginBucket(name);
+      const { gaps, isOutdated } = source.read(table, (key, value) => {
+        if (table === 'meta' && equalBytes(key, utf8Encode(APPLIED.index))) appliedIndex = getUint64BE(value, 0);
+        const isOwnRow = table === 'meta' && (equalBytes(key, CURRENT_REVISION) || equalBytes(key, MEMBER_IDENTITY));
+        if (!isOwnRow) writer.add(key, value);
+      });
+      writer.endBucket();
+      if (isOutdated) losses.push(`recent changes of table ${table}, which has an outdated block`);
+      if (table === 'rev') losses.push(...lostRevisions(source, gaps));
+      else if (gaps.length > 0) losses.push(`some or all rows of table ${table}`);
+    }
+    writer.finish();
+    gathered.flush();
+    return { losses, appliedIndex };
+  } finally {
+    file.close();
+  }
+}
+
+/** Names the keys of the lost revisions, as far as the index is readable and has left the journal. */
+function lostRevisions(source: SalvagedFile, gaps: readonly Gap[]): string[] {
+  const mainOf = (bound: Uint8Array): number =>
+    revisionMain(Uint8Array.from({ length: 17 }, (_, at) => bound[at] ?? 0));
+  const losses = gaps.map(
+    ({ first, last }) =>
+      `revisions ${mainOf(first)} to ${last === undefined ? 'the newest' : mainOf(last)}, in full or in part`,
+  );
+  if (gaps.length === 0) return losses;
+  source.read('hist', (row) => {
+    const revision = encodeRevision(histMain(row), histSub(row));
+    if (!gaps.some((gap) => contains(gap, revision))) return;
+    losses.push(`revision ${histMain(row)} of key ${JSON.stringify(Buffer.from(histUserKey(row)).toString())}`);
+  });
+  return losses;
+}
+
+function contains({ first, last, isRow }: Gap, key: Uint8Array): boolean {
+  if (isRow) return equalBytes(first, key);
+  return compareBytes(key, first) >= 0 && (last === undefined || compareBytes(key, last) < 0);
+}

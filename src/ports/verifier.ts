@@ -1,0 +1,24 @@
+/** The terms of a complete check of a member's files. */
+
+export interface Finding {
+  readonly file: 'database' | 'wal';
+  /** One line. */
+  readonly fault: string;
+  /** The database is damaged, but all tables that the indexes derive from have passed verification. */
+  readonly areRevisionsSound?: boolean;
+}
+
+export interface VerifyOptions {
+  /** Default: no limit. */
+  readonly bytesPerSecond?: number | undefined;
+  /** The WAL to check after the database. It may be in use. Default: none. */
+  readonly wal?: { readonly dir: string; readonly segmentBytes: number | undefined } | undefined;
+}
+
+/** A check in progress. */
+export interface Verification {
+  /** Resolves to the first finding, or to undefined if there is none. Rejects if the check did not complete. */
+  readonly result: Promise<Finding | undefined>;
+  /** Makes `result` reject soon. */
+  cancel(): void;
+}

@@ -1,0 +1,167 @@
+/**
+ * Finds members whose results differ from the others', and decides who is at fault.
+ *
+ * Each member regularly sends its peers the digest of the entries that it has applied since its last report. A mismatch starts
+ * an inquiry about that range of entries:
+ *
+ * 1. Each member that is in a mismatch verifies its files. One that finds damage restarts to repair itself, and so leaves the inquiry.
+ * 2. Once the others have found none, a member that differs from a majority of the voters replaces its state with theirs.
+ * 3. Without such a majority, the members raise the CORRUPT alarm and repair nothing.
+ */
+import { composed } from '../../apply/proposal.ts';
+import { AlarmAction, AlarmType } from '../../gen/rpc.ts';
+import type { Server } from '../core.ts';
+import type { ApplyDigests } from './apply-digests.ts';
+import { sendNote, type Note, type ReceivedNote } from './notes.ts';
+
+/** Reports that wait until this member has applied their entries. The oldest are dropped. */
+const WAITING_MAX = 64;
+/** An inquiry collects responses for this many ticks. A peer that is silent for as long is left out. */
+const RESPONSE_TICKS = 4;
+
+export interface DivergenceCheckDeps extends Pick<
+  Server,
+  'alarms' | 'cluster' | 'core' | 'logger' | 'memberId' | 'transport'
+> {
+  readonly digests: ApplyDigests;
+  /** Verifies this member's files at full speed. Resolves to true if it completed and found no damage. */
+  readonly verify: () => Promise<boolean>;
+  /** This member's results differ from those of the voters in `majority`. */
+  readonly onOutvoted: (fault: string, majority: readonly bigint[]) => void;
+}
+
+interface RangeDigest {
+  readonly from: number;
+  readonly to: number;
+  readonly digest: number;
+}
+
+interface Inquiry extends RangeDigest {
+  readonly startTick: number;
+  readonly responses: Map<bigint, ReceivedNote & { readonly tick: number }>;
+}
+
+export class DivergenceCheck {
+  /** Inquiries that this member has started. */
+  mismatches = 0;
+  readonly #deps: DivergenceCheckDeps;
+  #tick = 0;
+  #reportedTo = 0;
+  #waiting: ReceivedNote[] = [];
+  #inquiry: Inquiry | undefined;
+  /** The range that each peer asked about last. The digests of a busy member soon move past it. */
+  readonly #asked = new Map<bigint, RangeDigest>();
+  /** A verification that began after this entry found no damage. */
+  #verifiedIndex = -1;
+  #isVerifying = false;
+
+  constructor(deps: DivergenceCheckDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether this member's state may be wrong. */
+  get isInDoubt(): boolean {
+    return this.#inquiry !== undefined && this.#majority(this.#inquiry)?.includes(this.#deps.memberId) !== true;
+  }
+
+  tick(): void {
+    const { digests } = this.#deps;
+    this.#tick++;
+    const [from, to] = [Math.max(this.#reportedTo, digests.first), digests.last];
+    if (to > from) this.#broadcast({ kind: 'digest', from, to, digest: digests.between(from, to) ?? 0 });
+    this.#reportedTo = to;
+    for (const report of this.#waiting.splice(0)) this.#compare(report);
+    if (this.#inquiry !== undefined) this.#pursue(this.#inquiry);
+  }
+
+  receive(note: ReceivedNote): void {
+    if (note.kind === 'digest') return this.#compare(note);
+    if (note.kind === 'digest query') this.#respond(note);
+    const inquiry = this.#inquiry;
+    if (inquiry?.from !== note.from || inquiry.to !== note.to) return;
+    if (note.kind === 'no digest') inquiry.responses.delete(note.sender);
+    else inquiry.responses.set(note.sender, { ...note, tick: this.#tick });
+  }
+
+  #compare(report: ReceivedNote): void {
+    const { digests } = this.#deps;
+    const { from, to } = report;
+    if (to > digests.last) this.#waiting = [...this.#waiting.slice(1 - WAITING_MAX), report];
+    const digest = digests.between(from, to);
+    if (digest !== undefined && digest !== report.digest) this.#inquire({ from, to, digest }, report.sender);
+  }
+
+  #respond({ sender, from, to, digest: theirs }: ReceivedNote): void {
+    const { digests } = this.#deps;
+    if (to > digests.last) return;
+    const known = [this.#asked.get(sender), this.#inquiry].find((range) => range?.from === from && range.to === to);
+    const digest = known?.digest ?? digests.between(from, to);
+    if (digest === undefined) return sendNote(this.#deps, sender, { kind: 'no digest', from, to });
+    this.#asked.set(sender, { from, to, digest });
+    if (digest !== theirs) {
+      this.#inquire({ from, to, digest }, sender);
+      this.#verifyAfter(to);
+    }
+    sendNote(this.#deps, sender, { kind: 'digest response', from, to, digest, isAffirmed: this.#verifiedIndex >= to });
+  }
+
+  #inquire(range: RangeDigest, peer: bigint): void {
+    const { alarms, logger } = this.#deps;
+    if (this.#inquiry !== undefined || alarms.list(AlarmType.CORRUPT).length > 0) return;
+    this.mismatches++;
+    this.#inquiry = { ...range, startTick: this.#tick, responses: new Map() };
+    const fields = { 'peer-id': peer.toString(16), 'first-index': range.from + 1, 'last-index': range.to };
+    logger.error('another member got different results from the same entries; verifying the data', fields);
+  }
+
+  #pursue(inquiry: Inquiry): void {
+    const { from, to, digest, startTick, responses } = inquiry;
+    this.#verifyAfter(to);
+    const isVerified = this.#verifiedIndex >= to;
+    this.#broadcast({ kind: 'digest query', from, to, digest, isAffirmed: isVerified });
+    for (const [id, { tick }] of responses) if (this.#tick - tick > RESPONSE_TICKS) responses.delete(id);
+    if (!isVerified || this.#tick - startTick < RESPONSE_TICKS) return;
+    const differing = [...responses.values()].filter((response) => response.digest !== digest);
+    if (differing.some(({ isAffirmed }) => !isAffirmed)) return;
+    this.#inquiry = undefined;
+    if (differing.length === 0) return;
+    const majority = this.#majority(inquiry);
+    if (majority === undefined) return this.#raiseAlarm(inquiry);
+    if (differing.every(({ sender }) => !majority.includes(sender))) return;
+    this.#deps.onOutvoted(`the results of entries ${from + 1} to ${to} differ from those of the majority`, majority);
+  }
+
+  /** The voters with the same digest, if they are more than half of all voters. */
+  #majority({ digest, responses }: Inquiry): bigint[] | undefined {
+    const { cluster, memberId } = this.#deps;
+    const voters = cluster.voters().map(({ id }) => id);
+    const digestOf = (id: bigint): number | undefined => (id === memberId ? digest : responses.get(id)?.digest);
+    const groups = Map.groupBy(voters, digestOf);
+    groups.delete(undefined);
+    return [...groups.values()].find((group) => group.length > voters.length / 2);
+  }
+
+  #verifyAfter(index: number): void {
+    if (this.#isVerifying || this.#verifiedIndex >= index) return;
+    const { digests, verify } = this.#deps;
+    const { last } = digests;
+    this.#isVerifying = true;
+    void verify().then((isSound) => {
+      this.#isVerifying = false;
+      if (isSound) this.#verifiedIndex = last;
+    });
+  }
+
+  #raiseAlarm({ from, to }: Inquiry): void {
+    const { core, logger } = this.#deps;
+    const fields = { 'first-index': from + 1, 'last-index': to };
+    logger.error('members got different results, and no majority agrees; raising the CORRUPT alarm', fields);
+    core
+      .proposeInternal(composed({ alarm: { action: AlarmAction.ACTIVATE, memberID: 0n, alarm: AlarmType.CORRUPT } }))
+      .catch((error: unknown) => logger.warn('failed to raise an alarm', { alarm: 'CORRUPT', error: String(error) }));
+  }
+
+  #broadcast(note: Note): void {
+    for (const peer of this.#deps.transport.peers()) sendNote(this.#deps, peer, note);
+  }
+}

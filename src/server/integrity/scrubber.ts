@@ -1,0 +1,129 @@
+/** Verifies the database and the WAL in the background, so that damage is found while other copies of the data exist. */
+import { messageOf } from '../../base/thrown.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Finding, Verification } from '../../ports/verifier.ts';
+
+/** The first pass does not wait for a full interval, because a member may be restarted more often than that. */
+const FIRST_PASS_MS = 10 * 60_000;
+/** After an abnormal exit. The delay leaves the disk to the returning clients. */
+const EARLY_PASS_MS = 5000;
+const POLL_MS = 1000;
+const RETRY_MS = 60_000;
+
+export interface ScrubOptions {
+  /** From the end of one pass to the start of the next. 0: no passes, except on demand. */
+  readonly intervalMs: number;
+  readonly bytesPerSecond: number;
+}
+
+export interface ScrubberDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Starts a pass, which pins a commit. Without a rate, it omits the WAL. undefined: that is not possible at this instant. */
+  readonly begin: (bytesPerSecond: number | undefined) => Verification | undefined;
+  /** The size of the database's file. It grows during a pass, because the pinned pages cannot be reused. */
+  readonly fileBytes: () => number;
+  readonly isShortOfSpace: () => boolean;
+  readonly onFinding: (finding: Finding) => void;
+  readonly onPassed: () => void;
+}
+
+export class Scrubber {
+  /** Completed passes that found no damage. */
+  passes = 0;
+  /** The wall time at which the last of them ended. */
+  lastPassMs: number | undefined;
+  readonly #options: ScrubOptions;
+  readonly #deps: ScrubberDeps;
+  readonly #running = new Set<Verification>();
+  #cancelTimer: (() => void) | undefined;
+  /** A scheduled or triggered pass is running. */
+  #isScrubbing = false;
+  #isStopped = false;
+
+  constructor(options: ScrubOptions, deps: ScrubberDeps) {
+    this.#options = options;
+    this.#deps = deps;
+  }
+
+  start(isEarly: boolean): void {
+    this.#schedule(isEarly ? EARLY_PASS_MS : FIRST_PASS_MS);
+  }
+
+  /** Resolves once no pass reads the database. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    for (const pass of this.#running) pass.cancel();
+    await Promise.allSettled([...this.#running].map(({ result }) => result));
+  }
+
+  /** Verifies the newest commit of the database without a rate limit. Resolves to true if that completed and found no damage. */
+  async verifyNow(): Promise<boolean> {
+    return (await this.#pass(undefined)) === 'sound';
+  }
+
+  /** Starts the next pass now, unless one is running. */
+  trigger(): void {
+    if (this.#isScrubbing) return;
+    this.#cancelTimer?.();
+    this.#isScrubbing = true;
+    const { intervalMs, bytesPerSecond } = this.#options;
+    void this.#pass(bytesPerSecond).then((outcome) => {
+      this.#isScrubbing = false;
+      if (outcome !== 'damaged') this.#schedule({ sound: intervalMs, busy: POLL_MS, failed: RETRY_MS }[outcome]);
+    });
+  }
+
+  #schedule(delayMs: number): void {
+    const { intervalMs } = this.#options;
+    if (this.#isStopped || intervalMs === 0) return;
+    this.#cancelTimer = this.#deps.clock.after(Math.min(delayMs, intervalMs), () => this.trigger());
+  }
+
+  async #pass(bytesPerSecond: number | undefined): Promise<'sound' | 'damaged' | 'busy' | 'failed'> {
+    const { clock, logger, begin, onFinding, onPassed } = this.#deps;
+    const startMs = clock.monotonicMs();
+    let finding: Finding | undefined;
+    try {
+      const pass = this.#isStopped ? undefined : begin(bytesPerSecond);
+      if (pass === undefined) return 'busy';
+      finding = await this.#resultOf(pass);
+    } catch (error) {
+      if (!this.#isStopped) logger.warn('a scrub did not complete', { error: messageOf(error) });
+      return 'failed';
+    }
+    if (finding !== undefined) {
+      onFinding(finding);
+      return 'damaged';
+    }
+    if (bytesPerSecond === undefined) return 'sound';
+    this.passes++;
+    this.lastPassMs = clock.wallMs();
+    logger.info('a scrub found no damage', { took: `${Math.round(clock.monotonicMs() - startMs)}ms` });
+    if (!this.#isStopped) onPassed();
+    return 'sound';
+  }
+
+  /** Cancels the pass if it makes the file grow on a nearly full volume. */
+  async #resultOf(pass: Verification): Promise<Finding | undefined> {
+    const { clock, logger, fileBytes, isShortOfSpace } = this.#deps;
+    const startBytes = fileBytes();
+    const poll = (): void => {
+      if (fileBytes() <= startBytes || !isShortOfSpace()) cancelPoll = clock.after(POLL_MS, poll);
+      else {
+        logger.warn('cancelling a scrub, because the volume is nearly full');
+        pass.cancel();
+      }
+    };
+    let cancelPoll = clock.after(POLL_MS, poll);
+    this.#running.add(pass);
+    try {
+      return await pass.result;
+    } finally {
+      this.#running.delete(pass);
+      cancelPoll();
+    }
+  }
+}

@@ -1,0 +1,15 @@
+/** Complete checks of a member's files. They read without the memory map, so that damage cannot kill the process. */
+import type { StoredBackend } from '../../mvcc/backend.ts';
+import type { Finding, Verification, VerifyOptions } from '../../ports/verifier.ts';
+
+export interface Verifier {
+  /** Replaces a damaged meta page of a closed database with the other one. Returns whether it did. */
+  restoreMetaPage(path: string): boolean;
+  /** Checks a closed database. Resolves to the first finding, if any. */
+  verifyFile(path: string): Promise<Finding | undefined>;
+  /**
+   * Checks the backend's newest commit, which stays pinned until the result has settled. undefined: that is not possible
+   * at this instant.
+   */
+  begin(backend: StoredBackend, options: VerifyOptions): Verification | undefined;
+}

@@ -1,0 +1,89 @@
+/** Reads all of one commit and checks it. The units of work are the bytes read. */
+import { closeSync, openSync } from 'node:fs';
+import { EMPTY } from '../../base/bytes.ts';
+import { DamagedDataError } from '../../base/damage.ts';
+import { messageOf } from '../../base/thrown.ts';
+import { TABLES, type BackendView } from '../../mvcc/backend.ts';
+import { RowSum, checkIndexes } from '../../mvcc/index-check.ts';
+import type { Work } from '../../ports/job.ts';
+import type { Finding } from '../../ports/verifier.ts';
+import { DatabaseError } from '../bbolt/database-error.ts';
+import { VersionRow } from '../bbolt/version-row.ts';
+import { readCheckedCommit } from '../lmdb/meta-pages.ts';
+import { auditCommit } from '../lmdb/page-audit.ts';
+import { PageView } from '../lmdb/reader/page-view.ts';
+import type { StoredPages } from '../lmdb/shared-pages.ts';
+import { BlockView } from './block-view.ts';
+import { INDEX_TABLES } from './commit-plan.ts';
+import { DatabaseView } from './database-view.ts';
+import { readJournal, readSums } from './journal.ts';
+
+/** Verifies a data file that is not open. */
+export function* verifyFile(path: string): Work<Finding | undefined> {
+  const fd = openSync(path, 'r');
+  try {
+    return yield* verifyPages({ fd, file: 0, ...readCheckedCommit(fd) });
+  } catch (error) {
+    return findingOf(error, false);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Verifies a commit whose pages cannot change meanwhile. */
+export function* verifyPages(pages: StoredPages): Work<Finding | undefined> {
+  let file: PageView;
+  try {
+    file = new PageView(pages);
+  } catch (error) {
+    return findingOf(new DamagedDataError(undefined, `its list of tables is unreadable: ${messageOf(error)}`), false);
+  }
+  try {
+    const finding = yield* verifyTables(file);
+    if (finding !== undefined) return finding;
+    const [fault] = (yield* auditCommit(pages.fd, pages)).faults;
+    return fault === undefined ? undefined : findingOf(new DamagedDataError(undefined, fault), true);
+  } finally {
+    file.close();
+  }
+}
+
+/** Verifies the blocks and the journal in `file`, and the indexes against the revisions. Does not close `file`. */
+export function* verifyTables(file: BackendView): Work<Finding | undefined> {
+  let areRevisionsSound = false;
+  try {
+    const versions = yield* verifySourceTables(new BlockView(file, readSums(file)));
+    areRevisionsSound = true;
+    yield* checkIndexes(new DatabaseView(file, readJournal(file)), versions);
+    return undefined;
+  } catch (error) {
+    return findingOf(error, areRevisionsSound);
+  }
+}
+
+function* verifySourceTables(blocks: BlockView): Work<RowSum> {
+  const versions = new RowSum();
+  const row = new VersionRow();
+  for (const table of TABLES.filter((each) => !INDEX_TABLES.has(each))) {
+    const cursor = blocks.cursor(table);
+    let readBytes = 0;
+    const take = (bytes: Uint8Array, start: number, end: number): void => {
+      readBytes = end - start;
+      if (table !== 'rev') return;
+      const value = bytes.subarray(start, end);
+      row.readRow(cursor.key, value);
+      versions.addVersion(value.subarray(row.keyStart, row.keyEnd), row, row.isTombstone);
+    };
+    for (let isRow = cursor.seek(EMPTY); isRow; isRow = cursor.next()) {
+      cursor.visitValue({ take });
+      yield readBytes;
+    }
+  }
+  return versions;
+}
+
+/** Rethrows an error that is no sign of damage. */
+export function findingOf(error: unknown, areRevisionsSound: boolean): Finding {
+  if (!(error instanceof DamagedDataError || error instanceof DatabaseError)) throw error;
+  return { file: 'database', fault: error.message, areRevisionsSound };
+}

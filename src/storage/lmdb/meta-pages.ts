@@ -1,0 +1,116 @@
+/**
+ * The two meta pages at the start of a data file. Commits overwrite them in turn, and LMDB uses the one with the higher
+ * transaction ID. The pages of the older commit stay intact until the next commit has ended.
+ */
+import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs';
+import { getUint16LE, getUint32LE, getUint64LE } from '../../base/bytes.ts';
+import { DamagedDataError } from '../../base/damage.ts';
+import { codeOf } from '../../base/thrown.ts';
+import { FLAGS_AT, PAGE_TXN_AT, readFully } from './page-format.ts';
+
+export const MAGIC = 0xbeefc0de;
+export const FORMAT_VERSION = 2;
+const META_BYTES = 192;
+const PAGE_META = 0x08;
+const PAGE_SIZES = [4096, 8192, 16_384, 32_768, 65_536];
+
+/** Offsets in a meta page. */
+const MAGIC_AT = 24;
+const VERSION_AT = 28;
+const PAGE_SIZE_AT = 48;
+const FREE_ROOT_AT = 88;
+const MAIN_ROOT_AT = 136;
+const LAST_PAGE_AT = 144;
+const TXN_AT = 152;
+
+/** A commit and the root of its main tree, which lists the tables. */
+export interface StoredCommit {
+  readonly txn: number;
+  readonly mainRoot: number;
+  /** The root of the tree that lists the free pages. */
+  readonly freeRoot: number;
+  readonly pageBytes: number;
+  /** The last page in use or free. Free pages may be missing at the end of the file. */
+  readonly lastPage: number;
+}
+
+/** Throws DamagedDataError if a meta page is invalid. */
+export function readNewestCommit(fd: number): StoredCommit {
+  const first = readMeta(fd, 0);
+  const second = typeof first === 'string' ? first : readMeta(fd, first.pageBytes);
+  if (typeof first === 'string') throw new DamagedDataError(undefined, first);
+  if (typeof second === 'string') throw new DamagedDataError(undefined, `${second} (second meta page)`);
+  return first.txn > second.txn ? first : second;
+}
+
+/** Whether the meta page matches its main root, which every commit rewrites. Meta pages have no checksum. */
+export function hasOwnRoot(fd: number, { txn, mainRoot, pageBytes, lastPage }: StoredCommit): boolean {
+  const header = mainRoot <= lastPage ? readAt(fd, mainRoot * pageBytes, PAGE_TXN_AT + 8) : 'beyond the end';
+  return typeof header !== 'string' && getUint64LE(header, 0) === mainRoot && getUint64LE(header, PAGE_TXN_AT) === txn;
+}
+
+/** As readNewestCommit, and also throws if the commit does not match its root. No commit may be in flight. */
+export function readCheckedCommit(fd: number): StoredCommit {
+  const commit = readNewestCommit(fd);
+  if (!hasOwnRoot(fd, commit)) throw new DamagedDataError(undefined, 'a meta page does not match its root page');
+  return commit;
+}
+
+/** The newest commit whose meta page is intact, and whether LMDB would use it. undefined: neither page is intact. */
+export function survivingCommit(fd: number): (StoredCommit & { position: number; isInUse: boolean }) | undefined {
+  const intact = [0, ...PAGE_SIZES].flatMap((position) => {
+    const commit = readMeta(fd, position);
+    return typeof commit !== 'string' && hasOwnRoot(fd, commit) ? [{ ...commit, position }] : [];
+  });
+  const [newest] = intact.toSorted((a, b) => b.txn - a.txn);
+  if (newest === undefined) return undefined;
+  const other = readMeta(fd, newest.pageBytes - newest.position);
+  return {
+    ...newest,
+    isInUse: typeof other !== 'string' && other.pageBytes === newest.pageBytes && other.txn <= newest.txn,
+  };
+}
+
+/** Overwrites a damaged meta page with the intact one, and returns whether it did. The file must not be open. */
+export function restoreMetaPage(path: string): boolean {
+  const fd = openSync(path, 'r+');
+  try {
+    const intact = survivingCommit(fd);
+    if (intact === undefined || intact.isInUse) return false;
+    const page = Buffer.alloc(intact.pageBytes);
+    readFully(fd, page, intact.position);
+    const position = intact.pageBytes - intact.position;
+    page.writeBigUInt64LE(BigInt(position / intact.pageBytes), 0);
+    writeSync(fd, page, 0, page.length, position);
+    fdatasyncSync(fd);
+    return true;
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Returns what is wrong if there is no valid meta page at `position`. */
+function readMeta(fd: number, position: number): StoredCommit | string {
+  const meta = readAt(fd, position, META_BYTES);
+  if (typeof meta === 'string') return meta;
+  if (getUint32LE(meta, MAGIC_AT) !== MAGIC) return 'it is not an LMDB file';
+  const version = getUint16LE(meta, VERSION_AT);
+  if (version !== FORMAT_VERSION) return `its format is version ${version}, not ${FORMAT_VERSION}`;
+  const pageBytes = getUint32LE(meta, PAGE_SIZE_AT);
+  const isPlaced = PAGE_SIZES.includes(pageBytes) && (position === 0 || position === pageBytes);
+  if (!isPlaced || (getUint16LE(meta, FLAGS_AT) & PAGE_META) === 0) return 'a meta page is invalid';
+  const field = (at: number): number => getUint64LE(meta, at);
+  const [mainRoot, freeRoot, lastPage] = [field(MAIN_ROOT_AT), field(FREE_ROOT_AT), field(LAST_PAGE_AT)];
+  return { txn: field(TXN_AT), mainRoot, freeRoot, pageBytes, lastPage };
+}
+
+function readAt(fd: number, position: number, length: number): Uint8Array | string {
+  const bytes = new Uint8Array(length);
+  try {
+    const isComplete = Number.isSafeInteger(position) && readFully(fd, bytes, position) === length;
+    return isComplete ? bytes : `it has fewer than ${position + length} bytes`;
+  } catch (error) {
+    if (codeOf(error) !== 'EIO') throw error;
+    return `the disk cannot read offset ${position} (EIO)`;
+  }
+}

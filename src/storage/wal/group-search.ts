@@ -1,0 +1,62 @@
+/**
+ * Finds the groups of writes that follow a bad record. Each group begins with a crc record, and is written only after the
+ * previous group was synced. A later group therefore proves that the bad record is no torn write.
+ */
+import type { File } from '../../ports/file-system.ts';
+import { WalCorruptError } from './errors.ts';
+import { FRAME_ALIGN_BYTES, FRAME_HEADER_BYTES, RecordType } from './format.ts';
+import { READ_BLOCK_BYTES, SegmentReader, readUntilError } from './segment-reader.ts';
+
+const CHUNK_BYTES = 256 * 1024;
+const ZEROS = Buffer.alloc(CHUNK_BYTES);
+/** The search ends after this many consecutive zeros, because a segment ends in up to 64 MB of them. */
+const ZEROS_BYTES_MAX = 8 * 1024 ** 2;
+/** A crc record has its type and a checksum of 1 to 5 bytes, each with a tag. */
+const RECORD_BYTES_MIN = 4;
+const RECORD_BYTES_MAX = 8;
+
+/** The offset of the first group at or after `from` whose first two records are intact. */
+export function findGroup(file: File, from: number): number | undefined {
+  const size = file.size();
+  const buffer = new Uint8Array(Math.max(0, Math.min(CHUNK_BYTES, size - from)));
+  let zerosBytes = 0;
+  for (let start = from; start < size && zerosBytes < ZEROS_BYTES_MAX;) {
+    const chunk = buffer.subarray(0, readUntilError(file, buffer, start));
+    const isZero = ZEROS.subarray(0, chunk.length).equals(chunk);
+    zerosBytes = isZero ? zerosBytes + chunk.length : 0;
+    for (let at = 0; !isZero && at < chunk.length; at += FRAME_ALIGN_BYTES) {
+      if (mayBeCrcFrame(chunk, at) && beginsGroup(file, start + at)) return start + at;
+    }
+    start += chunk.length > 0 ? chunk.length : READ_BLOCK_BYTES - (start % READ_BLOCK_BYTES);
+  }
+  return undefined;
+}
+
+function mayBeCrcFrame(chunk: Uint8Array, at: number): boolean {
+  const size = chunk[at] as number;
+  if (size < RECORD_BYTES_MIN || size > RECORD_BYTES_MAX || chunk[at + 1] !== 0) return false;
+  // The record's type may be in the next chunk.
+  return (chunk[at + FRAME_HEADER_BYTES + 1] ?? RecordType.crc) === RecordType.crc;
+}
+
+function beginsGroup(file: File, offset: number): boolean {
+  const reader = new SegmentReader(file, '', true, undefined, offset);
+  try {
+    return reader.next() === 'record' && reader.next() === 'record';
+  } catch (error) {
+    if (error instanceof WalCorruptError) return false;
+    throw error;
+  }
+}
+
+/**
+ * Throws WalCorruptError if the place where `reader` found the end of the log is not its end. `hasGroups`: the reader has
+ * passed a group's crc record, so this release preallocated the file to `segmentBytes`.
+ */
+export function checkLogEnd(file: File, reader: SegmentReader, hasGroups: boolean, segmentBytes: number): void {
+  const later = findGroup(file, reader.end + FRAME_ALIGN_BYTES);
+  if (later !== undefined) throw reader.corrupt(`a record is lost, and later writes follow at offset ${later}`);
+  if (hasGroups && reader.isAtFileEnd && file.size() < segmentBytes) {
+    throw reader.corrupt(`the file was truncated to ${file.size()} bytes`);
+  }
+}

@@ -1,0 +1,60 @@
+/** Verifies the checksums of a WAL that is being written. The units of work are the bytes read. */
+import { codeOf } from '../../base/thrown.ts';
+import type { File } from '../../ports/file-system.ts';
+import type { Work } from '../../ports/job.ts';
+import type { Finding } from '../../ports/verifier.ts';
+import { WalCorruptError } from './errors.ts';
+import type { WalLocation } from './examine.ts';
+import { RecordType, SEGMENT_BYTES } from './format.ts';
+import { checkLogEnd } from './group-search.ts';
+import { firstSegment, presentSegments } from './recovery.ts';
+import { SegmentReader } from './segment-reader.ts';
+
+export function* scrubWal({ fs, dir, segmentBytes = SEGMENT_BYTES }: WalLocation): Work<Finding | undefined> {
+  const present = presentSegments(fs, dir);
+  const segments = present.slice(firstSegment(present));
+  let crc: number | undefined;
+  for (const [at, { name }] of segments.entries()) {
+    const path = `${dir}/${name}`;
+    let file: File | undefined;
+    try {
+      file = fs.open(path, 'read');
+      const reader = new SegmentReader(file, path, false, crc);
+      if (at === segments.length - 1) yield* scrubLast(file, path, reader, segmentBytes);
+      else while (reader.next() === 'record') yield reader.end - reader.offset;
+      if (reader.end === 0) throw reader.corrupt('the file has no records');
+      crc = reader.crc;
+    } catch (error) {
+      if (error instanceof WalCorruptError) return { file: 'wal', fault: error.message };
+      // The member has deleted the file since the listing.
+      if (codeOf(error) !== 'ENOENT') throw error;
+      crc = undefined;
+    } finally {
+      file?.close();
+    }
+  }
+  return undefined;
+}
+
+/** A bad record may be one that is being written. It is damaged if it is still bad after later writes were seen. */
+function* scrubLast(file: File, path: string, reader: SegmentReader, segmentBytes: number): Work<void> {
+  let hasGroups = false;
+  while (readsRecord(reader)) {
+    hasGroups ||= reader.type === RecordType.crc && reader.offset > 0;
+    yield reader.end - reader.offset;
+  }
+  try {
+    checkLogEnd(file, reader, hasGroups, segmentBytes);
+  } catch (error) {
+    if (!readsRecord(new SegmentReader(file, path, false, reader.crc, reader.end))) throw error;
+  }
+}
+
+function readsRecord(reader: SegmentReader): boolean {
+  try {
+    return reader.next() === 'record';
+  } catch (error) {
+    if (error instanceof WalCorruptError) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,25 @@
+/** Mistakes in the detection and the repair of damaged data. */
+import { mutation } from './data-loss-mutations.ts';
+import type { SourceMutation } from './source-mutations.ts';
+
+export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
+  mutation(
+    'a block is used without its checksum',
+    'src/storage/database/block.ts',
+    'crc32(bytes.subarray(WORD_BYTES, headBytes)) === getUint32LE(bytes, 0);',
+    'true;',
+  ),
+  mutation(
+    'zeros before later groups of the WAL count as a torn write',
+    'src/storage/wal/group-search.ts',
+    'if (later !== undefined) throw',
+    'if (later === -1) throw',
+  ),
+  mutation(
+    'a WAL that restarts at the applied index drops its later entries',
+    'src/bootstrap/repair/repair.ts',
+    'this.#replaceWal({ ...this.#readTail(wal, applied.index), start: applied });',
+    'const tail = this.#readTail(wal, applied.index);\n' +
+      'this.#replaceWal({ ...tail, entries: [], hardState: { ...tail.hardState, commit: applied.index }, start: applied });',
+  ),
+];
