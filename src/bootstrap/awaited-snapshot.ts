@@ -27,11 +27,10 @@ export async function openLogAtSnapshot(
 /** As openLogAtSnapshot, while the snapshot is yet to come from a peer. It must be at `indexMin` or later. */
 export function openLogWithoutState(
   options: WalOptions,
-  contacts: readonly Member[],
   bytesMax: number,
 ): { readonly opened: OpenedLog; readonly indexMin: number } {
   const { wal, log } = openWal(options, undefined, { bytesMax });
-  return { opened: openedLog(wal, log, contacts), indexMin: Math.max(log.continuesFrom, 1) };
+  return { opened: openedLog(wal, log, []), indexMin: Math.max(log.continuesFrom, 1) };
 }
 
 function openedLog(wal: DurableLog, log: WalContents, contacts: readonly Member[]): OpenedLog {

@@ -248,7 +248,7 @@ async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberStat
   const lacksState = isReplacing && applied.index === 0 && awaited === undefined;
   const awaitsLeader = repairFiles.repairs.rejoining?.step !== undefined;
   if ((lacksState || awaitsLeader) && config.forceNewCluster) throw new Error(forcedWithoutState(config.dataDir));
-  const stateless = lacksState ? openLogWithoutState(walOptions, [], logMemoryBytes(platform)) : undefined;
+  const stateless = lacksState ? openLogWithoutState(walOptions, logMemoryBytes(platform)) : undefined;
   const opened =
     stateless?.opened ??
     (awaited === undefined

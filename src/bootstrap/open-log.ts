@@ -11,7 +11,7 @@ import { DataLossCheck } from '../server/peers/data-loss-check.ts';
 import { forceNewCluster } from '../server/raft/forced-cluster.ts';
 import type { PeerCalls, PeerNetwork } from '../server/peers/peer-transport.ts';
 import { keepHistory } from '../storage/history-marks.ts';
-import { WalError } from '../storage/wal/errors.ts';
+import { WalError, walMisfit } from '../storage/wal/errors.ts';
 import { createWal, openWal, walExists } from '../storage/wal/open.ts';
 import { forgetComparison } from './compared-data.ts';
 import type { InitialCluster, FindInitialCluster } from './initial-members.ts';
@@ -149,10 +149,7 @@ function reopenLog(
     const lastIndex = entries.at(-1)?.index ?? start.index;
     if (appliedIndex === 0 && start.index > 0) throw new Error(lostDatabase(dataDir, dir));
     if (start.index <= appliedIndex && lastIndex >= appliedIndex) return;
-    throw new WalError(
-      `the WAL in ${dir} does not fit the database: it holds entries ${start.index + 1} to ${lastIndex}, ` +
-        `the database is at ${appliedIndex}`,
-    );
+    throw new WalError(walMisfit(dir, start.index, lastIndex, appliedIndex));
   });
   const { nodeID, clusterID } = log.metadata;
   const hardState = { ...log.hardState, commit: Math.max(log.hardState.commit, appliedIndex) };

@@ -68,11 +68,6 @@ export class Integrity {
     return this.#request && this.#made.state.wantedIndexMin;
   }
 
-  /** Whether this member has found damage, and is about to restart. */
-  get isDamaged(): boolean {
-    return this.#isDamaged;
-  }
-
   start(): void {
     const { deps, state } = this.#made;
     if (this.#request !== undefined) this.#logger.warn('waiting for a healthy member to replace the damaged database');

@@ -9,6 +9,7 @@ import { BUCKETS } from '../storage/bbolt/snapshot-job.ts';
 import { checkDataFile } from '../storage/lmdb/file-header.ts';
 import { readNewestCommit } from '../storage/lmdb/meta-pages.ts';
 import { PageView } from '../storage/lmdb/reader/page-view.ts';
+import { pagesOfFile } from '../storage/lmdb/shared-pages.ts';
 
 /** Sorts at or before every key. */
 const FIRST_KEY = new Uint8Array(1);
@@ -70,7 +71,7 @@ export class Format1Rows implements SourceRows {
 
   /** Returns a cursor on the first row of the next table that has rows. */
   #nextTable(): Cursor | undefined {
-    this.#view ??= new PageView({ fd: this.#fd, file: 0, ...readNewestCommit(this.#fd) });
+    this.#view ??= new PageView(pagesOfFile(this.#fd));
     this.key = EMPTY;
     for (;;) {
       if (this.table === 'rev') checkVersionCount(this.#view, this.#rows);
@@ -117,7 +118,7 @@ export function format1BytesInUse(path: string): number | undefined {
   try {
     fd = openSync(path, 'r');
     const commit = readNewestCommit(fd);
-    const view = new PageView({ fd, file: 0, ...commit });
+    const view = new PageView(pagesOfFile(fd, commit));
     view.close();
     return view.tablePages * commit.pageBytes;
   } catch {

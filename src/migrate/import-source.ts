@@ -5,7 +5,7 @@ import type { FileSystem } from '../ports/file-system.ts';
 import { DatabaseReader } from '../storage/bbolt/database-reader.ts';
 import { fillDatabase, fillTables, type FillProgress } from '../storage/bbolt/fill-database.ts';
 import { VerifiedRows } from '../storage/database/source-rows.ts';
-import { readNewestCommit } from '../storage/lmdb/meta-pages.ts';
+import { pagesOfFile } from '../storage/lmdb/shared-pages.ts';
 import { PageView } from '../storage/lmdb/reader/page-view.ts';
 import { Format1Rows } from './format-1-file.ts';
 
@@ -35,7 +35,7 @@ export async function fillFromSource(
 async function fillFromFormat2(source: string, backend: Backend, onProgress: FillProgress): Promise<void> {
   const fd = openSync(source, 'r');
   try {
-    const file = new PageView({ fd, file: 0, ...readNewestCommit(fd) });
+    const file = new PageView(pagesOfFile(fd));
     await fillTables(new VerifiedRows(file, fstatSync(fd).size), backend, onProgress);
   } finally {
     closeSync(fd);

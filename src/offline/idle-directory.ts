@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { flockHolder } from '../platform/flock-holder.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import type { DirectoryPaths } from '../ports/directory-access.ts';
-import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../storage/directory-lock.ts';
+import { DirectoryInUseError, DirectoryLock, LOCK_FILE, type LockPaths } from '../storage/directory-lock.ts';
 
 export interface IdleDirectory {
   readonly files: NodeFileSystem;
@@ -19,6 +19,15 @@ export function lockIdle({ dataDir, walDir: given }: DirectoryPaths, advice: str
   const memberDir = join(dataDir, 'member');
   const walDir = given === '' ? join(memberDir, 'wal') : given;
   if (!files.exists(memberDir)) throw new Error(`${dataDir} is no data directory: it has no folder member`);
+  const { release } = lockStopped({ files, memberDir, walDir }, advice);
+  return { files, databaseDir: join(memberDir, 'snap'), walDir, release };
+}
+
+/** As lockIdle, for a directory that is known to exist. */
+export function lockStopped(
+  { files, memberDir, walDir }: LockPaths,
+  advice: string,
+): Pick<IdleDirectory, 'release'> & { readonly lock: DirectoryLock } {
   const hadLock = files.exists(join(memberDir, LOCK_FILE));
   try {
     const lock = new DirectoryLock({ files, memberDir, walDir, flockHolder });
@@ -26,7 +35,7 @@ export function lockIdle({ dataDir, walDir: given }: DirectoryPaths, advice: str
       if (!hadLock) files.remove(join(memberDir, LOCK_FILE));
       lock.release();
     };
-    return { files, databaseDir: join(memberDir, 'snap'), walDir, release };
+    return { lock, release };
   } catch (error) {
     if (!(error instanceof DirectoryInUseError)) throw error;
     throw new Error(`${error.message}: ${advice}`, { cause: error });

@@ -9,7 +9,7 @@ import { incomingMetadata } from '../snapshot/incoming-snapshot.ts';
 import { DATABASE_FILE } from '../storage/database-files.ts';
 import { ThreadViews } from '../storage/database/thread-views.ts';
 import { verifyFile } from '../storage/database/verify.ts';
-import { readNewestCommit } from '../storage/lmdb/meta-pages.ts';
+import { pagesOfFile } from '../storage/lmdb/shared-pages.ts';
 import { examineWal } from '../storage/wal/examine.ts';
 import { STEP_BYTES, presentSegments } from '../storage/wal/recovery.ts';
 import { lockIdle } from './idle-directory.ts';
@@ -50,7 +50,7 @@ export async function verifyDirectory(paths: DirectoryPaths, onProgress: (share:
 function appliedIndexOf(path: string): number {
   const fd = openSync(path, 'r');
   try {
-    return readApplied(new ThreadViews().open({ fd, file: 0, ...readNewestCommit(fd) })).index;
+    return readApplied(new ThreadViews().open(pagesOfFile(fd))).index;
   } finally {
     closeSync(fd);
   }

@@ -9,6 +9,11 @@ const ENTRY_OVERHEAD_BYTES = 24;
 /** Memory overhead of an entry in addition to its payload, measured with Node 24. */
 const ENTRY_MEMORY_BYTES = 400;
 
+/** Whether a log that ends at `a` is at least as up to date as one that ends at `b` (paper §5.4.1). */
+export function isAtOrAfter(a: LogPosition, b: LogPosition): boolean {
+  return a.term > b.term || (a.term === b.term && a.index >= b.index);
+}
+
 /** The approximate encoded size of an entry, for size limits. */
 export function entrySize(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
@@ -161,7 +166,7 @@ export class RaftLog {
 
   /** Whether a log that ends at (index, term) has everything this one could have committed (paper §5.4.1). */
   isUpToDate(index: number, term: number): boolean {
-    return term > this.lastTerm || (term === this.lastTerm && index >= this.lastIndex);
+    return isAtOrAfter({ index, term }, { index: this.lastIndex, term: this.lastTerm });
   }
 
   /** Entries from `from` up to `to`, as many as fit in `bytesMax` but at least one. `from` is in the window. */

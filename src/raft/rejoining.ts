@@ -21,7 +21,7 @@
  *   disk.
  * - A member's disk was rolled back to an older copy. It keeps the older log, which is a valid earlier state.
  *
- * A member that discards an intact log, to get a snapshot from an etcd leader, has forgotten nothing. It keeps voting as
+ * A member that discards an intact log, to get a snapshot from an etcd leader, keeps its term and vote. It votes as
  * if it had that log, and follows any leader of a later term.
  */
 import { MessageType, type Message } from '../gen/raftpb.ts';
@@ -29,6 +29,7 @@ import type { Logger } from '../ports/logger.ts';
 import { expectsLostEntries, type AcknowledgedState } from './acknowledged.ts';
 import { addsVoter } from './conf-change.ts';
 import { newMessage } from './messages.ts';
+import { isAtOrAfter } from './raft-log.ts';
 import { NONE, type LogPosition, type RejoiningOptions, type RejoiningRole } from './types.ts';
 
 /** The part of RaftState that these rules read and change. */
@@ -84,7 +85,7 @@ export class Rejoining {
    */
   mayVoteFor({ from, entries, index, logTerm }: Message): boolean {
     const end = this.#discardedEnd;
-    if (end !== undefined) return logTerm > end.term || (logTerm === end.term && index >= end.index);
+    if (end !== undefined) return isAtOrAfter({ index, term: logTerm }, end);
     return from === this.#otherOfTwo && !entries.some(addsVoter);
   }
 

@@ -11,5 +11,5 @@ export const BUILT_SNAPSHOT_FILE = 'taken.mdb';
 /** Names the leader's snapshot that awaits installation. It is written last, so that snapshot's file is complete. */
 export const SNAPSHOT_METADATA = 'incoming.v2.meta';
 export const FORMAT_1_SNAPSHOT_METADATA = 'incoming.meta';
-/** The database that the last repair has replaced. It is never read again. */
+/** The database that the last repair has replaced. Only a salvage reads it. */
 export const DAMAGED_FILE = 'damaged.mdb';

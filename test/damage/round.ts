@@ -41,7 +41,7 @@ export interface Outcome {
   readonly end: 'harmless' | 'repaired' | 'stopped' | 'broken';
   /** From the fault until the member has served all keys and passed a scrub. */
   readonly tookMs: number;
-  /** The damage reached into the last group of the WAL and no further, which cannot be told from a torn write. */
+  /** The damage reached into the last group of the WAL and no further, which cannot be distinguished from a torn write. */
   readonly isInLastGroup: boolean;
   readonly wrong: readonly string[];
   readonly lost: readonly string[];

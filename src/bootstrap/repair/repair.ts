@@ -26,12 +26,14 @@ import type { FileSystem } from '../../ports/file-system.ts';
 import { runWithPauses } from '../../ports/job.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Finding } from '../../ports/verifier.ts';
+import { isAtOrAfter } from '../../raft/raft-log.ts';
 import type { LogPosition } from '../../raft/types.ts';
 import type { Verifier } from '../../server/integrity/verifier.ts';
 import { readApplied, type AppliedState } from '../../server/state/applied-state.ts';
 import { discardIncoming, incomingMetadata, inImage, type IncomingDeps } from '../../snapshot/incoming-snapshot.ts';
 import { removeWithPrefix } from '../../storage/atomic-files.ts';
 import { BUILT_SNAPSHOT_FILE, DAMAGED_FILE, DATABASE_FILE } from '../../storage/database-files.ts';
+import { walMisfit } from '../../storage/wal/errors.ts';
 import { examineWal, readableEntries, type ExaminedWal } from '../../storage/wal/examine.ts';
 import { readWal, type WalContents } from '../../storage/wal/recovery.ts';
 import type { NewLog } from '../../storage/wal/replace.ts';
@@ -205,7 +207,7 @@ export class Repair {
   #replaceLostLog(wal: ExaminedWal, applied: AppliedState | undefined, finding: Finding | undefined): void {
     const { files, config, record, cluster, onLoss, logger } = this.#deps;
     const { tail } = wal;
-    const misfit = `the WAL in ${config.walDir} does not fit the database: it holds entries ${(tail?.continuesFrom ?? 0) + 1} to ${tail?.lastIndex}, the database is at ${applied?.index}`;
+    const misfit = walMisfit(config.walDir, tail?.continuesFrom ?? 0, tail?.lastIndex, applied?.index);
     const damage = finding ?? this.#damageOfWal(wal) ?? { file: 'wal', fault: misfit };
     const start = applied ?? EMPTY_STATE;
     const ids = cluster && encodeMetadata({ nodeID: cluster.memberId, clusterID: cluster.clusterId });
@@ -313,7 +315,7 @@ const NO_SOURCE =
   'This member knows no peer and no backup that could repair it. If it has peers, remove it and add it again';
 
 function later(a: LogPosition, b: LogPosition): LogPosition {
-  return a.term > b.term || (a.term === b.term && a.index > b.index) ? a : b;
+  return isAtOrAfter(a, b) ? a : b;
 }
 
 /** The copy is only for inspection, so a file system without links does without it. */

@@ -19,14 +19,14 @@ import { findOwnDatabase } from '../../migrate/own-database.ts';
 import type { EtcdConversion, ConvertedDirectory } from '../../ports/directory-access.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import type { VolumeSpace } from '../../ports/volume.ts';
-import { flockHolder } from '../../platform/flock-holder.ts';
 import { NodeFileSystem } from '../../platform/node-file-system.ts';
 import { volumeSpace } from '../../platform/volume.ts';
 import { readFileBytes, removeIfThere, writeFileAtomic } from '../../storage/atomic-files.ts';
 import { isGuard } from '../../storage/bbolt/guard.ts';
 import { DATABASE_FILE, FORMAT_1_FILE, UPGRADE_FILE } from '../../storage/database-files.ts';
 import { DamagedDataError } from '../../base/damage.ts';
-import { DirectoryInUseError, DirectoryLock, LOCK_FILE } from '../../storage/directory-lock.ts';
+import type { DirectoryLock } from '../../storage/directory-lock.ts';
+import { lockStopped } from '../idle-directory.ts';
 import { isDiskFull } from '../../storage/disk-full.ts';
 import { snapName, writeSnapFile } from '../../storage/snap/snap-files.ts';
 import { checkDirectory, checkSettled, checkSpace, startOnce, warningsFor, type Directory } from './checks.ts';
@@ -55,8 +55,7 @@ export async function convertToEtcd(
   const snapDir = join(memberDir, 'snap');
   const directory: Directory = { files, volume, dataDir, memberDir, snapDir, walDir: walDir || join(memberDir, 'wal') };
   checkDirectory(directory);
-  const hadLock = files.exists(join(memberDir, LOCK_FILE));
-  const lock = lockStopped(directory);
+  const { lock, release } = lockStopped(directory, 'stop the member first');
   try {
     checkSettled(directory);
     const warnings = warningsFor(directory);
@@ -67,17 +66,7 @@ export async function convertToEtcd(
     removeQuorateFiles(directory);
     return { isChanged: true, clusterVersion, warnings };
   } finally {
-    if (!hadLock) files.remove(join(memberDir, LOCK_FILE));
-    lock.release();
-  }
-}
-
-function lockStopped({ files, memberDir, walDir }: Directory): DirectoryLock {
-  try {
-    return new DirectoryLock({ files, memberDir, walDir, flockHolder });
-  } catch (error) {
-    if (!(error instanceof DirectoryInUseError)) throw error;
-    throw new Error(`${error.message}: stop the member first`, { cause: error });
+    release();
   }
 }
 

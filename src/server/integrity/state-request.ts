@@ -49,7 +49,7 @@ export class StateRequest {
     this.#ignored.delete(sender);
     if (sender !== this.#asked?.peer) return;
     this.#asked = { peer: sender, untilTick: isAffirmed ? this.#tick + ACCEPTED_TICKS : 0 };
-    // While a quorate member supplies the state, the silence of an etcd leader does not matter.
+    // While a quorate member supplies the state, it does not matter that an etcd leader ignores the requests.
     if (isAffirmed) this.#ignored.clear();
   }
 

@@ -6,6 +6,7 @@ import { runToEnd } from '../../ports/job.ts';
 import { survivingCommit, type StoredCommit } from '../lmdb/meta-pages.ts';
 import { auditCommit } from '../lmdb/page-audit.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
+import { pagesOfFile } from '../lmdb/shared-pages.ts';
 import { Block } from './block.ts';
 import { readSums } from './journal.ts';
 import type { TableSums } from './table-sums.ts';
@@ -32,7 +33,7 @@ export class SalvagedFile {
     this.#fd = fd;
     this.#commit = commit;
     try {
-      this.#sums = readSums(new PageView({ fd, file: 0, ...commit }));
+      this.#sums = readSums(new PageView(pagesOfFile(fd, commit)));
     } catch {
       this.#sums = undefined;
     }

@@ -12,7 +12,7 @@ import { VersionRow } from '../bbolt/version-row.ts';
 import { readCheckedCommit } from '../lmdb/meta-pages.ts';
 import { auditCommit } from '../lmdb/page-audit.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
-import type { StoredPages } from '../lmdb/shared-pages.ts';
+import { pagesOfFile, type StoredPages } from '../lmdb/shared-pages.ts';
 import { BlockView } from './block-view.ts';
 import { INDEX_TABLES } from './commit-plan.ts';
 import { DatabaseView } from './database-view.ts';
@@ -22,7 +22,7 @@ import { readJournal, readSums } from './journal.ts';
 export function* verifyFile(path: string): Work<Finding | undefined> {
   const fd = openSync(path, 'r');
   try {
-    return yield* verifyPages({ fd, file: 0, ...readCheckedCommit(fd) });
+    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)));
   } catch (error) {
     return findingOf(error, false);
   } finally {

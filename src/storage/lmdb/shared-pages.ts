@@ -16,6 +16,11 @@ export interface SharedPages {
   readonly close: () => void;
 }
 
+/** A commit of a file that is read on its own, and that nothing writes meanwhile. */
+export function pagesOfFile(fd: number, commit = readNewestCommit(fd)): StoredPages {
+  return { fd, file: 0, ...commit };
+}
+
 /** `openView` opens a view of the newest commit in the file at `path`. Another commit may be in flight. */
 export function sharePages(path: string, file: number, openView: () => BackendView): SharedPages | undefined {
   const fd = openSync(path, 'r');

@@ -3,7 +3,7 @@ export class WalError extends Error {
   override readonly name: string = 'WalError';
 }
 
-/** A file has damage that no crash can explain. Nothing is repaired automatically: the operator must decide. */
+/** A file has damage that no crash can explain. */
 export class WalCorruptError extends WalError {
   override readonly name = 'WalCorruptError';
   readonly path: string;
@@ -19,4 +19,14 @@ export class WalCorruptError extends WalError {
 /** A write or sync failed. The state on disk is unknown, so the log rejects all writes until it is reopened. */
 export class WalFailedError extends WalError {
   override readonly name = 'WalFailedError';
+}
+
+/** The message for a WAL that holds the entries after `startIndex` through `lastIndex`, from which the database cannot continue. */
+export function walMisfit(
+  dir: string,
+  startIndex: number,
+  lastIndex: number | undefined,
+  appliedIndex: number | undefined,
+): string {
+  return `the WAL in ${dir} does not fit the database: it holds entries ${startIndex + 1} to ${lastIndex}, the database is at ${appliedIndex}`;
 }

@@ -50,13 +50,13 @@ function beginsGroup(file: File, offset: number): boolean {
 }
 
 /**
- * Throws WalCorruptError if the place where `reader` found the end of the log is not its end. `hasGroups`: the reader has
- * passed a group's crc record, so this release preallocated the file to `segmentBytes`.
+ * Throws WalCorruptError if the place where `reader` found the end of the log is not its end. A file with groups
+ * was preallocated to `segmentBytes`.
  */
-export function checkLogEnd(file: File, reader: SegmentReader, hasGroups: boolean, segmentBytes: number): void {
+export function checkLogEnd(file: File, reader: SegmentReader, segmentBytes: number): void {
   const later = findGroup(file, reader.end + FRAME_ALIGN_BYTES);
   if (later !== undefined) throw reader.corrupt(`a record is lost, and later writes follow at offset ${later}`);
-  if (hasGroups && reader.isAtFileEnd && file.size() < segmentBytes) {
+  if (reader.hasGroups && reader.isAtFileEnd && file.size() < segmentBytes) {
     throw reader.corrupt(`the file was truncated to ${file.size()} bytes`);
   }
 }

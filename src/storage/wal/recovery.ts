@@ -155,18 +155,16 @@ class Reading {
       if (read === 'record' && reader.type !== RecordType.crc)
         throw reader.corrupt('the file begins without a crc record');
       let described = offset > 0;
-      let hasGroups = false;
       let pauseAt = STEP_BYTES;
       for (; read === 'record'; read = reader.next()) {
         described ||= reader.type === RecordType.metadata;
-        hasGroups ||= reader.type === RecordType.crc && reader.offset > 0;
         this.#take(reader);
         if (reader.end < pauseAt) continue;
         pauseAt = reader.end + STEP_BYTES;
         yield 1;
       }
       if (!described) throw reader.corrupt('the file has no metadata record');
-      if (isLast) checkLogEnd(file, reader, hasGroups, this.#options.segmentBytes ?? 0);
+      if (isLast) checkLogEnd(file, reader, this.#options.segmentBytes ?? 0);
       this.#torn = read === 'torn';
       this.#crc = reader.crc;
       this.#endOffset = reader.end;

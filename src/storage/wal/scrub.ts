@@ -5,7 +5,7 @@ import type { Work } from '../../ports/job.ts';
 import type { Finding } from '../../ports/verifier.ts';
 import { WalCorruptError } from './errors.ts';
 import type { WalLocation } from './examine.ts';
-import { RecordType, SEGMENT_BYTES } from './format.ts';
+import { SEGMENT_BYTES } from './format.ts';
 import { checkLogEnd } from './group-search.ts';
 import { firstSegment, presentSegments } from './recovery.ts';
 import { SegmentReader } from './segment-reader.ts';
@@ -38,13 +38,9 @@ export function* scrubWal({ fs, dir, segmentBytes = SEGMENT_BYTES }: WalLocation
 
 /** A bad record may be one that is being written. It is damaged if it is still bad after later writes were seen. */
 function* scrubLast(file: File, path: string, reader: SegmentReader, segmentBytes: number): Work<void> {
-  let hasGroups = false;
-  while (readsRecord(reader)) {
-    hasGroups ||= reader.type === RecordType.crc && reader.offset > 0;
-    yield reader.end - reader.offset;
-  }
+  while (readsRecord(reader)) yield reader.end - reader.offset;
   try {
-    checkLogEnd(file, reader, hasGroups, segmentBytes);
+    checkLogEnd(file, reader, segmentBytes);
   } catch (error) {
     if (!readsRecord(new SegmentReader(file, path, false, reader.crc, reader.end))) throw error;
   }

@@ -36,6 +36,8 @@ export class SegmentReader {
   crc: number | undefined;
   /** Whether the file's end, and not zeros or a bad record, ended the reading. */
   isAtFileEnd = false;
+  /** Whether it has read a crc record other than the one that begins the file. Such a record begins a group of writes. */
+  hasGroups = false;
 
   readonly #file: File;
   readonly #path: string;
@@ -86,6 +88,7 @@ export class SegmentReader {
       if (this.#isLast && this.#hasZeroSector(body, size + padding)) return 'torn';
       throw this.corrupt(problem);
     }
+    this.hasGroups ||= this.type === RecordType.crc && this.offset > 0;
     this.end = this.offset + frameBytes;
     return 'record';
   }
