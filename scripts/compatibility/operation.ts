@@ -12,7 +12,7 @@ export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbol
 - **When the leader's process exits**, the other members elect a new leader at once instead of after an election timeout.
 - **A stalled disk**: the member transfers leadership, responds with Unavailable, ends its watches and fails \`/readyz\` until the disk recovers. A single member keeps waiting
   ([operations.md](operations.md#a-disk-is-stalled)).
-- **Damaged data** is never served. The request fails with Unavailable, and the member restarts and repairs itself. Members always compare their results, and may raise CORRUPT without
+- **Damaged data**: a request that meets a wrong checksum fails with Unavailable, and the member restarts and repairs itself. Members always compare their results, and may raise CORRUPT without
   etcd's corruption checks being on. SIGUSR2 starts a scrub ([damaged-data.md](damaged-data.md)).
 - **A full disk**: quorate refuses writes before the volume is full, and reserves space for the WAL and for deletes ([README](../README.md#limits)).
 - **Memory limits**: etcd allocates as much memory as its clients' requests need. quorate rejects requests, or closes the connections that hold the most

@@ -15,12 +15,13 @@ import { APPLIED, CURRENT_REVISION, MEMBER_IDENTITY } from '../mvcc/meta.ts';
 import { encodeRevision, revisionMain } from '../mvcc/revision.ts';
 import type { DirectoryPaths } from '../ports/directory-access.ts';
 import type { FileSystem } from '../ports/file-system.ts';
+import { runToEnd } from '../ports/job.ts';
 import { DatabaseWriter } from '../storage/bbolt/database-writer.ts';
 import { BUCKETS } from '../storage/bbolt/snapshot-job.ts';
 import { DAMAGED_FILE, DATABASE_FILE } from '../storage/database-files.ts';
 import { SalvagedFile, type Gap } from '../storage/database/salvage.ts';
 import { GatheringFile } from '../storage/gathering-file.ts';
-import { readableEntries } from '../storage/wal/examine.ts';
+import { examineWal } from '../storage/wal/examine.ts';
 import { lockIdle } from './idle-directory.ts';
 
 /** Implements DirectoryAccess.salvageDirectory. */
@@ -39,14 +40,20 @@ export async function salvageDirectory(paths: DirectoryPaths, target: string): P
     await appendFile(part, hash.digest(), { flush: true });
     renameSync(part, target);
     files.syncDir(dirname(target));
-    const unapplied = appliedIndex === undefined ? undefined : readableEntries(files, walDir, appliedIndex).length;
-    if (unapplied !== 0) losses.push(`${unapplied ?? 'the'} entries in the WAL that the database had not yet applied`);
-    return losses;
+    return [...losses, ...unappliedEntries(files, walDir, appliedIndex)];
   } finally {
     rmSync(part, { force: true });
     if (fd !== undefined) closeSync(fd);
     release();
   }
+}
+
+/** Returns no line only if the WAL proves that the database has applied all of its entries. */
+function unappliedEntries(fs: FileSystem, dir: string, appliedIndex: number | undefined): string[] {
+  const lastIndex = runToEnd(examineWal({ fs, dir })).tail?.lastIndex;
+  const isKnown = appliedIndex !== undefined && lastIndex !== undefined && lastIndex >= appliedIndex;
+  if (isKnown && lastIndex === appliedIndex) return [];
+  return [`${isKnown ? lastIndex - appliedIndex : 'any'} entries in the WAL that the database had not yet applied`];
 }
 
 /** While a member waits for a peer's state, its own database is the one that it has set aside. */
@@ -68,7 +75,9 @@ function writeSnapshot(
   try {
     const gathered = new GatheringFile(file);
     const writer = new DatabaseWriter(gathered);
-    const losses: string[] = [];
+    const losses = source.hasSums
+      ? []
+      : ['perhaps recent changes: outdated blocks cannot be detected without the table sums'];
     let appliedIndex: number | undefined;
     for (const { name, table } of BUCKETS) {
       writer.beginBucket(name);

@@ -455,6 +455,19 @@ describe('a single member', () => {
     expect(await restoredRows(file)).toEqual(ALL_ROWS.toSpliced(DAMAGED, 1));
   });
 
+  test('--salvage calls a snapshot complete only if it can read the WAL', async () => {
+    const { server } = await startSingle(false);
+    await terminate(server);
+    const file = join(temporaryDir(), 'salvaged.db');
+    const salvage = ['snapshot', 'save', file, `--data-dir=${server.dataDir}`, '--salvage'];
+    expect((await runQuorate(...salvage)).out).toContain('Snapshot saved');
+    const { path, offset } = walRecords(server.dataDir).at(-30) as WalRecord;
+    truncateSync(path, offset);
+    const { out, error } = await runQuorate(...salvage);
+    expect(out).toContain('Incomplete snapshot');
+    expect(error).toContain('the WAL');
+  });
+
   test('refuses to drop acknowledged entries behind zeros in its WAL', async () => {
     const member = await startSingle(false);
     await loseUnflushedEntries(member);

@@ -39,6 +39,11 @@ export class SalvagedFile {
     }
   }
 
+  /** Whether read() can detect an outdated block. */
+  get hasSums(): boolean {
+    return this.#sums !== undefined;
+  }
+
   /** Passes the readable rows to `onRow`, in key order. Rows of an index that are still in the journal are left out. */
   read(table: Table, onRow: (key: Uint8Array, value: Uint8Array) => void): { gaps: Gap[]; isOutdated: boolean } {
     const gaps: Gap[] = [];
