@@ -8,6 +8,10 @@ export interface StoredObject {
   readonly labels?: Readonly<Record<string, string>>;
   readonly annotations?: Readonly<Record<string, string>>;
   readonly createdSeconds?: number;
+  readonly uid?: string;
+  readonly deletionSeconds?: number;
+  readonly owners?: readonly { kind: string; name: string; uid: string; isController?: boolean }[];
+  readonly managers?: readonly { manager: string; timeSeconds: number; subresource?: string }[];
   /** What follows the metadata, encoded: spec and status, or the data of a Secret. */
   readonly rest?: Buffer | undefined;
 }
@@ -18,12 +22,24 @@ export function storedObject(object: StoredObject): Buffer {
     field(1, name),
     field(2, ''),
     field(3, namespace),
-    field(5, '0b8b0c1e-8f6c-4d0e-9d3c-2f6d9c1a7b55'),
-    createdSeconds === undefined
-      ? Buffer.alloc(0)
-      : field(8, Buffer.concat([Buffer.from([8]), varint(createdSeconds)])),
+    field(5, object.uid ?? '0b8b0c1e-8f6c-4d0e-9d3c-2f6d9c1a7b55'),
+    time(8, createdSeconds),
+    time(9, object.deletionSeconds),
     ...Object.entries(labels).map((entry) => field(11, pair(entry))),
     ...Object.entries(annotations).map((entry) => field(12, pair(entry))),
+    ...(object.owners ?? []).map((owner) =>
+      message(
+        13,
+        field(1, owner.kind),
+        field(3, owner.name),
+        field(4, owner.uid),
+        field(5, 'v1'),
+        integer(6, Number(owner.isController === true)),
+      ),
+    ),
+    ...(object.managers ?? []).map(({ manager, timeSeconds, subresource = '' }) =>
+      message(17, field(1, manager), field(2, 'Update'), time(4, timeSeconds), field(8, subresource)),
+    ),
   ]);
   const raw = Buffer.concat([field(1, metadata), object.rest ?? Buffer.alloc(0)]);
   const typeMeta = Buffer.concat([field(1, apiVersion), field(2, kind)]);
@@ -39,7 +55,19 @@ function pair([key, value]: [string, string]): Buffer {
   return Buffer.concat([field(1, key), field(2, value)]);
 }
 
-function field(number: number, content: string | Buffer): Buffer {
+function time(number: number, seconds: number | undefined): Buffer {
+  return seconds === undefined ? Buffer.alloc(0) : message(number, integer(1, seconds));
+}
+
+export function message(number: number, ...fields: Buffer[]): Buffer {
+  return field(number, Buffer.concat(fields));
+}
+
+export function integer(number: number, value: number): Buffer {
+  return Buffer.concat([varint(number << 3), varint(value)]);
+}
+
+export function field(number: number, content: string | Buffer): Buffer {
   const bytes = Buffer.from(content);
   return Buffer.concat([varint((number << 3) | 2), varint(bytes.length), bytes]);
 }

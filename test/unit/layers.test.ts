@@ -7,6 +7,7 @@ const LEVELS: Record<string, number> = {
   base: 0,
   gen: 1,
   ports: 1,
+  kubernetes: 1,
   raft: 2,
   mvcc: 2,
   lease: 2,
