@@ -57,7 +57,7 @@ function ownChain(generations: readonly Generation[], range: WalRange, damaged: 
   });
   if (own !== undefined) return own;
   const newest = chains.at(-1);
-  if (newest === undefined) throw new Error('it has no intact snapshot');
+  if (newest === undefined) throw new Error(`it has no ${damaged.size > 0 ? 'intact ' : ''}snapshot`);
   const { generation, end } = newest;
   if (end.index < continuesFrom) {
     throw new Error(

@@ -81,8 +81,9 @@ export async function runRound({ server, seed, snapshot, wantsFault }: RoundOpti
   try {
     if (!isRestored) await preload((await cluster.leader()).client);
     workload.start(cluster.members.map(({ client }) => client));
-    // The first flush, and the first objects of the backup.
+    // The first flush.
     await sleep(1500);
+    if (flags.length > 0) await firstBackupSnapshot((await cluster.leader()).server);
     for (let at = 0; at < count * FAULTS_PER_MEMBER && wantsFault(); at++) {
       const outcome = await runFault({
         cluster,
@@ -101,6 +102,12 @@ export async function runRound({ server, seed, snapshot, wantsFault }: RoundOpti
     sectors?.remove();
     rmSync(dir, { recursive: true, force: true });
   }
+}
+
+async function firstBackupSnapshot({ endpoint }: ServerProcess): Promise<void> {
+  for (const deadlineMs = performance.now() + REPAIR_MS_MAX; performance.now() < deadlineMs; await sleep(100))
+    if ((samplesOf(await scrape(endpoint)).get('quorate_backup_snapshot_timestamp_seconds') ?? 0) > 0) return;
+  throw new Error('the backup got no snapshot');
 }
 
 interface FaultDeps {

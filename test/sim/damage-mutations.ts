@@ -16,6 +16,18 @@ export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
     'if (later === -1) throw',
   ),
   mutation(
+    'an image is sent without verification',
+    'src/server/peers/snapshot-dispatch.ts',
+    'if (!(await image.isVerified)) {',
+    'if (image.sizeBytes < 0) {',
+  ),
+  mutation(
+    'a member that gives up its log votes as if it never had one',
+    'src/bootstrap/repair/repair.ts',
+    'markRolledBack(files, config.dataDir, current.term, end);',
+    'void end;',
+  ),
+  mutation(
     'a WAL that restarts at the applied index drops its later entries',
     'src/bootstrap/repair/repair.ts',
     'this.#replaceWal({ ...this.#readTail(wal, applied.index), start: applied });',

@@ -205,7 +205,7 @@ export class Repair {
 
   /** The WAL lacks entries that this member may have acknowledged, and perhaps its last term and vote. */
   #replaceLostLog(wal: ExaminedWal, applied: AppliedState | undefined, finding: Finding | undefined): void {
-    const { files, config, record, cluster, onLoss, logger } = this.#deps;
+    const { files, config, record, cluster, backup, onLoss, logger } = this.#deps;
     const { tail } = wal;
     const misfit = walMisfit(config.walDir, tail?.continuesFrom ?? 0, tail?.lastIndex, applied?.index);
     const damage = finding ?? this.#damageOfWal(wal) ?? { file: 'wal', fault: misfit };
@@ -213,7 +213,7 @@ export class Repair {
     const ids = cluster && encodeMetadata({ nodeID: cluster.memberId, clusterID: cluster.clusterId });
     const metadataBytes = wal.metadataBytes ?? ids ?? encodeMetadata({ nodeID: 1n, clusterID: 1n });
     if (onLoss === undefined ? !this.#hasOtherVoters : start.index === 0)
-      throw this.#refusal(damage, NO_SOURCE, applied);
+      throw this.#refusal(damage, backup === undefined ? NO_SOURCE : BACKUP_MAY_LACK, applied);
     const entries = onLoss === undefined ? [] : readableEntries(files, config.walDir, start.index);
     const term = Math.max(tail?.hardState.term ?? 0, entries.at(-1)?.term ?? start.term);
     if (applied === undefined) this.#discardDatabase(damage);
@@ -313,6 +313,9 @@ export class Repair {
 /** A cluster member knows no peer until its first start with this release. */
 const NO_SOURCE =
   'This member knows no peer and no backup that could repair it. If it has peers, remove it and add it again';
+
+/** The backup follows the WAL with a delay, so only an operator can decide to continue from it. */
+const BACKUP_MAY_LACK = 'The end of the WAL is lost, and the backup may lack its last writes too';
 
 function later(a: LogPosition, b: LogPosition): LogPosition {
   return isAtOrAfter(a, b) ? a : b;

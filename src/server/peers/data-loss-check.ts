@@ -39,7 +39,7 @@ const TIMEOUT_MS_MAX = 8000;
 
 export class DataLossCheck {
   readonly #deps: DataLossCheckDeps;
-  /** The most up-to-date log among the responses, fixed when enough peers first responded. */
+  /** The most up-to-date log among the responses, fixed when enough peers first responded, for as long as one holds it. */
   #furthest: MemberProgress | undefined;
   #timeoutMs = TIMEOUT_MS_MIN;
   /** The responses received in the last poll(). */
@@ -96,6 +96,8 @@ export class DataLossCheck {
     this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
     if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id))))
       return TOO_FEW_RESPONSES;
+    // The holder of that log may have lost it since. Choosing again is safe, because a restart would do the same.
+    if (!all.some((response) => isUpToDate(response, this.#furthest))) this.#furthest = undefined;
     this.#furthest ??= furthestOf(all);
     const caughtUp = new Set(
       [...responses].filter(([, response]) => isUpToDate(response, this.#furthest)).map(([id]) => id),

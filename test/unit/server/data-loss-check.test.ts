@@ -65,3 +65,17 @@ test('a peer that waits for a state does not make an initial member believe that
   });
   expect(await check.poll(new Map([1n, 2n].map((id) => [id, [`${id}`]])))).toEqual(UNDECIDED);
 });
+
+test('a member does not wait for a log that its only holder has lost', async () => {
+  const list = listOf([1n, 2n]);
+  const lastIndexes = new Map([
+    [1n, 40],
+    [2n, 30],
+  ]);
+  const poll = joining(list, (id) =>
+    Promise.resolve({ ...list, progress: { lastIndex: lastIndexes.get(id), logTerm: 2, appliedIndex: 20 } }),
+  );
+  expect(await poll()).toEqual({ kind: 'undecided', trusted: new Set([1n]) });
+  lastIndexes.set(1n, 20);
+  expect(await poll()).toEqual({ kind: 'undecided', trusted: new Set([2n]) });
+});
