@@ -46,23 +46,28 @@ export async function whyNotFrom(
   const plain = withoutZone(plainAddress(address));
   if (certificate.checkIP(plain) !== undefined) return undefined;
   if (subjects.names.length === 0) return hostMismatch(certificate, plain);
-  const failures: string[] = [];
-  const attempt = async (check: Promise<boolean>): Promise<boolean> =>
-    check.catch((error: unknown) => {
-      failures.push(messageOf(error));
-      return false;
-    });
+  // The rejection reports every lookup, so that the operator sees which name the certificate lacks.
+  const findings = subjects.addresses.length === 0 ? [] : [`IP SANs are ${JSON.stringify(subjects.addresses)}`];
+  const resolve = async (direction: keyof Names, query: string): Promise<readonly string[]> => {
+    try {
+      const found = await names[direction](query);
+      findings.push(`${JSON.stringify(query)} resolves to ${JSON.stringify(found)}`);
+      return found;
+    } catch (error) {
+      findings.push(`lookup of ${JSON.stringify(query)} failed: ${messageOf(error)}`);
+      return [];
+    }
+  };
   const hosts = subjects.names.filter((name) => !name.startsWith('*.'));
   for (const host of hosts) {
-    if (await attempt(names.forward(host).then((found) => found.some((other) => plainAddress(other) === plain)))) {
-      return undefined;
-    }
+    if ((await resolve('forward', host)).some((other) => plainAddress(other) === plain)) return undefined;
   }
-  if (await attempt(names.reverse(plain).then((found) => found.some((name) => isOneOf(name, subjects.names))))) {
-    return undefined;
+  if ((await resolve('reverse', plain)).some((name) => isOneOf(name, subjects.names))) return undefined;
+  if (hosts.length < subjects.names.length) {
+    findings.push('a wildcard matches only the names that the address resolves to');
   }
-  const why = failures.length === 0 ? '' : ` (${failures.join('; ')})`;
-  return `tls: ${JSON.stringify(plain)} does not match any of DNSNames ${JSON.stringify(subjects.names)}${why}`;
+  const mismatch = `${JSON.stringify(plain)} does not match any of DNSNames ${JSON.stringify(subjects.names)}`;
+  return `tls: ${mismatch} (${findings.join('; ')})`;
 }
 
 /** Matches a reverse DNS name as etcd does: a wildcard stands for any number of labels. */

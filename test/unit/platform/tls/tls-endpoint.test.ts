@@ -288,7 +288,7 @@ describe('where a connection comes from', () => {
     await expectRejected(
       running,
       own,
-      /^tls: "127\.0\.0\.1" does not match any of DNSNames \["elsewhere\.example"\] \(.*no such host/,
+      /^tls: "127\.0\.0\.1" does not match any of DNSNames \["elsewhere\.example"\] \(lookup of "elsewhere\.example" failed: no such host/,
     );
     const byAddress = await listen({ checksAddress: true });
     const placed = await authority.issue('placed', { hosts: ['10.0.0.1'] });
