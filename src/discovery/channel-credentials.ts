@@ -1,5 +1,6 @@
 /** TLS credentials for quorate's own gRPC clients. */
-import { createSecureContext, DEFAULT_CIPHERS } from 'node:tls';
+import { isIP } from 'node:net';
+import { createSecureContext, DEFAULT_CIPHERS, type ConnectionOptions } from 'node:tls';
 import { credentials, type ChannelCredentials } from '@grpc/grpc-js';
 import { allowingWeakKeys } from '../base/tls-ciphers.ts';
 
@@ -16,8 +17,22 @@ export function channelCredentials({ roots, key, cert, skipVerify }: ClientFiles
   const verify = { rejectUnauthorized: !skipVerify };
   const trusted = roots === null ? {} : { ca: roots, allowPartialTrustChain: true };
   const own = { ...(key !== null && { key }), ...(cert !== null && { cert }) };
-  return credentials.createFromSecureContext(
-    createSecureContext({ ...trusted, ...own, ciphers: allowingWeakKeys(DEFAULT_CIPHERS) }),
-    verify,
-  );
+  const context = createSecureContext({ ...trusted, ...own, ciphers: allowingWeakKeys(DEFAULT_CIPHERS) });
+  return withoutAddressInSni(credentials.createFromSecureContext(context, verify));
+}
+
+/**
+ * grpc-js sends the target's host as the TLS server name even if it is an IP address, which RFC 6066 forbids and Node
+ * deprecates. It has no option to omit the name. Without one, Node verifies the certificate against `host`, which
+ * grpc-js sets to the same address.
+ */
+function withoutAddressInSni(secure: ChannelCredentials): ChannelCredentials {
+  const createConnector = secure._createSecureConnector.bind(secure);
+  secure._createSecureConnector = (...args) => {
+    const connector = createConnector(...args);
+    const { connectionOptions } = connector as unknown as { readonly connectionOptions: ConnectionOptions };
+    if (isIP(connectionOptions.servername ?? '') !== 0) delete connectionOptions.servername;
+    return connector;
+  };
+  return secure;
 }

@@ -152,6 +152,23 @@ test('a snapshot is saved with --cacert of an authority that another one vouches
   expect(existsSync(file)).toBe(true);
 });
 
+test('snapshot save from an IP address prints no warning, and verifies the address', async () => {
+  const { file: program, args } = quorateCommand();
+  const save = (url: string) => {
+    const flags = [`--cacert=${authority.caFile}`, '--dial-timeout=5s', `--endpoints=${url}`];
+    return spawnSync(program, [...args, 'snapshot', 'save', join(folder.dir, 'ip.db'), ...flags], { encoding: 'utf8' });
+  };
+  const matching = await start([]);
+  expect(save(matching.clientUrl)).toMatchObject({ status: 0, stderr: '' });
+  await matching.stop();
+
+  // Node checks a certificate against `localhost` if it is given neither a server name nor a host.
+  const { certFile, keyFile } = await authority.issue('elsewhere', { hosts: ['localhost', '10.0.0.1'] });
+  const { clientUrl } = await start([`--cert-file=${certFile}`, `--key-file=${keyFile}`]);
+  expect(save(clientUrl).status).toBe(1);
+  expect(save(clientUrl.replace('127.0.0.1', 'localhost'))).toMatchObject({ status: 0, stderr: '' });
+}, 60_000);
+
 test('a snapshot is saved with --cacert, --cert and --key, and not without', async () => {
   const { clientUrl, endpoint } = await start([`--trusted-ca-file=${authority.caFile}`, '--client-cert-auth']);
   const file = join(folder.dir, 'backup.db');
