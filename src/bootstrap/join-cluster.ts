@@ -35,20 +35,24 @@ export interface PreparedJoin extends FoundCluster {
   readonly rejoining: RejoiningOptions;
 }
 
+interface Discovered {
+  readonly found: FoundCluster;
+  readonly responses: readonly PeerMembers[];
+}
+
+/** A failure that a later attempt may not meet: a peer did not respond, or the peers that did may be lagging. */
+class TransientJoinError extends Error {
+  override readonly name = 'TransientJoinError';
+}
+
 /** Rejects with an Error of one line. Waits for as long as it cannot be decided whether this member has run before. */
 export async function prepareJoin(
   config: ServerConfig,
   initialCluster: InitialCluster,
   deps: JoinDeps,
 ): Promise<PreparedJoin> {
-  const { found, responses } = await findCluster(config, initialCluster, deps.calls);
-  const { members, self } = found;
-  await checkVersions(
-    members.filter(({ id }) => id !== self.id),
-    deps.calls,
-  );
-  const learners = members.filter(({ isLearner }) => isLearner).length;
-  if (learners > config.learnersMax) throw new Error(`too many learner members in cluster: ${learners}`);
+  const { found, responses } = await findWithRetries(config, initialCluster, deps);
+  const { self } = found;
   // An initial member began with a log. Any other member publishes its client URLs when it first runs.
   const hasRun =
     self.id === memberId(sha1, self.peerURLs, initialCluster.token) ||
@@ -71,21 +75,62 @@ async function isConfirmedNew(
 ): Promise<boolean | undefined> {
   const others = members.filter(({ id }) => id !== self.id);
   const urls = new Map(others.map(({ id, peerURLs }) => [id, peerURLs]));
-  let warnAtMs = clock.monotonicMs() + FIRST_WARNING_MS;
-  for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
+  const wait = backoff(clock);
+  for (;;) {
     const finding = await check.poll(urls);
     if (finding.kind !== 'undecided') return finding.kind === 'new';
     const lists = check.responses.map((response) => response.members);
     if (lists.length > 0 && !lists.flat().some(({ id }) => id === self.id)) return undefined;
-    if (clock.monotonicMs() >= warnAtMs) {
-      warnAtMs = clock.monotonicMs() + NEXT_WARNING_MS;
+    await wait(() =>
       logger.warn('waiting for a quorum of the other voters to confirm that this member has never run', {
         member: self.id.toString(16),
         'waiting-for': check.awaited.map(({ id, name, peerURLs }) => `${name || id.toString(16)}=${peerURLs.join()}`),
         hint: 'start these members; if they are lost, restart the newest survivor with --force-new-cluster and add this member again',
-      });
+      }),
+    );
+  }
+}
+
+/** Returns a function that waits before the next attempt, and calls `warn` when a warning is due. */
+function backoff(clock: Clock): (warn: () => void) => Promise<void> {
+  let retryMs = RETRY_MS_MIN;
+  let warnAtMs = clock.monotonicMs() + FIRST_WARNING_MS;
+  return (warn) => {
+    if (clock.monotonicMs() >= warnAtMs) {
+      warnAtMs = clock.monotonicMs() + NEXT_WARNING_MS;
+      warn();
     }
-    await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+    const delayMs = retryMs;
+    retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+    return new Promise((resolve) => void clock.after(delayMs, resolve));
+  };
+}
+
+/** Finds the cluster and checks its version. Retries transient failures for `joinRetryMs`. */
+async function findWithRetries(
+  config: ServerConfig,
+  initialCluster: InitialCluster,
+  { calls, clock, logger }: JoinDeps,
+): Promise<Discovered> {
+  const deadlineMs = clock.monotonicMs() + config.joinRetryMs;
+  const wait = backoff(clock);
+  for (;;) {
+    try {
+      const discovered = await findCluster(config, initialCluster, calls);
+      await checkVersions(discovered.found, calls);
+      return discovered;
+    } catch (error) {
+      if (!(error instanceof TransientJoinError)) throw error;
+      const { message } = error;
+      if (clock.monotonicMs() >= deadlineMs) {
+        throw new Error(
+          `cannot fetch cluster info from peer urls: ${message}; gave up after ${config.joinRetryMs / 1000} s: ` +
+            'check --initial-cluster and that its members are reachable, then start this member again',
+          { cause: error },
+        );
+      }
+      await wait(() => logger.warn('cannot join the cluster yet; retrying', { error: message }));
+    }
   }
 }
 
@@ -94,29 +139,36 @@ async function isConfirmedNew(
  * at the same URLs, or may stay behind until this one has joined and there is a quorum again.
  */
 async function findCluster(
-  { name }: ServerConfig,
+  { name, learnersMax }: ServerConfig,
   initialCluster: InitialCluster,
   calls: PeerCalls,
-): Promise<{ readonly found: FoundCluster; readonly responses: readonly PeerMembers[] }> {
+): Promise<Discovered> {
   const urls = initialCluster.members.filter((member) => member.name !== name).flatMap(({ peerURLs }) => [...peerURLs]);
   if (urls.length === 0) throw new Error('--initial-cluster-state=existing: --initial-cluster names no other member');
   const outcomes = await Promise.allSettled(urls.map((url) => calls.members([url])));
   const responses = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   const matching: FoundCluster[] = [];
-  let mismatch: unknown;
+  let mismatch: string | undefined;
   for (const response of responses.filter(({ members }) => members.length > 0)) {
     try {
       matching.push({ ...response, self: matchMembers(initialCluster.members, response.members, name) });
     } catch (error) {
-      mismatch ??= error;
+      mismatch ??= messageOf(error);
     }
   }
   const [found] = newest(matching);
-  if (found !== undefined) return { found, responses };
-  if (mismatch !== undefined) throw mismatch;
-  const [first] = outcomes;
-  const cause = first?.status === 'rejected' ? messageOf(first.reason) : `${urls[0]} has not heard of any member yet`;
-  throw new Error(`cannot fetch cluster info from peer urls: ${cause}`);
+  if (found !== undefined) {
+    const learners = found.members.filter(({ isLearner }) => isLearner).length;
+    if (learners <= learnersMax) return { found, responses };
+    mismatch = `too many learner members in cluster: ${learners}`;
+  }
+  const missing = outcomes.flatMap((outcome, at) => {
+    if (outcome.status === 'rejected') return [messageOf(outcome.reason)];
+    return outcome.value.members.length === 0 ? [`${urls[at]} has not heard of any member yet`] : [];
+  });
+  // A mismatch is final only if every peer has sent its list, because a missing list may be the newest.
+  if (missing.length === 0) throw new Error(mismatch);
+  throw new TransientJoinError((mismatch === undefined ? missing : [mismatch, ...missing]).join('; '));
 }
 
 /** Finds this member in the cluster's list. Throws if --initial-cluster differs from that list. */
@@ -142,15 +194,16 @@ function matchMembers(initial: readonly InitialMember[], members: readonly Membe
 }
 
 /** Throws if this member cannot serve the cluster's version. */
-async function checkVersions(others: readonly Member[], calls: PeerCalls): Promise<void> {
-  const versions = await Promise.all(
-    others.map(({ peerURLs }) =>
-      calls.versions(peerURLs).then(
-        // A cluster without a version yet accepts any member: it may need this one to agree on a version.
-        ({ cluster }) => cluster ?? INITIAL_CLUSTER_VERSION,
-        () => undefined,
-      ),
-    ),
+async function checkVersions({ members, self }: FoundCluster, calls: PeerCalls): Promise<void> {
+  const others = members.filter(({ id }) => id !== self.id);
+  const outcomes = await Promise.allSettled(others.map(({ peerURLs }) => calls.versions(peerURLs)));
+  const failures = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [messageOf(outcome.reason)] : []));
+  if (failures.length === others.length) {
+    throw new TransientJoinError(`no member reported its version: ${failures.join('; ')}`);
+  }
+  // A cluster without a version yet accepts any member: it may need this one to agree on a version.
+  const versions = outcomes.map((outcome) =>
+    outcome.status === 'fulfilled' ? (outcome.value.cluster ?? INITIAL_CLUSTER_VERSION) : undefined,
   );
   if (canJoin(versions, ETCD_COMPAT_VERSION)) return;
   const found = versions.map((version) => version ?? 'unknown').join(', ');

@@ -40,6 +40,8 @@ const CONCURRENT_STREAMS_MAX = 2 ** 32 - 1;
 const PROGRESS_NOTIFY_MS_DEFAULT = 600_000;
 /** Fixed, as in etcd. */
 const LEASE_CHECKPOINT_MS = 300_000;
+/** Bounded, because --initial-cluster may be outdated, and only a restart reads it again. */
+const JOIN_RETRY_MS = 60_000;
 /** A shorter interval would flood every watch. */
 const PROGRESS_NOTIFY_MS_MIN = 100;
 
@@ -87,6 +89,7 @@ export function buildConfig(values: OptionValues, context: BuildContext): BuiltC
     openLogLevel: values.get('open-log-level'),
     backup: readBackupConfig(values),
     restoreFrom: readRestoreFromConfig(values),
+    joinRetryMs: JOIN_RETRY_MS,
     leaseCheckpointMs: featureGates.LeaseCheckpoint ? LEASE_CHECKPOINT_MS : 0,
     featureGates,
   };

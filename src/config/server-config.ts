@@ -106,6 +106,8 @@ export interface ServerConfig {
   readonly preVote: boolean;
   readonly strictReconfigCheck: boolean;
   readonly learnersMax: number;
+  /** How long a joining member retries while its peers do not respond, or may be lagging. */
+  readonly joinRetryMs: number;
 
   /** Infinity: no limit. */
   readonly quotaBytes: number;

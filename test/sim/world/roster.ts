@@ -134,6 +134,8 @@ export class Roster {
       ...parsed.config,
       watchProgressNotifyMs: knobs.progressMs,
       snapshotCatchupEntries: knobs.catchupEntries,
+      // The simulated operator retries a join, with the flags of that moment.
+      joinRetryMs: 0,
       leaseCheckpointMs: knobs.leaseCheckpointMs ?? 0,
     };
   }

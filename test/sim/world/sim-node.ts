@@ -532,9 +532,7 @@ export class SimProcess {
   #mayFailToJoin(error: string): boolean {
     if (this.#member !== undefined || !this.node.joins) return false;
     this.#host.marks.hit('joinRepeated');
-    return /^cannot fetch cluster info|^error validating peerURLs|^incompatible with current running cluster: its members say unknown/.test(
-      error,
-    );
+    return /^cannot fetch cluster info|^error validating peerURLs/.test(error);
   }
 
   /** As the command: it stops in order if it serves, and then starts again. */

@@ -40,6 +40,7 @@ describe('the configuration', () => {
       preVote: true,
       strictReconfigCheck: true,
       learnersMax: 1,
+      joinRetryMs: 60_000,
       quotaBytes: 2_147_483_648,
       backendBatchIntervalMs: 1000,
       maxTxnOps: 128,
