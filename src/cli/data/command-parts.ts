@@ -1,6 +1,7 @@
 /** Helpers shared by the data commands. */
 import { messageOf } from '../../base/thrown.ts';
 import type { Options } from 'yargs';
+import { parseGoDurationMs } from '../../config/go-values.ts';
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import { parseUrlAddress } from '../../config/url-address.ts';
 import type { Output } from '../subcommands.ts';
@@ -66,4 +67,10 @@ export function valueOf(args: Args, name: string): unknown {
 export function text(args: Args, name: string): string {
   const value = valueOf(args, name);
   return typeof value === 'string' ? value : '';
+}
+
+export function milliseconds(args: Args, name: string): number {
+  const value = parseGoDurationMs(text(args, name));
+  if (value !== undefined && value > 0) return value;
+  throw new BadArguments(`invalid argument ${JSON.stringify(text(args, name))} for --${name}: a time like 2s or 1m30s`);
 }

@@ -1,10 +1,10 @@
 /** `quorate snapshot save|status|restore` and `quorate hashkv`, with the options of etcdctl and etcdutl. */
 import type { Argv, CommandModule, Options } from 'yargs';
 import { COMMANDS } from '../../config/commands.ts';
-import { parseGoDurationMs } from '../../config/go-values.ts';
 import type { DirectoryAccess } from '../../ports/directory-access.ts';
 import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, valueOf, type Args } from './command-parts.ts';
+import { connectionOptions, connectionSettings } from './connection-options.ts';
 import { toEtcdCommand } from './to-etcd.ts';
 import { verifyCommand } from './verify.ts';
 import { WRITE_OUT, writeOut, type Fact, type WriteOut } from '../write-out.ts';
@@ -123,19 +123,9 @@ const HASH_OPTIONS: Record<string, Options> = {
   'write-out': WRITE_OUT_OPTION,
 };
 
-/** The same options as etcdctl's. The connection strings default to its ETCDCTL_* variables. */
 function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
-  const text = (name: string, fallback: string, describe: string): Options => {
-    return { type: 'string', default: env[`ETCDCTL_${name.toUpperCase()}`] ?? fallback, describe };
-  };
   return {
-    endpoints: text('endpoints', '127.0.0.1:2379', 'the one server to ask'),
-    cacert: text('cacert', '', 'the CA certificates that the server is verified with'),
-    cert: text('cert', '', 'the client certificate'),
-    key: text('key', '', "the client certificate's key"),
-    user: text('user', '', 'name[:password]'),
-    password: { type: 'string', default: env['ETCDCTL_PASSWORD'] ?? '', describe: 'the password, if --user has none' },
-    'insecure-skip-tls-verify': { type: 'boolean', default: false, describe: 'do not verify the server' },
+    ...connectionOptions(env, 'the one server to ask'),
     'data-dir': { type: 'string', default: '', describe: "read a stopped member's data directory" },
     'wal-dir': {
       type: 'string',
@@ -152,7 +142,6 @@ function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
       default: false,
       describe: 'with --data-dir: save the readable part of a damaged database, and list what is missing',
     },
-    'dial-timeout': { type: 'string', default: '2s', describe: 'how long connecting may take' },
     'write-out': WRITE_OUT_OPTION,
   };
 }
@@ -160,24 +149,13 @@ function saveOptions(env: NodeJS.ProcessEnv): Record<string, Options> {
 async function save(args: Args): Promise<string> {
   if (args['salvage'] === true) throw new BadArguments('--salvage needs --data-dir');
   const { saveSnapshot } = await import('./save.ts');
-  const endpoints = text(args, 'endpoints').split(',');
-  const [endpoint = ''] = endpoints;
+  const settings = connectionSettings(args);
+  const { endpoints } = settings;
   if (endpoints.length !== 1) {
     throw new BadArguments(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
   }
-  const [, user = '', , password] = /^([^:]*)(:(.*))?$/s.exec(text(args, 'user')) ?? [];
   const file = text(args, 'filename');
-  await saveSnapshot({
-    file,
-    endpoint,
-    cacert: text(args, 'cacert'),
-    cert: text(args, 'cert'),
-    key: text(args, 'key'),
-    user,
-    password: password ?? text(args, 'password'),
-    skipVerify: args['insecure-skip-tls-verify'] === true,
-    dialTimeoutMs: milliseconds(args, 'dial-timeout'),
-  });
+  await saveSnapshot(file, settings);
   return `Snapshot saved at ${file}`;
 }
 
@@ -232,10 +210,4 @@ function wholeNumber(args: Args, name: string): number {
   const value = valueOf(args, name);
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
   throw new BadArguments(`invalid argument for --${name}: a whole number, not less than 0`);
-}
-
-function milliseconds(args: Args, name: string): number {
-  const value = parseGoDurationMs(text(args, name));
-  if (value !== undefined && value > 0) return value;
-  throw new BadArguments(`invalid argument ${JSON.stringify(text(args, name))} for --${name}: a time like 2s or 1m30s`);
 }
