@@ -37,16 +37,17 @@ for (const stream of [process.stdout, process.stderr]) stream.on('error', () => 
 const args = withoutProgram(process.argv.slice(2));
 if (isSubcommand(args)) {
   leaveEndSignals();
-  process.exit(
-    await runSubcommand(
-      args,
-      {
-        out: (text) => process.stdout.write(`${text}\n`),
-        error: (text) => process.stderr.write(`${text}\n`),
-      },
-      async () => (await import('./offline/offline-member.ts')).directoryAccess,
-    ),
+  const exitCode = await runSubcommand(
+    args,
+    {
+      out: (text) => process.stdout.write(`${text}\n`),
+      error: (text) => process.stderr.write(`${text}\n`),
+    },
+    async () => (await import('./offline/offline-member.ts')).directoryAccess,
   );
+  // Writes to a pipe are asynchronous, and exiting would cut off a long output.
+  await new Promise((resolve) => process.stdout.write('', resolve));
+  process.exit(exitCode);
 }
 const command = parseCommandLine(
   args,

@@ -32,9 +32,11 @@ export async function runSubcommand(
   if (DATA_COMMANDS.includes(argv[0] ?? '')) {
     const { dataCommands } = await import('./data/commands.ts');
     const { backupCommands } = await import('./data/backup-commands.ts');
+    const { undoCommands } = await import('./undo/commands.ts');
     const ended = (code: number): void => void (exitCode = code);
     for (const module of dataCommands(output, access, ended)) parser.command(module);
     for (const module of backupCommands(output, access, ended)) parser.command(module);
+    for (const module of undoCommands(output, access, ended)) parser.command(module);
   }
   try {
     // With a callback, yargs hands over what it would print, --help for instance.

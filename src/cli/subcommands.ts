@@ -82,6 +82,8 @@ export const DATA_COMMANDS: readonly string[] = [
   'inspect',
   'backups',
   'restore',
+  'undo',
+  'history',
   'to-etcd',
   'verify',
 ];

@@ -15,6 +15,11 @@ export const COMMANDS = {
     usage: '--from <url>',
     description: 'create a data directory from a point in time of a continuous backup',
   },
+  undo: {
+    usage: '[--namespace <name> | --prefix <prefix>]',
+    description: 'list recent deletions, or bring keys back in the running cluster',
+  },
+  history: { usage: '<key>', description: "list a key's versions, from the live history or a continuous backup" },
   inspect: {
     usage: '<data-dir>...',
     description: 'compare the data directories of stopped members to find the newest',

@@ -55,6 +55,7 @@ export const directoryAccess: DirectoryAccess = {
     (await import('./verify-directory.ts')).verifyDirectory(paths, onProgress),
   summarize: (directory) => withOfflineMember(directory, (member, end) => Promise.resolve(summaryOf(member, end))),
   saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
+  replayInPlace: (source, observe) => replayLog({ ...source, makeDeps: memberDeps, observe }, () => Promise.resolve()),
   convertToEtcd: async (conversion) => (await import('./to-etcd/convert.ts')).convertToEtcd(conversion),
 };
 

@@ -5,7 +5,7 @@ import { getUint64BE } from '../base/bytes.ts';
 import type { Entry } from '../gen/raftpb.ts';
 import { NodeClock } from '../platform/node-clock.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
-import type { DatabaseWithLog } from '../ports/directory-access.ts';
+import type { DatabaseWithLog, ReplayObserver } from '../ports/directory-access.ts';
 import { silentLogger } from '../ports/logger.ts';
 import { decodeConfState } from '../server/raft/conf-state.ts';
 import type { DurableLog, SnapshotMarkInit } from '../server/raft/durable-log.ts';
@@ -15,6 +15,7 @@ import type { WalOptions } from '../storage/wal/wal-options.ts';
 import { removeOriginal } from '../migrate/etcd-aside.ts';
 import { LocalMember } from '../member/local-member.ts';
 import type { MemberDeps } from '../member/member-deps.ts';
+import { replayedStore } from './replayed-store.ts';
 
 /** A starting member loads all unapplied entries into memory, so a long log is replayed in parts of this size. */
 const PART_BYTES = 32 * 1024 * 1024;
@@ -23,6 +24,7 @@ const REPLAY_ID = 1n;
 
 export interface ReplayDeps extends DatabaseWithLog {
   readonly makeDeps: (dataDir: string) => MemberDeps;
+  readonly observe?: ReplayObserver;
 }
 
 /** Calls `save` once, after the replay. Resolves to the revision of the saved state. */
@@ -37,7 +39,7 @@ export async function replayLog(deps: ReplayDeps, save: (member: LocalMember) =>
 }
 
 async function replayParts(
-  { workDir, throughRevision, makeDeps }: ReplayDeps,
+  { workDir, throughRevision, makeDeps, observe }: ReplayDeps,
   source: AsyncGenerator<Entry[]>,
   save: (member: LocalMember) => Promise<void>,
 ): Promise<number> {
@@ -50,9 +52,11 @@ async function replayParts(
   for (let isFirst = true; ; isFirst = false) {
     if (part.length > 0) await writePart(openWal(options, undefined).wal, part);
     const { done, value } = await source.next();
-    const member = await LocalMember.open(makeDeps(workDir));
+    const onEntry = ({ index }: Entry): void => observe?.(replayedStore(member.state.store), index);
+    const member: LocalMember = await LocalMember.open({ ...makeDeps(workDir), onEntry });
     try {
       if (isFirst) await removeOriginal(workDir);
+      if (isFirst) observe?.(replayedStore(member.state.store), undefined);
       await member.replay(throughRevision);
       const { currentRev } = member.state.store;
       if (done === true || currentRev >= (throughRevision ?? Infinity)) {

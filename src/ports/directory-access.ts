@@ -49,6 +49,26 @@ export interface DatabaseWithLog {
   readonly throughRevision: number | undefined;
 }
 
+export interface ReplayedChange {
+  readonly revision: number;
+  readonly key: Uint8Array;
+  /** The encoded KeyValue; undefined for a deletion. */
+  readonly kv: Uint8Array | undefined;
+  /** The encoded KeyValue before the change, if the store still has it. */
+  readonly previous: () => Uint8Array | undefined;
+}
+
+/** The store during a replay. Valid only until the observer returns. */
+export interface ReplayedStore {
+  readonly currentRev: number;
+  readonly compactRev: number;
+  /** Throws the EtcdError `Compacted` below `compactRev`. */
+  changesFrom(revision: number): Iterable<ReplayedChange>;
+}
+
+/** Called for the initial database, without an index, and then after each entry. Must not throw. */
+export type ReplayObserver = (store: ReplayedStore, index: number | undefined) => void;
+
 export interface EtcdConversion extends DirectoryPaths {
   /** `share`: from 0 to 1. */
   readonly onProgress: (share: number) => void;
@@ -73,6 +93,8 @@ export interface DirectoryAccess {
   summarize(directory: OfflineDirectory): Promise<DirectorySummary>;
   /** Writes the state after the entries as an etcd database, followed by its checksum. Resolves to its revision. */
   saveReplayed(source: DatabaseWithLog, file: string): Promise<number>;
+  /** Leaves the state after the entries in the working directory, as a member's database. */
+  replayInPlace(source: DatabaseWithLog, observe: ReplayObserver): Promise<number>;
   /** Converts the directory to etcd's layout, in place. */
   convertToEtcd(conversion: EtcdConversion): Promise<ConvertedDirectory>;
 }

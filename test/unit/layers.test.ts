@@ -16,6 +16,7 @@ const LEVELS: Record<string, number> = {
   auth: 3,
   apply: 4,
   server: 5,
+  undo: 5,
   backup: 6,
   storage: 6,
   peer: 6,

@@ -13,7 +13,7 @@ import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args }
 import { parseTimeMs } from './parse-time.ts';
 import type { BackedUpState, RestoreBackupOptions, Restored } from './restore-backup.ts';
 
-const KEY_OPTION: Options = {
+export const KEY_OPTION: Options = {
   type: 'string',
   default: '',
   describe: 'the file with the key; repeat it for generations with different keys, with "none" for unencrypted ones',
@@ -98,7 +98,7 @@ function restoring(
     handler: async (args) => {
       ended(
         await guarded(output, async () => {
-          const target = targetOf(args);
+          const target = targetOf(args, 'at');
           const member = newMember(args);
           return withStore(text(args, 'from'), async (store) => {
             const { restoreBackup } = await import('./restore-backup.ts');
@@ -127,7 +127,7 @@ function restoredText({ others, ...taken }: Restored, dataDir: string): string {
   ].join('\n');
 }
 
-async function withStore<T>(url: string, body: (store: ObjectStore) => Promise<T>): Promise<T> {
+export async function withStore<T>(url: string, body: (store: ObjectStore) => Promise<T>): Promise<T> {
   const store = await openObjectStore(url);
   try {
     return await body(store);
@@ -137,12 +137,12 @@ async function withStore<T>(url: string, body: (store: ObjectStore) => Promise<T
 }
 
 /** undefined stands for no encryption. It is not implied beside a key, because an unencrypted generation can be forged. */
-function keysOf(args: Args): (BackupKey | undefined)[] {
+export function keysOf(args: Args): (BackupKey | undefined)[] {
   const files = [args['key-file']].flat().map(String);
   return files.map((file) => (file === '' || file === NO_KEY ? undefined : readBackupKey(file)));
 }
 
-function keyOptions(keys: readonly (BackupKey | undefined)[]): Pick<RestoreBackupOptions, 'key' | 'keyFor'> {
+export function keyOptions(keys: readonly (BackupKey | undefined)[]): Pick<RestoreBackupOptions, 'key' | 'keyFor'> {
   if (keys.length === 1) return { key: keys[0] };
   const keyFor = ({ name, text: generation }: Generation): BackupKey | undefined => {
     const at = keys.findIndex((key) => keyId(key) === name.key);
@@ -157,22 +157,26 @@ function keyOptions(keys: readonly (BackupKey | undefined)[]): Pick<RestoreBacku
 }
 
 /** An option without a value is an error. It usually comes from an unset shell variable, and must not select the newest state. */
-function targetOf(args: Args): Target {
+export function targetOf(args: Args, preposition: 'at' | 'to'): Target {
   const generation = text(args, 'generation');
-  const [hasRevision, hasTime] = ['at-revision' in args, 'at-time' in args];
-  if (hasRevision && hasTime) throw new BadArguments('only one of --at-revision and --at-time can be set');
-  if (hasTime) return { generation, timeMs: timeMsOf(text(args, 'at-time')) };
-  if (!hasRevision) return { generation };
-  const revision = args['at-revision'];
-  if (typeof revision === 'number' && Number.isSafeInteger(revision) && revision > 0) return { generation, revision };
-  throw new BadArguments('invalid argument for --at-revision: a whole number above 0');
+  const [revision, time] = [`${preposition}-revision`, `${preposition}-time`];
+  if (revision in args && time in args) throw new BadArguments(`only one of --${revision} and --${time} can be set`);
+  if (time in args) return { generation, timeMs: timeMsOf(args, time) };
+  return revision in args ? { generation, revision: revisionOf(args, revision) } : { generation };
 }
 
-function timeMsOf(time: string): number {
+export function revisionOf(args: Args, name: string): number {
+  const revision = args[name];
+  if (typeof revision === 'number' && Number.isSafeInteger(revision) && revision > 0) return revision;
+  throw new BadArguments(`invalid argument for --${name}: a whole number above 0`);
+}
+
+function timeMsOf(args: Args, name: string): number {
+  const time = text(args, name);
   const timeMs = parseTimeMs(time);
   if (timeMs !== undefined) return timeMs;
   throw new BadArguments(
-    `invalid argument ${JSON.stringify(time)} for --at-time: expected a valid date and time with its zone, ` +
+    `invalid argument ${JSON.stringify(time)} for --${name}: expected a valid date and time with its zone, ` +
       'such as 2026-12-17T17:45:00Z or "2026-12-17 23:15:00 +0530"',
   );
 }

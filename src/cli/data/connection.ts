@@ -1,7 +1,7 @@
 /** A command's gRPC connection to one quorate or etcd member, with TLS and authentication. */
 import { readFileSync } from 'node:fs';
 import { Client, credentials, Metadata, type ChannelCredentials, type ServiceError } from '@grpc/grpc-js';
-import { isEtcdError, receivedError, type Code } from '../../base/etcd-error.ts';
+import { isEtcdError, receivedError } from '../../base/etcd-error.ts';
 import { asError } from '../../base/thrown.ts';
 import { channelCredentials } from '../../discovery/channel-credentials.ts';
 import { decodeAuthenticateResponse, encodeAuthenticateRequest } from '../../gen/rpc.ts';
@@ -83,7 +83,7 @@ export class Connection {
 export function callError(error: unknown): Error {
   if (!(error instanceof Error && 'details' in error)) return asError(error);
   const { code, details } = error as ServiceError;
-  return receivedError(code as Code, details);
+  return receivedError(code, details);
 }
 
 function credentialsOf({ cacert, cert, key, skipVerify }: ConnectionSettings, isSecure: boolean): ChannelCredentials {

@@ -95,24 +95,34 @@ export async function restoreBackup(options: RestoreBackupOptions): Promise<Rest
   removeUnfinished(restoring);
   const hadDir = existsSync(dataDir);
   const work = join(dataDir, BACKUP_WORK);
-  const damaged = new Map<string, string>();
   try {
-    for (let attempt = 1; ;) {
-      try {
-        return await restoreOnce(options, work, damaged, attempt > 1);
-      } catch (error) {
-        if (error instanceof DamagedObject && !damaged.has(error.object)) damaged.set(error.object, error.message);
-        else if (!isListingRace(error) || ++attempt > LIST_ATTEMPTS) throw error;
-      }
-    }
+    return await withRelisting((damaged, isRelisted) => restoreOnce(options, work, damaged, isRelisted));
   } finally {
     rmSync(work, { recursive: true, force: true });
     if (!hadDir) removeIfEmpty(dataDir);
   }
 }
 
+/**
+ * Repeats `read`, which must list the backup itself, when an object turns out to be damaged or has been merged away.
+ * `damaged` holds the error message for each damaged object, by name.
+ */
+export async function withRelisting<T>(
+  read: (damaged: ReadonlyMap<string, string>, isRelisted: boolean) => Promise<T>,
+): Promise<T> {
+  const damaged = new Map<string, string>();
+  for (let attempt = 1; ;) {
+    try {
+      return await read(damaged, attempt > 1);
+    } catch (error) {
+      if (error instanceof DamagedObject && !damaged.has(error.object)) damaged.set(error.object, error.message);
+      else if (!isListingRace(error) || ++attempt > LIST_ATTEMPTS) throw error;
+    }
+  }
+}
+
 /** A listing taken while the writer merges may have neither the parts nor the merged object, so a gap is confirmed by a second one. */
-class UnconfirmedGap extends Error {}
+export class UnconfirmedGap extends Error {}
 
 function isListingRace(error: unknown): boolean {
   return error instanceof ObjectMissing || error instanceof UnconfirmedGap;
@@ -132,7 +142,7 @@ async function restoreOnce(
   if (chain === undefined || (shortfall !== undefined && !tolerated.includes(shortfall.cause))) {
     throw new IncompleteBackup(shortfall?.text ?? '', chain && stateOf(chain, target));
   }
-  const key = options.keyFor === undefined ? checkedKey(chain, options.key) : options.keyFor(chain.generation);
+  const key = keyOfGeneration(chain.generation, options);
   const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);
   options.checkVoters?.(voters);
   const bumpRevision = exact ? 0 : Math.max(0, highestRevision(generations) - revision) + REVISIONS_AHEAD;
@@ -161,10 +171,7 @@ export async function assemble(
   chain: Chain,
   work: string,
 ): Promise<Assembled> {
-  rmSync(work, { recursive: true, force: true });
-  mkdirSync(join(work, 'member', 'snap'), { recursive: true, mode: DIR_MODE });
-  const database = join(work, 'member', 'snap', 'db');
-  await download(source, chain, database);
+  const database = await downloadSnapshot(source, chain, work);
   const start = chain.snapshot.end;
   if (chain.logs.length === 0) {
     const { voters } = await readRaftState(database);
@@ -192,14 +199,23 @@ function stateOf({ generation, end }: Chain, target: Target): BackedUpState {
   return { generation: generation.text, revision: target.revision ?? end.revision, timeMs: end.timeMs };
 }
 
-function checkedKey({ generation }: Chain, key: BackupKey | undefined): BackupKey | undefined {
+/** Throws if the generation's key is not among those given. */
+export function keyOfGeneration(
+  generation: Generation,
+  { key, keyFor }: Pick<RestoreBackupOptions, 'key' | 'keyFor'>,
+): BackupKey | undefined {
+  if (keyFor !== undefined) return keyFor(generation);
   const { text, name } = generation;
   if (name.key === keyId(key)) return key;
   if (name.key === 'plain') throw new Error(`${text} is not encrypted: leave out the key`);
   throw new Error(`${text} is encrypted${key === undefined ? '' : ' with another key'}: give its key file`);
 }
 
-async function download(source: BackupSource, { snapshot }: Chain, path: string): Promise<void> {
+/** Empties `work` and stores the snapshot in it, as DatabaseWithLog requires. Resolves to the file's path. */
+export async function downloadSnapshot(source: BackupSource, { snapshot }: Chain, work: string): Promise<string> {
+  rmSync(work, { recursive: true, force: true });
+  mkdirSync(join(work, 'member', 'snap'), { recursive: true, mode: DIR_MODE });
+  const path = join(work, 'member', 'snap', 'db');
   const file = new NodeFileSystem().open(path, 'create');
   try {
     let at = 0;
@@ -207,6 +223,7 @@ async function download(source: BackupSource, { snapshot }: Chain, path: string)
       file.write(chunk, at);
       at += chunk.length;
     }
+    return path;
   } finally {
     file.close();
   }

@@ -34,11 +34,11 @@ async function describe(checkout: Checkout, command: string): Promise<string[]> 
   return entries;
 }
 
-/** A variable that is read shows as its option's default. */
+/** A variable that is read shows as its option's default: by its name, or in earlier releases by its value. */
 async function etcdctlVariables(checkout: Checkout, command: string, options: readonly string[]): Promise<string[]> {
   const variables = options.map((name) => `ETCDCTL_${name.toUpperCase().replaceAll('-', '_')}`);
   const text = await help(checkout, command, Object.fromEntries(variables.map((name) => [name, name])));
-  return variables.filter((name) => text.includes(`"${name}"`)).map((name) => `$${name}`);
+  return variables.filter((name) => text.includes(`"${name}"`) || text.includes(`$${name}]`)).map((name) => `$${name}`);
 }
 
 async function help({ command: { file, args } }: Checkout, command: string, env: object): Promise<string> {

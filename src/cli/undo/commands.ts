@@ -1,0 +1,72 @@
+/** The options of `quorate undo` and `quorate history`. */
+import type { CommandModule, Options } from 'yargs';
+import { COMMANDS } from '../../config/commands.ts';
+import { REGISTRY } from '../../kubernetes/key.ts';
+import type { DirectoryAccess } from '../../ports/directory-access.ts';
+import { KEY_OPTION } from '../data/backup-commands.ts';
+import { BadArguments, guarded, text, type Args } from '../data/command-parts.ts';
+import { connectionOptions } from '../data/connection-options.ts';
+import type { Output } from '../subcommands.ts';
+
+const UNDO_OPTIONS: Record<string, Options> = {
+  prefix: { type: 'string', describe: 'the keys with this prefix' },
+  namespace: { alias: 'n', type: 'string', describe: 'a Kubernetes namespace with all its objects' },
+  'to-revision': { type: 'number', describe: 'the state at this revision' },
+  'to-time': { type: 'string', describe: 'with --from: the state at a time, as 2026-12-17T17:45:00Z' },
+  apply: { type: 'boolean', default: false, describe: 'carry out the plan; without it, nothing changes' },
+  'revert-modified': { type: 'boolean', default: false, describe: 'also revert keys that have another value now' },
+  'remove-newer': { type: 'boolean', default: false, describe: 'also remove keys that were created since' },
+  'planned-at': { type: 'number', describe: 'neither revert nor remove keys that were written after this revision' },
+  'etcd-prefix': { type: 'string', default: REGISTRY.slice(0, -1), describe: "kube-apiserver's --etcd-prefix" },
+  'allow-other-cluster': {
+    type: 'boolean',
+    default: false,
+    describe: "with --generation: use it although it is not this cluster's history",
+  },
+};
+
+const BACKUP_OPTIONS: Record<string, Options> = {
+  from: { type: 'string', describe: 'the URL of the continuous backup, as in --backup-to' },
+  'key-file': KEY_OPTION,
+  generation: { type: 'string', describe: 'with --from: a generation listed by quorate backups' },
+  since: { type: 'string', default: '1h', describe: 'with --from: search the backup at least this far back' },
+};
+
+/** `ended` receives the exit code. */
+export function undoCommands(
+  output: Output,
+  access: () => Promise<DirectoryAccess>,
+  ended: (exitCode: number) => void,
+): CommandModule[] {
+  const shared = { ...BACKUP_OPTIONS, ...connectionOptions(process.env, 'the members to try, separated by commas') };
+  const handler = (run: (args: Args) => Promise<string>) => async (args: Args) =>
+    ended(
+      await guarded(output, () => {
+        checkOptions(args);
+        return run(args);
+      }),
+    );
+  return [
+    {
+      command: 'undo',
+      describe: COMMANDS.undo.description,
+      builder: (yargs) => yargs.options({ ...UNDO_OPTIONS, ...shared }).strict(),
+      handler: handler(async (args) => (await import('./undo.ts')).undo({ args, output, access })),
+    },
+    {
+      // Not <key>, which yargs would confuse with --key.
+      command: 'history <name>',
+      describe: COMMANDS.history.description,
+      builder: (yargs) => yargs.positional('name', { type: 'string', describe: 'the key' }).options(shared).strict(),
+      handler: handler(async (args) => (await import('./key-history.ts')).keyHistory({ args, output, access })),
+    },
+  ];
+}
+
+/** An empty value usually comes from an unset shell variable, and must not widen the scope or change the source. */
+function checkOptions(args: Args): void {
+  for (const name of ['prefix', 'namespace', 'from', 'generation']) {
+    if (name in args && text(args, name) === '') throw new BadArguments(`--${name} is empty`);
+  }
+  if ('generation' in args && !('from' in args)) throw new BadArguments('--generation needs --from');
+}

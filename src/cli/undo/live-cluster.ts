@@ -1,0 +1,90 @@
+/** A running quorate or etcd cluster, as undo reads and writes it. Only etcd's KV, Watch and Status calls are used. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Code, EtcdError } from '../../base/etcd-error.ts';
+import { decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
+import {
+  CompareResult,
+  CompareTarget,
+  decodeRangeResponse,
+  decodeStatusResponse,
+  decodeTxnResponse,
+  encodeRangeRequest,
+  encodeTxnRequest,
+  type StatusResponse,
+} from '../../gen/rpc.ts';
+import { EMPTY } from '../../base/bytes.ts';
+import type { Change, ChangeQuery, Cluster, KeyRange, RevisionSpan, Write } from '../../undo/history.ts';
+import type { Connection } from '../data/connection.ts';
+import { watchHistory } from './watch-history.ts';
+
+/** Enough for an election. */
+const ATTEMPTS = 5;
+const RETRY_MS = 1000;
+/** These releases respond to a progress request before the watcher has caught up, which would cut the history short. */
+const EARLY_PROGRESS = /^3\.(?:[0-3]\.\d+|4\.(?:[12]?\d|30)|5\.(?:\d|1[0-2]))(?!\d)/;
+
+export class LiveCluster implements Cluster {
+  readonly #connection: Connection;
+  readonly #readableKey: Uint8Array;
+
+  /** `readableKey`: any key that the user may read. It need not exist. */
+  constructor(connection: Connection, readableKey: Uint8Array) {
+    this.#connection = connection;
+    this.#readableKey = readableKey;
+  }
+
+  async currentRevision(): Promise<number> {
+    const request = encodeRangeRequest({ key: this.#readableKey, countOnly: true });
+    return decodeRangeResponse(await this.#call('KV/Range', request)).header?.revision ?? 0;
+  }
+
+  async status(): Promise<StatusResponse> {
+    return decodeStatusResponse(await this.#call('Maintenance/Status', EMPTY));
+  }
+
+  async read(range: KeyRange, revision: number, limit: number): Promise<KeyValue[]> {
+    const response = await this.#call('KV/Range', encodeRangeRequest({ ...range, revision, limit }));
+    return decodeRangeResponse(response).kvs.map((kv) => decodeKeyValue(kv));
+  }
+
+  isAtHand(): boolean {
+    return true;
+  }
+
+  async changes(query: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan> {
+    const { version } = await this.status();
+    if (EARLY_PROGRESS.test(version)) {
+      throw new Error(
+        `etcd ${version} does not report reliably where its history ends: searching it needs 3.5.13 or later`,
+      );
+    }
+    return watchHistory(this.#connection, query, await this.currentRevision(), visit);
+  }
+
+  async commit(writes: readonly Write[]): Promise<boolean> {
+    const request = encodeTxnRequest({
+      compare: writes.map(({ key, guard }) => ({
+        key,
+        target: CompareTarget.MOD,
+        result: CompareResult.EQUAL,
+        modRevision: guard,
+      })),
+      success: writes.map(({ key, value }) =>
+        value === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value } },
+      ),
+    });
+    return decodeTxnResponse(await this.#call('KV/Txn', request)).succeeded;
+  }
+
+  /** Every call may be repeated: the guards of a committed txn fail the second time. */
+  async #call(method: string, request: Uint8Array): Promise<Uint8Array> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#connection.call(`/etcdserverpb.${method}`, request);
+      } catch (error) {
+        if (!(error instanceof EtcdError && error.code === Code.Unavailable) || attempt === ATTEMPTS) throw error;
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+}

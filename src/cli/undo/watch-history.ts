@@ -1,0 +1,99 @@
+/** Reads a running cluster's history through watches that start in the past. */
+import { etcdError } from '../../base/etcd-error.ts';
+import { decodeEvent, decodeKeyValue, EventType } from '../../gen/mvccpb.ts';
+import {
+  decodeWatchResponse,
+  encodeWatchRequest,
+  FilterType,
+  type WatchRequestInit,
+  type WatchResponse,
+} from '../../gen/rpc.ts';
+import { EMPTY } from '../../base/bytes.ts';
+import { merged, type Change, type ChangeQuery, type KeyRange, type RevisionSpan } from '../../undo/history.ts';
+import { callError, type Connection } from '../data/connection.ts';
+
+/** The server ignores a progress request until the watcher has caught up. */
+const PROGRESS_MS = 100;
+
+class WatchCompacted extends Error {
+  readonly compactRevision: number;
+
+  constructor(compactRevision: number) {
+    super(`compacted at ${compactRevision}`);
+    this.compactRevision = compactRevision;
+  }
+}
+
+/** Implements History.changes for the revisions up to `last`. */
+export async function watchHistory(
+  connection: Connection,
+  { deletions, puts, fromRevision }: ChangeQuery,
+  last: number,
+  visit: (change: Change) => boolean,
+): Promise<RevisionSpan> {
+  let mayStartLater = fromRevision === 0;
+  // Only a cancelled watch reveals the compact revision.
+  for (let first = Math.max(fromRevision, 1); ;) {
+    const span = { first, last };
+    const streams = [
+      watch(connection, deletions, FilterType.NOPUT, span),
+      watch(connection, puts, FilterType.NODELETE, span),
+    ] as const;
+    try {
+      for await (const pair of merged(...streams, (a, b) => a.revision - b.revision || -1)) {
+        mayStartLater = false;
+        if (!visit((pair[0] ?? pair[1]) as Change)) break;
+      }
+      return span;
+    } catch (error) {
+      if (!(error instanceof WatchCompacted)) throw error;
+      if (!mayStartLater) throw etcdError('Compacted');
+      first = error.compactRevision;
+    }
+  }
+}
+
+async function* watch(
+  { client, metadata }: Connection,
+  range: KeyRange | undefined,
+  filter: number,
+  { first, last }: RevisionSpan,
+): AsyncGenerator<Change> {
+  if (range === undefined || first > last) return;
+  const encode = (request: WatchRequestInit): Buffer => Buffer.from(encodeWatchRequest(request));
+  const stream = client.makeBidiStreamRequest('/etcdserverpb.Watch/Watch', encode, decodeWatchResponse, metadata);
+  // Cancelling emits an error after the loop has stopped listening.
+  stream.on('error', () => {});
+  stream.write({ createRequest: { ...range, startRevision: first, filters: [filter], prevKv: true, fragment: true } });
+  const timer = setInterval(() => stream.write({ progressRequest: {} }), PROGRESS_MS);
+  try {
+    for await (const response of stream as AsyncIterable<WatchResponse>) {
+      if (response.compactRevision > 0) throw new WatchCompacted(response.compactRevision);
+      if (response.canceled) throw new Error(response.cancelReason);
+      for (const change of response.events.map(changeOf)) {
+        if (change.revision > last) return;
+        yield change;
+      }
+      if (!response.created && response.events.length === 0 && (response.header?.revision ?? 0) >= last) return;
+    }
+    throw new Error('the server ended the watch before the end of the history');
+  } catch (error) {
+    throw callError(error);
+  } finally {
+    clearInterval(timer);
+    stream.cancel();
+  }
+}
+
+function changeOf(encoded: Uint8Array): Change {
+  const event = decodeEvent(encoded);
+  const kv = decodeKeyValue(event.kv ?? EMPTY);
+  const current = event.type === EventType.DELETE ? undefined : kv;
+  return {
+    revision: kv.modRevision,
+    key: kv.key,
+    current,
+    previous: event.prevKv && decodeKeyValue(event.prevKv),
+    timeMs: undefined,
+  };
+}

@@ -1,0 +1,33 @@
+/** Checks a backup against keys that the cluster still has. Cluster IDs cannot do that: they derive from names and URLs. */
+import { equalBytes } from '../base/bytes.ts';
+import { isEtcdError } from '../base/etcd-error.ts';
+import { ALL_KEYS, keyAt, NOW, type Cluster, type History, type KeyRange } from './history.ts';
+
+const WITNESSES = 64;
+
+/**
+ * Returns a key that proves that the cluster never had the backup's state at `revision`. The sample consists of the
+ * first keys of the range and of the store.
+ */
+export async function contradictingKey(
+  cluster: Cluster,
+  backup: History,
+  range: KeyRange,
+  revision: number,
+): Promise<Uint8Array | undefined> {
+  const ofStore = await cluster.read(ALL_KEYS, NOW, WITNESSES).catch((error: unknown) => {
+    if (isEtcdError(error, 'PermissionDenied')) return [];
+    throw error;
+  });
+  for (const live of [...ofStore, ...(await cluster.read(range, NOW, WITNESSES))]) {
+    if (live.createRevision > revision) continue;
+    const backedUp = await keyAt(backup, live.key, revision);
+    if (backedUp?.createRevision !== live.createRevision) return live.key;
+    if (
+      live.modRevision <= revision &&
+      (backedUp.modRevision !== live.modRevision || !equalBytes(backedUp.value, live.value))
+    )
+      return live.key;
+  }
+  return undefined;
+}

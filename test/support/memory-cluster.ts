@@ -1,0 +1,88 @@
+/** A cluster for undo's tests that keeps its history in an array. Keys are text. */
+import { compareBytes } from '../../src/base/bytes.ts';
+import { etcdError } from '../../src/base/etcd-error.ts';
+import { utf8Encode } from '../../src/base/utf8.ts';
+import type { KeyValue } from '../../src/gen/mvccpb.ts';
+import {
+  inRange,
+  type Change,
+  type ChangeQuery,
+  type Cluster,
+  type KeyRange,
+  type RevisionSpan,
+  type Write,
+} from '../../src/undo/history.ts';
+import { text } from './values.ts';
+
+export class MemoryCluster implements Cluster {
+  revision = 1;
+  compactRevision = 0;
+  txnOpsMax = 128;
+  /** The keys of each committed txn. */
+  readonly txns: string[][] = [];
+  readonly #changes: Change[] = [];
+  readonly #live = new Map<string, KeyValue>();
+
+  /** Returns the new revision, as delete() does. */
+  put(key: string, value: Uint8Array | string, lease = 0n): number {
+    this.#write(++this.revision, key, Buffer.from(value), lease);
+    return this.revision;
+  }
+
+  /** One revision for each key. */
+  delete(...keys: readonly string[]): number {
+    for (const key of keys) this.#write(++this.revision, key, undefined, 0n);
+    return this.revision;
+  }
+
+  value(key: string): Uint8Array | undefined {
+    return this.#live.get(key)?.value;
+  }
+
+  currentRevision(): Promise<number> {
+    return Promise.resolve(this.revision);
+  }
+
+  isAtHand(): boolean {
+    return true;
+  }
+
+  read(range: KeyRange, revision: number, limit: number): Promise<KeyValue[]> {
+    const at = revision || this.revision;
+    if (at < this.compactRevision) return Promise.reject(etcdError('Compacted'));
+    const changes = this.#changes.filter((change) => change.revision <= at && inRange(range, change.key));
+    const state = new Map(changes.map(({ key, current }) => [text(key), current]));
+    const kvs = [...state.values()].filter((kv) => kv !== undefined).sort((a, b) => compareBytes(a.key, b.key));
+    return Promise.resolve(kvs.slice(0, limit));
+  }
+
+  changes({ deletions, puts, fromRevision }: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan> {
+    const first = fromRevision || Math.max(this.compactRevision, 1);
+    for (const change of this.#changes) {
+      const range = change.current === undefined ? deletions : puts;
+      if (change.revision >= first && range !== undefined && inRange(range, change.key) && !visit(change)) break;
+    }
+    return Promise.resolve({ first, last: this.revision });
+  }
+
+  commit(writes: readonly Write[]): Promise<boolean> {
+    if (writes.length > this.txnOpsMax) return Promise.reject(etcdError('TooManyOps'));
+    if (writes.some(({ key, guard }) => (this.#live.get(text(key))?.modRevision ?? 0) !== guard))
+      return Promise.resolve(false);
+    this.revision++;
+    for (const { key, value } of writes) this.#write(this.revision, text(key), value, 0n);
+    this.txns.push(writes.map(({ key }) => text(key)));
+    return Promise.resolve(true);
+  }
+
+  #write(revision: number, name: string, value: Uint8Array | undefined, lease: bigint): void {
+    const key = utf8Encode(name);
+    const previous = this.#live.get(name);
+    const createRevision = previous?.createRevision ?? revision;
+    const version = (previous?.version ?? 0) + 1;
+    const current = value && { key, value, lease, createRevision, modRevision: revision, version };
+    if (current === undefined) this.#live.delete(name);
+    else this.#live.set(name, current);
+    this.#changes.push({ revision, key, current, previous, timeMs: undefined });
+  }
+}
