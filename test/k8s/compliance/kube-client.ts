@@ -166,7 +166,8 @@ export class KubeClient {
         'GET',
         `${path}?${query.toString()}`,
         {},
-        { connection: 'Upgrade', ...headers },
+        // A kubelet refuses a request that accepts only JSON, with 406.
+        { connection: 'Upgrade', accept: '*/*', ...headers },
         (response) => {
           void textOf(response).then(
             (text) => reject(new KubeError('UPGRADE', path, response.statusCode ?? 0, parsed(text))),

@@ -31,6 +31,8 @@ const { values } = parseArgs({
     members: { type: 'string', default: '1' },
     /** Seconds between kill -9 of a member of the store; 0: never. */
     'kill-every': { type: 'string', default: '0' },
+    /** Seconds for which a request is retried while the store is unavailable; 60 with --kill-every, otherwise 0. */
+    'retry-for': { type: 'string' },
     image: { type: 'string', default: 'busybox:1.36' },
     image2: { type: 'string', default: 'busybox:1.37' },
     /** Seconds that something may take that controllers and nodes do. */
@@ -49,7 +51,7 @@ const seconds = (text: string | undefined): number | undefined =>
 async function checkCluster(title: string, access: Access, given: Given): Promise<CheckResult[]> {
   const id = `compliance-${randomBytes(3).toString('hex')}`;
   // A store whose members are killed is away for moments.
-  const patienceMs = Number(values['kill-every']) > 0 ? 60_000 : 0;
+  const patienceMs = seconds(values['retry-for']) ?? (Number(values['kill-every']) > 0 ? 60_000 : 0);
   const [client, other] = [new KubeClient(access, patienceMs), new KubeClient(access, patienceMs)];
   const context: Context = {
     client,

@@ -96,6 +96,11 @@ export class FakeApiServer {
 
   #exec(request: IncomingMessage, socket: Duplex): void {
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://fake');
+    // As a real kubelet does.
+    if (request.headers.accept === 'application/json') {
+      socket.end('HTTP/1.1 406 Not Acceptable\r\ncontent-length: 0\r\n\r\n');
+      return;
+    }
     const pod = this.#store.get(parsePath(pathname));
     if (pod === undefined) {
       socket.end('HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n');
