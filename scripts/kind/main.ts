@@ -7,10 +7,12 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { CommandFailed, repo, run, show, succeeds } from './commands.ts';
+import { creationMarker, findMismatch, hasContext, wasInterrupted } from './existing-cluster.ts';
 import { ensurePki } from './pki.ts';
-import { kindConfig, type KindPlan, memberNames, runArguments, templateFile } from './plan.ts';
+import { configFile, kindConfig, type KindPlan, memberNames, runArguments, templateFile, type Wanted } from './plan.ts';
 
-const USAGE = `usage: scripts/kind-up [options]
+const USAGE = `usage: scripts/kind-up [options] [-- <flag of quorate>...]
        scripts/kind-down [--name <name>]
 
   --name <name>         of the Kind cluster (quorate)
@@ -18,6 +20,7 @@ const USAGE = `usage: scripts/kind-up [options]
   --tls                 the API server and quorate show certificates to each other
   --image <image>       a quorate image that is there; otherwise it is built
   --node-image <image>  handed to kind create cluster --image
+  --config <file>       a Kind configuration to use instead of kind-config.yaml
 `;
 const NEEDED = [
   { command: 'docker', from: 'https://docs.docker.com/engine/install' },
@@ -25,32 +28,13 @@ const NEEDED = [
   { command: 'kubectl', from: 'https://kubernetes.io/docs/tasks/tools' },
 ];
 const READY_TIMEOUT_MS = 60_000;
+const NODES_TIMEOUT_MS = 180_000;
 const BUILT_IMAGE = 'quorate';
 
-const repo = join(import.meta.dirname, '../..');
 const startedMs = Date.now();
-
-class CommandFailed extends Error {}
 
 function say(text: string): void {
   process.stderr.write(`${`${((Date.now() - startedMs) / 1000).toFixed(0)}s`.padStart(5)}  ${text}\n`);
-}
-
-/** What it printed; throws CommandFailed with it when it fails. */
-function run(command: string, args: readonly string[]): string {
-  const { status, error, stdout, stderr } = spawnSync(command, args, { cwd: repo, encoding: 'utf8' });
-  if (status === 0) return stdout.trim();
-  throw new CommandFailed(`${command} ${args.join(' ')}: ${error?.message ?? `${stdout}${stderr}`.trim()}`);
-}
-
-/** With its own words on the terminal. */
-function show(command: string, args: readonly string[]): void {
-  const { status, error } = spawnSync(command, args, { cwd: repo, stdio: 'inherit' });
-  if (status !== 0) throw new CommandFailed(`${command} ${args.join(' ')}: ${error?.message ?? `exit code ${status}`}`);
-}
-
-function succeeds(command: string, args: readonly string[]): boolean {
-  return spawnSync(command, args, { cwd: repo, stdio: 'ignore' }).status === 0;
 }
 
 function checkTools(): void {
@@ -74,6 +58,8 @@ function ensureNetwork(network: string): void {
 }
 
 async function startMembers(plan: KindPlan): Promise<void> {
+  say(`starting ${plan.size === 1 ? 'quorate' : `${plan.size} quorate`}`);
+  ensureNetwork(plan.network);
   for (const member of memberNames(plan)) {
     if (!succeeds('docker', ['container', 'inspect', member])) run('docker', runArguments(plan, member));
     else run('docker', ['start', member]);
@@ -82,46 +68,98 @@ async function startMembers(plan: KindPlan): Promise<void> {
 }
 
 async function untilReady(member: string): Promise<void> {
-  const deadlineMs = Date.now() + READY_TIMEOUT_MS;
-  while (!succeeds('docker', ['exec', member, 'quorate', 'health', '--of-process', '1'])) {
-    if (Date.now() > deadlineMs) {
-      show('docker', ['logs', '--tail', '20', member]);
-      throw new CommandFailed(`${member} does not become ready; its last lines are above`);
-    }
-    await sleep(250);
-  }
+  if (await succeedsWithin(READY_TIMEOUT_MS, 'docker', ['exec', member, 'quorate', 'health', '--of-process', '1']))
+    return;
+  show('docker', ['logs', '--tail', '20', member]);
+  throw new CommandFailed(`${member} does not become ready; its last lines are above`);
 }
 
-async function up({ plan, builds, nodeImage }: Wanted): Promise<void> {
+async function succeedsWithin(timeoutMs: number, command: string, args: readonly string[]): Promise<boolean> {
+  const deadlineMs = Date.now() + timeoutMs;
+  while (!succeeds(command, args)) {
+    if (Date.now() > deadlineMs) return false;
+    await sleep(250);
+  }
+  return true;
+}
+
+async function up(wanted: Wanted): Promise<void> {
+  const { plan } = wanted;
   checkTools();
-  mkdirSync(plan.dir, { recursive: true });
-  if (builds) {
+  const config = kindConfig(plan, readTemplate(wanted));
+  if (wasInterrupted(plan)) {
+    say(`the creation of the Kind cluster ${plan.name} was interrupted; starting over`);
+    show('kind', ['delete', 'cluster', '--name', plan.name]);
+  }
+  const exists = run('kind', ['get', 'clusters']).split('\n').includes(plan.name);
+  const mismatch = exists ? findMismatch(wanted, config) : undefined;
+  if (mismatch !== undefined) {
+    throw new CommandFailed(
+      `the Kind cluster ${plan.name} exists already, and ${mismatch}. kind-up does not change an existing cluster.\n${startOver(plan)}`,
+    );
+  }
+  if (wanted.builds) {
     say('building the image (a minute or two, the first time)');
     say(run('bash', [join(repo, 'scripts/docker/build-image.sh'), plan.image]));
   }
+  if (exists) await resume(plan);
+  else await create(wanted, config);
+  await waitForNodes(plan);
+  say(`done. Objects are in ${memberNames(plan).join(', ')}; scripts/kind-down${nameFlag(plan)} removes all of it.`);
+}
+
+function readTemplate({ plan, template }: Wanted): string {
+  try {
+    return readFileSync(template ?? join(repo, templateFile(plan)), 'utf8');
+  } catch (error) {
+    throw new CommandFailed(`--config: ${(error as Error).message}`);
+  }
+}
+
+async function create({ plan, nodeImage }: Wanted, config: string): Promise<void> {
+  // The data and certificates of an earlier cluster with this name must not be reused.
+  removeMembers(plan);
+  rmSync(plan.dir, { recursive: true, force: true });
+  mkdirSync(plan.dir, { recursive: true });
   if (plan.tls) {
     say('certificates');
     await ensurePki(plan);
   }
-  const isThere = run('kind', ['get', 'clusters']).split('\n').includes(plan.name);
-  // What an earlier cluster of the name has left would be taken for this one's.
-  if (!isThere) removeMembers(plan);
-  say(`starting ${plan.size === 1 ? 'quorate' : `${plan.size} quorate`}`);
-  ensureNetwork(plan.network);
   await startMembers(plan);
-  const config = join(plan.dir, 'kind-config.yaml');
-  writeFileSync(config, kindConfig(plan, readFileSync(join(repo, templateFile(plan)), 'utf8')));
-  if (isThere) {
-    say(`the Kind cluster ${plan.name} is there already`);
-  } else {
-    say('creating the Kind cluster (some minutes, the first time)');
-    show('kind', ['create', 'cluster', '--config', config, ...(nodeImage === undefined ? [] : ['--image', nodeImage])]);
-  }
+  writeFileSync(configFile(plan), config);
+  say('creating the Kind cluster (some minutes, the first time)');
+  writeFileSync(creationMarker(plan), '');
+  const image = nodeImage === undefined ? [] : ['--image', nodeImage];
+  show('kind', ['create', 'cluster', '--config', configFile(plan), ...image]);
+  rmSync(creationMarker(plan));
+}
+
+async function resume(plan: KindPlan): Promise<void> {
+  say(`the Kind cluster ${plan.name} exists already; its containers keep their images`);
+  rmSync(creationMarker(plan), { force: true });
+  await startMembers(plan);
+  run('docker', ['start', ...run('kind', ['get', 'nodes', '--name', plan.name]).split('\n')]);
+  if (!hasContext(plan)) show('kind', ['export', 'kubeconfig', '--name', plan.name]);
+}
+
+async function waitForNodes(plan: KindPlan): Promise<void> {
   const context = ['--context', `kind-${plan.name}`];
   say('waiting for the nodes');
-  show('kubectl', [...context, 'wait', '--for=condition=Ready', 'nodes', '--all', '--timeout=180s']);
-  show('kubectl', [...context, 'get', 'nodes']);
-  say(`done. Objects are in ${memberNames(plan).join(', ')}; scripts/kind-down${nameFlag(plan)} removes all of it.`);
+  try {
+    // `kubectl wait` gives up at once while the API server of a restarted node is still starting.
+    await succeedsWithin(NODES_TIMEOUT_MS, 'kubectl', [...context, 'get', '--raw=/readyz', '--request-timeout=10s']);
+    const timeout = `--timeout=${NODES_TIMEOUT_MS / 1000}s`;
+    show('kubectl', [...context, 'wait', '--for=condition=Ready', 'nodes', '--all', timeout]);
+    show('kubectl', [...context, 'get', 'nodes']);
+  } catch (error) {
+    if (!(error instanceof CommandFailed)) throw error;
+    const logs = `\`kind export logs --name ${plan.name}\` collects its logs`;
+    throw new CommandFailed(`${error.message}\nThe cluster does not become ready; ${logs}.\n${startOver(plan)}`);
+  }
+}
+
+function startOver(plan: KindPlan): string {
+  return `To start over, run scripts/kind-down${nameFlag(plan)}, which deletes the cluster and its data.`;
 }
 
 function down(plan: KindPlan): void {
@@ -152,22 +190,17 @@ function nameFlag({ name }: KindPlan): string {
   return name === 'quorate' ? '' : ` --name ${name}`;
 }
 
-interface Wanted {
-  readonly plan: KindPlan;
-  /** Nobody named an image that is there, not even one with the name of ours. */
-  readonly builds: boolean;
-  readonly nodeImage: string | undefined;
-}
-
 function parsePlan(args: string[]): Wanted {
+  const end = args.includes('--') ? args.indexOf('--') : args.length;
   const { values } = parseArgs({
-    args,
+    args: args.slice(0, end),
     options: {
       name: { type: 'string', default: 'quorate' },
       members: { type: 'string', default: '1' },
       tls: { type: 'boolean', default: false },
       image: { type: 'string' },
       'node-image': { type: 'string' },
+      config: { type: 'string' },
     },
   });
   if (!/^[a-z0-9][a-z0-9.-]*$/.test(values.name)) throw new TypeError(`--name ${values.name}: not a name for Kind`);
@@ -180,8 +213,9 @@ function parsePlan(args: string[]): Wanted {
     // As kind itself takes it.
     network: process.env['KIND_EXPERIMENTAL_DOCKER_NETWORK'] ?? 'kind',
     image: values.image ?? BUILT_IMAGE,
+    flags: args.slice(end + 1),
   };
-  return { plan, builds: values.image === undefined, nodeImage: values['node-image'] };
+  return { plan, builds: values.image === undefined, nodeImage: values['node-image'], template: values.config };
 }
 
 const [verb, ...args] = process.argv.slice(2);

@@ -13,6 +13,18 @@ export interface KindPlan {
   /** Docker's, that Kind's nodes are in too. */
   readonly network: string;
   readonly image: string;
+  /** More flags for every member. */
+  readonly flags?: readonly string[];
+}
+
+/** The command line of kind-up. */
+export interface Wanted {
+  readonly plan: KindPlan;
+  /** Nobody named an image that is there, not even one with the name of ours. */
+  readonly builds: boolean;
+  readonly nodeImage: string | undefined;
+  /** The path of the user's own Kind configuration. */
+  readonly template: string | undefined;
 }
 
 /** Where a member's container finds its certificates. */
@@ -32,6 +44,11 @@ export function memberPki({ dir }: KindPlan, member: string): string {
 
 export function apiServerPki({ dir }: KindPlan): string {
   return join(dir, 'api-server');
+}
+
+/** The configuration from which kind created the cluster. */
+export function configFile({ dir }: KindPlan): string {
+  return join(dir, 'kind-config.yaml');
 }
 
 export function endpoints(plan: KindPlan): string[] {
@@ -59,6 +76,7 @@ export function memberFlags(plan: KindPlan, member: string): string[] {
     // As kubeadm has it.
     '--watch-progress-notify-interval=5s',
     ...(plan.tls ? TLS_FLAGS : []),
+    ...(plan.flags ?? []),
   ];
 }
 
@@ -83,13 +101,13 @@ export function runArguments(plan: KindPlan, member: string): string[] {
 
 interface KindConfig {
   name: string;
-  nodes: { role: string; extraMounts?: { hostPath: string; containerPath: string; readOnly: boolean }[] }[];
-  kubeadmConfigPatches: string[];
+  nodes?: { role: string; extraMounts?: { hostPath: string; containerPath: string; readOnly: boolean }[] }[];
+  kubeadmConfigPatches?: string[];
 }
 
 interface EtcdPatch {
   kind: string;
-  etcd: { external: { endpoints: string[] } };
+  etcd?: { external?: { endpoints: string[]; caFile?: string } };
 }
 
 /** The file of this repository that `kindConfig` starts from. */
@@ -97,20 +115,22 @@ export function templateFile({ tls }: Pick<KindPlan, 'tls'>): string {
   return tls ? 'deploy/kind/mutual-tls.yaml' : 'kind-config.yaml';
 }
 
-/** The template with this plan's names. */
+/** The template with this plan's names. Throws a TypeError if it cannot point the API server at the members. */
 export function kindConfig(plan: KindPlan, template: string): string {
   const [document, ...more] = parseAllDocuments(template);
-  if (document === undefined || more.length > 0) throw new Error('one YAML document is expected');
-  const config = document.toJS() as KindConfig;
-  for (const node of config.nodes) {
+  if (document === undefined || more.length > 0) throw new TypeError('--config: one YAML document is expected');
+  if (document.errors[0] !== undefined) throw new TypeError(`--config: ${document.errors[0].message}`);
+  const config = (document.toJS() ?? {}) as KindConfig;
+  for (const node of config.nodes ?? []) {
     for (const mount of node.extraMounts ?? []) {
       mount.hostPath = mount.hostPath.replace('.cache/kind/quorate/api-server', apiServerPki(plan));
     }
   }
-  const patches = config.kubeadmConfigPatches.map((text) => {
-    const patch = parse(text) as EtcdPatch;
-    patch.etcd.external.endpoints = endpoints(plan);
-    return stringify(patch);
-  });
-  return stringify({ ...config, name: plan.name, kubeadmConfigPatches: patches });
+  const patches = (config.kubeadmConfigPatches ?? []).map((text) => parse(text) as EtcdPatch | null);
+  const external = patches.findLast((patch) => patch?.etcd?.external)?.etcd?.external;
+  if (external === undefined || plan.tls !== (external.caFile !== undefined)) {
+    throw new TypeError(`--config: kubeadmConfigPatches must set etcd.external as ${templateFile(plan)} does`);
+  }
+  external.endpoints = endpoints(plan);
+  return stringify({ ...config, name: plan.name, kubeadmConfigPatches: patches.map((patch) => stringify(patch)) });
 }

@@ -1,6 +1,6 @@
 /**
  * scripts/kind-up and kind-down with the real engine, and with stand-ins for kind and kubectl that only note how they were called:
- * everything up to the Kind cluster itself, which needs images that cannot be had everywhere.
+ * everything up to the Kind cluster itself, which test/kind covers.
  */
 import { execFile } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -21,8 +21,11 @@ const STAND_IN = `#!/bin/sh
 echo "$(basename "$0") $*" >>"$CALLS"
 case "$(basename "$0") $1 $2" in
   'kind get clusters') cat "$CALLS.clusters" ;;
-  'kind create cluster') cp "$4" "$CALLS.config"; echo ${NAME} >"$CALLS.clusters" ;;
-  'kind delete cluster') : >"$CALLS.clusters" ;;
+  'kind get nodes') echo ${NAME}-control-plane ;;
+  'kind create cluster')
+    cp "$4" "$CALLS.config"; echo ${NAME} >"$CALLS.clusters"
+    docker create --name ${NAME}-control-plane --volume "$CALLS.config:/kind/kubeadm.conf:ro" "$IMAGE" --version ;;
+  'kind delete cluster') : >"$CALLS.clusters"; docker rm --force --volumes ${NAME}-control-plane ;;
 esac
 `;
 
@@ -53,6 +56,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
         ...process.env,
         PATH: `${dir}:${process.env['PATH'] ?? ''}`,
         CALLS: calls,
+        IMAGE: tag,
         KIND_EXPERIMENTAL_DOCKER_NETWORK: NAME,
       },
     });
@@ -74,6 +78,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     expect(called().filter((line) => !line.endsWith('version'))).toEqual([
       'kind get clusters',
       `kind create cluster --config ${config}`,
+      `kubectl --context kind-${NAME} get --raw=/readyz --request-timeout=10s`,
       `kubectl --context kind-${NAME} wait --for=condition=Ready nodes --all --timeout=180s`,
       `kubectl --context kind-${NAME} get nodes`,
     ]);
@@ -117,6 +122,29 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     const apiServer = await client(true);
     expect((await apiServer.range({ key: '/registry/x' })).count).toBe(1n);
     apiServer.close();
+  });
+
+  test.each([
+    { options: ['--tls'], reason: 'it was created with --members 3 --tls' },
+    { options: ['--members', '3'], reason: 'it was created with --members 3 --tls' },
+    { options: ['--tls', '--members', '3', '--image', 'other'], reason: 'runs the image quorate:test' },
+    { options: ['--tls', '--members', '3', '--node-image', 'other'], reason: 'created with --node-image quorate:test' },
+    {
+      options: ['--tls', '--members', '3', '--config', 'deploy/kind/mutual-tls.yaml', '--', '--enable-ui'],
+      reason: 'runs without --enable-ui',
+    },
+  ])('up $options refuses the existing cluster', async ({ options, reason }) => {
+    await expect(script('kind-up', ...options)).rejects.toThrow(reason);
+    expect(await containers()).toHaveLength(3);
+  });
+
+  test('up replaces a removed container, but not a removed volume', async () => {
+    const up = (): Promise<string> => script('kind-up', '--tls', '--members', '3', '--image', tag);
+    await docker('rm', '--force', `${NAME}-etcd-3`);
+    expect(await up()).toContain('done.');
+    await docker('rm', '--force', `${NAME}-etcd-3`);
+    await docker('volume', 'rm', `${NAME}-etcd-3`);
+    await expect(up()).rejects.toThrow(`the volume of ${NAME}-etcd-3 is gone`);
   });
 
   test('down removes containers, volumes and files', async () => {

@@ -67,6 +67,21 @@ describe('the configuration for Kind', () => {
     expect(external(config).endpoints).toEqual([1, 2, 3].map((i) => `http://three-etcd-${i}:2379`));
   });
 
+  test("keeps the user's other patches and nodes", () => {
+    const own = parse(template(plan())) as { nodes: object[]; kubeadmConfigPatches: string[] };
+    own.nodes.push({ role: 'worker' });
+    own.kubeadmConfigPatches.push('kind: KubeletConfiguration\nmaxPods: 5\n');
+    expect(parse(kindConfig(plan(), JSON.stringify(own)))).toEqual(own);
+  });
+
+  test.each([
+    { one: plan(), text: 'kind: Cluster' },
+    { one: plan(), text: template(plan({ tls: true })) },
+    { one: plan({ tls: true }), text: template(plan()) },
+  ])('is refused if the API server could not reach the members with it (%#)', ({ one, text }) => {
+    expect(() => kindConfig(one, text)).toThrow(`must set etcd.external as ${templateFile(one)} does`);
+  });
+
   test('with certificates mounts the files that kubeadm is told of', async () => {
     const secure = plan({ name: 'secure', tls: true, dir: join(dir, 'mounts') });
     await ensurePki(secure);
