@@ -10,6 +10,8 @@
 #
 # docs/kubernetes.md tells how it is used there.
 ARG NODE_IMAGE=node:24.23.0-bookworm-slim
+# The source of etcdctl and etcdutl in the kubeadm target. No other target pulls it.
+ARG ETCD_IMAGE=gcr.io/etcd-development/etcd:v3.7.5
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /build
@@ -42,8 +44,11 @@ ENTRYPOINT ["quorate"]
 # For a member alone, with what variables say. Arguments of `docker run` take the place of this.
 CMD ["--container-defaults"]
 
+FROM ${ETCD_IMAGE} AS etcd
+
 # For the static pod of kubeadm, whose certificates and data belong to root: docker build --target kubeadm
 FROM quorate AS kubeadm
 USER 0:0
+COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
 
 FROM quorate

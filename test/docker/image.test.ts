@@ -110,7 +110,10 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
     }
   });
 
-  describe('for kubeadm', () => {
+  const hasEtcd = etcdBinDir() !== undefined;
+  if (!hasEtcd) console.warn(`skipped: ${NO_ETCD}`);
+
+  describe.skipIf(!hasEtcd)('for kubeadm', () => {
     const name = `quorate-kubeadm-${randomUUID()}`;
     let dir = '';
 
@@ -154,10 +157,13 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       await docker('rm', '--force', name);
     });
 
-    const hasEtcd = etcdBinDir() !== undefined;
-    if (!hasEtcd) console.warn(`skipped: ${NO_ETCD}`);
+    test.each(['etcdctl', 'etcdutl'])("it has etcd's %s, and its etcd is still quorate", async (tool) => {
+      const kubeadm = await image('kubeadm');
+      expect(await docker('run', '--rm', '--entrypoint', tool, kubeadm, 'version')).toContain(`${tool} version: 3.`);
+      expect(await docker('run', '--rm', '--entrypoint', 'etcd', kubeadm, '--version')).toContain('quorate Version');
+    });
 
-    test.skipIf(!hasEtcd)('and goes on with the data of the etcd that was there', async () => {
+    test('and goes on with the data of the etcd that was there', async () => {
       await rm(join(dir, 'data'), { recursive: true });
       const etcd = await startEtcd({ name: 'node-1', dataDir: join(dir, 'data') });
       const client = new RawClient(etcd.endpoint);

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { etcdImage } from './etcd-image.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const IMAGE = 'quorate:test';
@@ -35,12 +36,15 @@ export function image(target?: string): Promise<string> {
   const tag = target === undefined ? IMAGE : `${IMAGE}-${target}`;
   let building = built.get(tag);
   if (building === undefined) {
-    const args = target === undefined ? [] : ['--target', target];
-    building = run('bash', [join(REPO, 'scripts/docker/build-image.sh'), tag, ...args]).then(({ stdout }) => {
-      console.log(stdout.trim());
-      return tag;
-    });
+    building = build(tag, target);
     built.set(tag, building);
   }
   return building;
+}
+
+async function build(tag: string, target: string | undefined): Promise<string> {
+  const args = target === undefined ? [] : ['--target', target, '--build-arg', `ETCD_IMAGE=${await etcdImage()}`];
+  const { stdout } = await run('bash', [join(REPO, 'scripts/docker/build-image.sh'), tag, ...args]);
+  console.log(stdout.trim());
+  return tag;
 }
