@@ -22,6 +22,14 @@ export interface GuideMember {
   readonly kind: ServerKind;
 }
 
+/** The code blocks of a page that are marked as steps, by name. */
+export function readSteps(page: string): ReadonlyMap<string, string> {
+  const found = [...readFileSync(join(DOCS, page), 'utf8').matchAll(STEP)];
+  const steps = new Map(found.map(([, name, code]) => [name ?? '', code ?? '']));
+  if (steps.size !== found.length || found.length === 0) throw new Error('steps of the guide: none, or one twice');
+  return steps;
+}
+
 export class MigrationGuide {
   readonly dir: string;
   readonly #network: string;
@@ -44,12 +52,7 @@ export class MigrationGuide {
     this.dir = dir;
     this.#env = env;
     this.#network = `127.${randomInt(1, 255)}.${randomInt(1, 255)}.`;
-    const steps = [...readFileSync(join(DOCS, page), 'utf8').matchAll(STEP)].map(
-      ([, name, code]) => [name ?? '', code ?? ''] as const,
-    );
-    this.#steps = new Map(steps);
-    if (this.#steps.size !== steps.length || steps.length === 0)
-      throw new Error('steps of the guide: none, or one twice');
+    this.#steps = readSteps(page);
   }
 
   get stepNames(): string[] {

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Runs the tests on real Kind and kubeadm clusters (docs/testing.md):
+#
+#   npm run kind:test [-- <scenario>... <vitest option>...]    a scenario is test/kind/<scenario>.test.ts
+#   npm run kind:test -- --exec <command>...                   runs a command beside the tests' Docker engine instead
+#
+# Only the downloads use the machine's network. The rest runs in new network, mount and PID namespaces, so it has no route out and
+# no process outlives it. On a machine that cannot run the tests, it prints the reason and exits with status 0.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+cd "$repo"
+trap '[ $? -ne $UNAVAILABLE ] || exit 0' EXIT
+
+if [ "${1:-}" = --exec ]; then
+  command=("${@:2}")
+else
+  files=()
+  while [ $# -gt 0 ] && [[ $1 != -* ]]; do
+    [ -e "test/kind/$1.test.ts" ] || {
+      say "unknown scenario $1; choose from: $(basename -s .test.ts test/kind/*.test.ts | xargs)"
+      exit 2
+    }
+    files+=("test/kind/$1.test.ts")
+    shift
+  done
+  # A scenario's steps share a cluster, so a failed step cannot be retried.
+  command=(npm run -s unit -- "${files[@]:-test/kind/}" --no-file-parallelism --retry=0 --reporter=verbose "$@")
+fi
+
+[ "$(uname -sm)" = 'Linux x86_64' ] || unavailable 'these tests need Linux on x86-64'
+[ "$(id -u)" -eq 0 ] || unavailable 'only root can start a Docker engine'
+for tool in docker dockerd runc iptables ip unshare flock; do require "$tool" 'to run a Docker engine'; done
+namespaces=(unshare --net --mount --pid --mount-proc --fork --kill-child)
+"${namespaces[@]}" true || unavailable 'namespaces cannot be created here'
+
+bash "$here/download.sh"
+node --input-type=module --eval "
+  import { ensureBundle, ensureDependencies } from './scripts/setup.mjs';
+  ensureDependencies();
+  ensureBundle();"
+bash scripts/fetch-etcd.sh || say 'the scenarios that need etcd or etcdctl will be skipped'
+mkdir -p .cache/kind
+
+# Concurrent runs each lock an engine directory of their own. It keeps its images for the next run.
+for ((slot = 0; ; slot++)); do
+  mkdir -p "$cache/engine-$slot"
+  exec 9>"$cache/engine-$slot/lock"
+  if flock --nonblock 9; then break; fi
+done
+"${namespaces[@]}" bash "$here/engine.sh" "$slot" "${command[@]}"

@@ -1,0 +1,49 @@
+/** quorate's images, built from this working tree. */
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { etcdImage } from '../../docker/support/etcd-image.ts';
+import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { docker, REPO, run } from './commands.ts';
+
+/** Whether the tests that need the kubeadm target or a real etcd must be skipped. */
+export const NO_ETCD_TOOLS = etcdBinDir() === undefined;
+if (NO_ETCD_TOOLS) console.warn(`skipped: ${NO_ETCD}`);
+
+/**
+ * Builds a target of the Dockerfile and resolves to `tag`. The engine has no network for `npm ci`, so the files of the build stage
+ * are made outside it, by the same script. `npm run docker:test` covers that stage.
+ */
+export async function buildImage(tag = 'quorate:test', target: 'quorate' | 'kubeadm' = 'quorate'): Promise<string> {
+  const context = await mkdtemp(join(tmpdir(), 'quorate-image-'));
+  try {
+    await run(process.execPath, ['scripts/docker/root-fs.ts', join(context, 'rootfs')]);
+    await mkdir(join(context, 'empty'));
+    const dockerfile = await readFile(join(REPO, 'Dockerfile'), 'utf8');
+    const buildStage = /^FROM \S+ AS build\n.*?(?=^FROM )/ms;
+    await writeFile(join(context, 'Dockerfile'), dockerfile.replace(buildStage, 'FROM scratch AS build\nCOPY . /\n'));
+    const etcd = target === 'kubeadm' ? ['--build-arg', `ETCD_IMAGE=${await etcdImage()}`] : [];
+    await run('env', [
+      'DOCKER_BUILDKIT=0',
+      'docker',
+      'build',
+      '--quiet',
+      '--target',
+      target,
+      ...etcd,
+      '--tag',
+      tag,
+      context,
+    ]);
+    return tag;
+  } finally {
+    await rm(context, { recursive: true });
+  }
+}
+
+/** Copies an image of the engine to nodes, in place of a registry. `as`: the name that pods use. */
+export async function loadImage(nodes: readonly string[], image: string, as = image): Promise<void> {
+  await docker('tag', image, as);
+  const script = 'docker save "$1" | docker exec -i "$2" ctr -n k8s.io images import -';
+  for (const node of nodes) await run('bash', ['-o', 'pipefail', '-c', script, 'bash', as, node]);
+}

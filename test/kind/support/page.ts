@@ -1,0 +1,18 @@
+/** The commands of docs/kubernetes.md. */
+import { expect } from 'vitest';
+import { readSteps } from '../../support/migration-guide.ts';
+
+const STEPS = readSteps('kubernetes.md');
+
+/** The code block that is marked with this step. */
+export function step(name: string): string {
+  const code = STEPS.get(name);
+  if (code === undefined) throw new Error(`docs/kubernetes.md has no step ${name}`);
+  return code;
+}
+
+/** A step in which the reader has replaced something. */
+export function stepWith(name: string, example: string | RegExp, replacement: string): string {
+  expect(step(name)).toMatch(example);
+  return step(name).replace(example, replacement);
+}
