@@ -7,7 +7,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { launcherScript } from './build/launcher.ts';
-import { copyFile, copyProgram, REPO } from './release/program-files.ts';
+import { ARCHIVE_DOCUMENTS, copyFile, copyProgram, REPO } from './release/program-files.ts';
 
 const PROCESSORS = ['x64', 'arm64'];
 
@@ -33,7 +33,7 @@ function makeArchive(arch: string): void {
   copyProgram(lib, packages, arch);
   copyFile(join(node, 'bin/node'), join(lib, 'node'));
   copyFile(join(node, 'LICENSE'), join(lib, 'node.licence.txt'));
-  for (const file of ['LICENSE', 'CHANGELOG.md']) copyFile(join(REPO, file), join(dir, file));
+  for (const path of ARCHIVE_DOCUMENTS) cpSync(join(REPO, path), join(dir, path), { recursive: true });
   writeFileSync(join(dir, 'quorate'), launcherScript('"$dir/lib/node"', '$dir/lib/quorate.mjs'), { mode: 0o755 });
   const archive = join(REPO, 'dist', `${name}.tar.gz`);
   run('tar', ['--owner=0', '--group=0', '--numeric-owner', '--sort=name', '-czf', archive, name], work);

@@ -41,6 +41,11 @@ describe.skipIf(!isWanted)('the archive', { timeout: TIMEOUT_MS }, () => {
 
   afterAll(() => rmSync(work, { recursive: true, force: true }));
 
+  test('holds the README that the systemd unit refers to', () => {
+    const readme = readFileSync(join(work, `quorate-${version}-linux-${process.arch}/README.md`), 'utf8');
+    expect(readme).toBe(readFileSync(join(REPO, 'README.md'), 'utf8'));
+  });
+
   test('runs where there is no Node, and keeps what it acknowledged when it is killed', async () => {
     const program = join(work, `quorate-${version}-linux-${process.arch}/quorate`);
     const said = await run(program, ['--version'], { env: { PATH: '/nowhere' } });
