@@ -20,8 +20,11 @@ import {
   decodeLeaseRevokeRequest,
   decodePutRequest,
   decodeTxnRequest,
+  encodeDeleteRangeRequest,
+  encodeTxnRequest,
 } from '../gen/rpc.ts';
 import { commandOf, type Command } from './command.ts';
+import { deletionHasEmptyRangeEnd, txnHasEmptyRangeEnd } from './empty-range-end.ts';
 
 /** Larger entries get their own buffer. */
 const SMALL_BYTES_MAX = 4096;
@@ -59,9 +62,22 @@ const DECODERS = {
 /** Requests that the log holds as their client encoded them. */
 export type ReceivedKind = keyof typeof DECODERS;
 
-/** An encoded request, which goes into the log as it is. Throws WireError if it is malformed. */
+/**
+ * An encoded request, which goes into the log as it is, unless it has an explicitly empty `range_end`. Throws WireError
+ * if it is malformed.
+ */
 export function received<K extends ReceivedKind>(kind: K, bytes: Uint8Array): Proposal<K> {
-  return { kind, request: DECODERS[kind](bytes), entry: bytes } as unknown as Proposal<K>;
+  const request = DECODERS[kind](bytes);
+  return { kind, request, entry: withoutEmptyRangeEnds(kind, bytes) } as unknown as Proposal<K>;
+}
+
+/** The encoders omit empty fields. */
+function withoutEmptyRangeEnds(kind: ReceivedKind, bytes: Uint8Array): Uint8Array {
+  if (kind === 'txn' && txnHasEmptyRangeEnd(bytes)) return encodeTxnRequest(decodeTxnRequest(bytes));
+  if (kind === 'deleteRange' && deletionHasEmptyRangeEnd(bytes)) {
+    return encodeDeleteRangeRequest(decodeDeleteRangeRequest(bytes));
+  }
+  return bytes;
 }
 
 /** A request that this member composes. `entry` has one field and no header. */
