@@ -1,7 +1,7 @@
 /** What a member without data finds out before it joins a running cluster: its ID, and whether it has run before. */
 import { messageOf } from '../base/thrown.ts';
 import type { ServerConfig } from '../config/server-config.ts';
-import { ETCD_COMPAT_VERSION } from '../config/version.ts';
+import { CLUSTER_VERSION_MAX } from '../config/version.ts';
 import { memberId } from '../membership/ids.ts';
 import type { Member } from '../membership/member.ts';
 import { INITIAL_CLUSTER_VERSION, canJoin } from '../membership/versions.ts';
@@ -205,9 +205,9 @@ async function checkVersions({ members, self }: FoundCluster, calls: PeerCalls):
   const versions = outcomes.map((outcome) =>
     outcome.status === 'fulfilled' ? (outcome.value.cluster ?? INITIAL_CLUSTER_VERSION) : undefined,
   );
-  if (canJoin(versions, ETCD_COMPAT_VERSION)) return;
+  if (canJoin(versions, CLUSTER_VERSION_MAX)) return;
   const found = versions.map((version) => version ?? 'unknown').join(', ');
   throw new Error(
-    `incompatible with current running cluster: its members say ${found}, this one is ${ETCD_COMPAT_VERSION}`,
+    `incompatible with current running cluster: its members say ${found}, this one supports up to ${CLUSTER_VERSION_MAX}`,
   );
 }

@@ -14,7 +14,7 @@ import type { StatVolume } from '../ports/volume.ts';
 import { DirectoryInUseError, DirectoryLock } from '../storage/directory-lock.ts';
 import type { WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
 import type { ServerConfig } from '../config/server-config.ts';
-import { ETCD_COMPAT_VERSION } from '../config/version.ts';
+import { CLUSTER_VERSION_MAX } from '../config/version.ts';
 import { readApplied, type AppliedState } from '../server/state/applied-state.ts';
 import { defragAtStart } from './defrag-at-start.ts';
 import { keepEtcdOut } from '../migrate/etcd-aside.ts';
@@ -233,7 +233,7 @@ async function openLocked(deps: StateDeps, opening: Opening): Promise<MemberStat
   };
   const applied = readApplied(buffer);
   const machines = readStateMachines(buffer, config);
-  const problem = tooOldFor(machines.cluster.version, ETCD_COMPAT_VERSION);
+  const problem = tooOldFor(machines.cluster.version, CLUSTER_VERSION_MAX);
   if (problem !== undefined) throw new Error(problem);
   const awaited = await storedSnapshot(deps, databaseDir, walOptions, applied);
   const initialCluster = deps.findInitialCluster ?? (() => Promise.resolve(listedInitialCluster(config)));

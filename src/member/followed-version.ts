@@ -1,5 +1,5 @@
 /** Reacts when the cluster version changes or is reloaded: updates the metric, and stops a member that is too old. */
-import { ETCD_COMPAT_VERSION } from '../config/version.ts';
+import { CLUSTER_VERSION_MAX } from '../config/version.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import { shortVersion, tooOldFor } from '../membership/versions.ts';
 import type { EtcdMetrics } from '../observability/etcd-metrics.ts';
@@ -26,7 +26,7 @@ export class FollowedVersion {
     this.#show(version === undefined ? undefined : shortVersion(version));
     if (downgrade.isEnabled) this.#logCompactor.forgetCommitted();
     // A member that is too old may not understand the entries that follow.
-    const problem = tooOldFor(version, ETCD_COMPAT_VERSION);
+    const problem = tooOldFor(version, CLUSTER_VERSION_MAX);
     if (problem !== undefined) this.#onFatal('this member is too old for the cluster version', new Error(problem));
   }
 

@@ -51,18 +51,19 @@ export function isSupportedTarget(target: string): boolean {
 /**
  * The version that this member advertises. etcd is downgraded by replacing its binary, but quorate can serve any
  * supported cluster version. During a downgrade it therefore advertises the cluster version. etcd members then see that
- * all members have reached the target, and end the downgrade.
+ * all members have reached the target, and end the downgrade. It also advertises a cluster version that is newer than
+ * its own, because a leader starts a downgrade only if all members report the version that the cluster leaves.
  */
 export function standsFor(serverVersion: string, clusterVersion: string | undefined, { isEnabled }: Downgrade): string {
-  return isEnabled && clusterVersion !== undefined && minorOf(clusterVersion) < minorOf(serverVersion)
-    ? clusterVersion
-    : serverVersion;
+  if (clusterVersion === undefined) return serverVersion;
+  const ahead = minorOf(clusterVersion) - minorOf(serverVersion);
+  return ahead > 0 || (isEnabled && ahead < 0) ? clusterVersion : serverVersion;
 }
 
 /** The version that a member reports. */
 export interface MemberVersion {
   readonly server: string;
-  /** The highest version that the member supports; undefined if it supports only `server`. */
+  /** The version to which the member lets the cluster rise; undefined if that is `server`. */
   readonly newest?: string | undefined;
 }
 

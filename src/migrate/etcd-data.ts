@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { Work } from '../ports/job.ts';
 import { WireError } from '../base/wire.ts';
 import type { ServerConfig } from '../config/server-config.ts';
-import { ETCD_COMPAT_VERSION } from '../config/version.ts';
+import { CLUSTER_VERSION_MAX } from '../config/version.ts';
 import { decodeInternalRaftRequest } from '../gen/raft-internal.ts';
 import { EntryType, type Entry } from '../gen/raftpb.ts';
 import type { Snapshot as SnapshotMark } from '../gen/walpb.ts';
@@ -171,7 +171,7 @@ function checkVersions(reader: DatabaseReader, tail: readonly Entry[]): void {
     .filter(({ key }) => Buffer.from(key).toString() === 'clusterVersion')
     .map(({ value }) => Buffer.from(value).toString());
   for (const version of [...versions, ...tail.map(versionSetBy)]) {
-    const problem = tooOldFor(version, ETCD_COMPAT_VERSION);
+    const problem = tooOldFor(version, CLUSTER_VERSION_MAX);
     if (problem !== undefined) throw new Error(problem);
   }
 }

@@ -25,7 +25,7 @@ import { downgradeTo } from '../support/cluster-version.ts';
 import { contentsOf } from '../support/directory-contents.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { etcdBinDir, etcdCommand, etcdSeries, NO_ETCD } from '../support/real-etcd.ts';
+import { etcdBinDir, etcdCommand, etcdIsAtLeast, etcdSeries, NO_ETCD } from '../support/real-etcd.ts';
 import { releasedQuorate, releaseMissing } from '../support/released-quorate.ts';
 import { loginAsRoot, readEverything, writeRichData } from '../support/rich-data.ts';
 import { quorateOutput, runQuorate } from '../support/run-subcommand.ts';
@@ -39,7 +39,7 @@ if (missing !== undefined) console.warn(`skipped: 0.2.0 on a converted directory
 const isRoot = process.geteuid?.() === 0;
 if (!isRoot) console.warn("skipped: conversion of another user's directory: it needs root");
 
-const series = hasEtcd ? etcdSeries() : '3.7';
+const series = hasEtcd && !etcdIsAtLeast('3.7') ? etcdSeries() : '3.7';
 const files = new NodeFileSystem();
 const root = mkdtempSync(join(tmpdir(), 'to-etcd-'));
 /** A killed member with data of every kind in its database, a truncated WAL, and entries that the database lacks. */

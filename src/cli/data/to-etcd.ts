@@ -9,8 +9,11 @@ import { guarded, text } from './command-parts.ts';
 
 /** The oldest etcd that quorate supports. */
 const OLDEST_ETCD = '3.5.0';
-/** The highest cluster version that quorate 0.1.0 accepts. */
-const FIRST_RELEASE_VERSION = '3.6.0';
+/** The earlier releases of quorate, oldest first, and the highest cluster version that each accepts. */
+const RELEASES = [
+  { release: '0.1.0', clusterVersion: '3.6.0' },
+  { release: '0.2.0', clusterVersion: '3.7.0' },
+];
 
 /** `ended` receives the exit code. */
 export function toEtcdCommand(
@@ -50,10 +53,11 @@ function resultText(dataDir: string, { isChanged, clusterVersion }: ConvertedDir
   if (!isChanged) return `${dataDir} already has etcd's layout.`;
   // etcd exits if the cluster version, or the storage version that follows it, is higher than its own.
   const version = storageVersionOf(clusterVersion) ?? OLDEST_ETCD;
-  const release = minorOf(version) > minorOf(FIRST_RELEASE_VERSION) ? '0.2.0' : '0.1.0';
+  const oldest = RELEASES.find((each) => minorOf(each.clusterVersion) >= minorOf(version));
+  const quorate = oldest === undefined ? 'this release of quorate' : `quorate ${oldest.release}`;
   const lines = [
     `Converted ${dataDir} to etcd's layout.`,
-    `etcd ${shortVersion(version)} or newer, and quorate ${release} or newer, can start on it.`,
+    `etcd ${shortVersion(version)} or newer, and ${quorate} or newer, can start on it.`,
   ];
   if (minorOf(version) > minorOf(OLDEST_ETCD)) {
     lines.push(

@@ -269,10 +269,15 @@ describe('joining a cluster', () => {
 
   test('is refused by a cluster of a later version', async () => {
     const directory = new DataDirectory();
-    const network = answering(() => Promise.resolve(known), { cluster: '3.8.0' });
-    const text = 'incompatible with current running cluster: its members say 3.8.0, 3.8.0, this one is 3.7.';
+    const network = answering(() => Promise.resolve(known), { cluster: '3.9.0' });
+    const text = 'incompatible with current running cluster: its members say 3.9.0, 3.9.0, this one supports up to 3.8';
     expect(await failure(directory.open(JOINING, network))).toContain(text);
     expect(directory.files.list(WAL_DIR)).toEqual([]);
+  });
+
+  test('is accepted by a cluster of etcd 3.8', async () => {
+    const network = answering(() => Promise.resolve(known), { cluster: '3.8.0' });
+    expect(await failure(new DataDirectory().open(JOINING, network))).toBe('opened');
   });
 
   test('does not wait for the cluster to agree on a version, which may need this member', async () => {

@@ -65,6 +65,7 @@ test.each<[string, (string | undefined)[], boolean]>([
 
 test.each([
   ['its own version, whatever the cluster has', '3.5.0', NO_DOWNGRADE, '3.7.4'],
+  ["the cluster's where that is newer", '3.8.0', NO_DOWNGRADE, '3.8.0'],
   ['its own version where the cluster has none', undefined, to('3.6.0'), '3.7.4'],
   ["the cluster's while that is to go down", '3.7.0', to('3.6.0'), '3.7.4'],
   ["the cluster's once that is down", '3.6.0', to('3.6.0'), '3.6.0'],
