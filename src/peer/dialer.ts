@@ -26,6 +26,8 @@ export interface RequestOptions {
   readonly connections?: Connections | undefined;
   /** The request is idempotent, so it is retried if a pooled connection turns out to be closed. */
   readonly isRepeatable?: boolean;
+  /** Overrides the default limit on the response body. */
+  readonly responseBytesMax?: number | undefined;
 }
 
 /** Connections to one peer that are kept open between requests. */
@@ -145,7 +147,7 @@ export class Dialer {
       request.on('close', release);
       request.on('response', (response) => {
         hasResponse = true;
-        readResponse(response).then(resolve, (error: unknown) => {
+        readResponse(response, options.responseBytesMax).then(resolve, (error: unknown) => {
           request.destroy();
           reject(asError(error));
         });
@@ -156,12 +158,12 @@ export class Dialer {
 }
 
 /** Rejects if the response is truncated or too long. */
-export async function readResponse(response: IncomingMessage): Promise<PeerResponse> {
+export async function readResponse(response: IncomingMessage, bytesMax = RESPONSE_BYTES_MAX): Promise<PeerResponse> {
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     length += chunk.length;
-    if (length > RESPONSE_BYTES_MAX) throw new Error(`answer of more than ${RESPONSE_BYTES_MAX} bytes`);
+    if (length > bytesMax) throw new Error(`answer of more than ${bytesMax} bytes`);
     chunks.push(chunk);
   }
   return { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) };

@@ -47,6 +47,8 @@ export interface PeerCallsOptions {
 }
 
 const CONNECTIONS_PER_MEMBER_MAX = 8;
+/** A LeaseTimeToLive response may list every key of the lease. The limit is that of etcd 3.7.5. */
+const LEASE_RESPONSE_BYTES_MAX = 100 << 20;
 
 /** One request, and how to parse its response. */
 interface Call<T> {
@@ -55,6 +57,7 @@ interface Call<T> {
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: Uint8Array;
   readonly responseMs?: number;
+  readonly responseBytesMax?: number;
   /** Parses a response. An EtcdError that it throws ends the call; after any other error the next URL is tried. */
   readonly read: (response: PeerResponse) => T;
 }
@@ -168,6 +171,7 @@ export class HttpPeerCalls implements PeerCalls {
       path: '/leases/internal',
       headers: { 'Content-Type': 'application/protobuf' },
       body: encodeLeaseInternalRequest({ leaseTimeToLiveRequest: request }),
+      responseBytesMax: LEASE_RESPONSE_BYTES_MAX,
       read: (response) => {
         checkLease(response);
         const { leaseTimeToLiveResponse } = decodeLeaseInternalResponse(okBody(response));
@@ -213,8 +217,8 @@ export class HttpPeerCalls implements PeerCalls {
 
   /** All calls are safe to repeat. */
   #exchange<T>(address: PeerAddress, call: Call<T>): Promise<PeerResponse> {
-    const { method, path, headers = {}, body = EMPTY, responseMs = this.#responseMs } = call;
-    const options = { method, path, headers, connections: this.#connections, isRepeatable: true };
+    const { method, path, headers = {}, body = EMPTY, responseMs = this.#responseMs, responseBytesMax } = call;
+    const options = { method, path, headers, connections: this.#connections, isRepeatable: true, responseBytesMax };
     return this.#dialer.exchange(address, options, body, responseMs);
   }
 }
