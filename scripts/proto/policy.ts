@@ -8,6 +8,7 @@
 const BIGINT_FIELDS = new Set([
   'cluster_id',
   'member_id',
+  'leader_id',
   'memberID',
   'member_ID',
   'ID',

@@ -22,11 +22,16 @@ export class SingleKeyResponse implements ValueVisitor {
 
   /**
    * Call before the read, which may visit a KeyValue, and before finish(). All responses come from one member, so their
-   * headers differ only in revision and term.
+   * headers differ only in revision, term and leader.
    */
   begin(header: ResponseHeaderInit): void {
     const last = this.#header;
-    if (last !== undefined && last.revision === header.revision && last.raftTerm === header.raftTerm) {
+    if (
+      last !== undefined &&
+      last.revision === header.revision &&
+      last.raftTerm === header.raftTerm &&
+      last.leaderId === header.leaderId
+    ) {
       this.#writer.cut(this.#headerBytes);
       return;
     }

@@ -343,6 +343,7 @@ export const JSON_MESSAGES: Readonly<Record<string, readonly JsonField[]>> = {
     ["member_id",2,"uint64"],
     ["revision",3,"int64"],
     ["raft_term",4,"uint64"],
+    ["leader_id",5,"uint64"],
   ],
   'etcdserverpb.ResponseOp': [
     ["response_range",1,"message","etcdserverpb.RangeResponse","response"],

@@ -62,6 +62,7 @@ export interface ResponseHeader {
   memberId: bigint;
   revision: number;
   raftTerm: number;
+  leaderId: bigint;
 }
 
 export interface ResponseHeaderInit {
@@ -69,6 +70,7 @@ export interface ResponseHeaderInit {
   memberId?: bigint | undefined;
   revision?: number | undefined;
   raftTerm?: number | undefined;
+  leaderId?: bigint | undefined;
 }
 
 export function readResponseHeader(r: WireReader): ResponseHeader {
@@ -76,6 +78,7 @@ export function readResponseHeader(r: WireReader): ResponseHeader {
   let memberId: bigint = 0n;
   let revision: number = 0;
   let raftTerm: number = 0;
+  let leaderId: bigint = 0n;
   while (r.more()) {
     const tag = r.tag();
     switch (tag) {
@@ -91,11 +94,14 @@ export function readResponseHeader(r: WireReader): ResponseHeader {
       case 32:
         raftTerm = r.uint64();
         break;
+      case 40:
+        leaderId = r.uint64Big();
+        break;
       default:
-        r.skipUnknown(tag, [1, 2, 3, 4]);
+        r.skipUnknown(tag, [1, 2, 3, 4, 5]);
     }
   }
-  return { clusterId, memberId, revision, raftTerm };
+  return { clusterId, memberId, revision, raftTerm, leaderId };
 }
 
 export function decodeResponseHeader(buf: Uint8Array): ResponseHeader {
@@ -107,6 +113,7 @@ export function writeResponseHeader(m: ResponseHeaderInit, w: WireWriter): void 
   if (m.memberId !== undefined && m.memberId !== 0n) w.bigint64(16, m.memberId);
   if (m.revision !== undefined && m.revision !== 0) w.int64(24, m.revision);
   if (m.raftTerm !== undefined && m.raftTerm !== 0) w.uint64(32, m.raftTerm);
+  if (m.leaderId !== undefined && m.leaderId !== 0n) w.bigint64(40, m.leaderId);
 }
 
 export function encodeResponseHeader(m: ResponseHeaderInit): Uint8Array {

@@ -149,6 +149,9 @@ function makeHub(
     get raftTerm() {
       return node.term;
     },
+    get leaderId() {
+      return node.leader;
+    },
   };
   const options = {
     ...DEFAULT_WATCH_HUB_OPTIONS,

@@ -5,7 +5,7 @@ import { decodeMember, encodeMember, type Member } from '../membership/member.ts
 import type { PeerVersions } from '../server/peers/peer-transport.ts';
 
 /** Cannot match inside a JSON string, where quotes are escaped. */
-const ID_FIELD = /"(id|cluster_id|member_id)"\s*:\s*(\d+)/g;
+const ID_FIELD = /"(id|cluster_id|member_id|leader_id)"\s*:\s*(\d+)/g;
 
 export function membersJson(members: readonly Member[]): string {
   const items = members.map((member) => Buffer.from(encodeMember(member)).toString('utf8'));
@@ -65,6 +65,7 @@ export function parseHashKv(text: string): HashKVResponse {
       memberId: idOf(header['member_id']),
       revision: numberOf(header['revision']),
       raftTerm: numberOf(header['raft_term']),
+      leaderId: idOf(header['leader_id']),
     },
     hash: numberOf(fields['hash']),
     compactRevision: numberOf(fields['compact_revision']),
@@ -77,12 +78,13 @@ export function parseRevision(text: string): number {
   return numberOf(fieldsOf(JSON.parse(text))['revision']);
 }
 
-function headerJson({ clusterId, memberId, revision, raftTerm }: ResponseHeader): string {
+function headerJson({ clusterId, memberId, revision, raftTerm, leaderId }: ResponseHeader): string {
   const fields: string[] = [];
   pushNumber(fields, 'cluster_id', clusterId);
   pushNumber(fields, 'member_id', memberId);
   pushNumber(fields, 'revision', revision);
   pushNumber(fields, 'raft_term', raftTerm);
+  pushNumber(fields, 'leader_id', leaderId);
   return `{${fields.join(',')}}`;
 }
 

@@ -6,7 +6,7 @@ import { composed, encodeProposal, type Kind, type Proposal } from '../apply/pro
 import { EMPTY } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { ConfChange } from '../gen/raftpb.ts';
-import { AlarmAction, AlarmType, type ResponseHeaderInit } from '../gen/rpc.ts';
+import { AlarmAction, AlarmType, type ResponseHeader, type ResponseHeaderInit } from '../gen/rpc.ts';
 import { NOBODY, type AuthInfo } from '../auth/auth-info.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { Lessor } from '../lease/lessor.ts';
@@ -115,9 +115,9 @@ export class ServerCore {
   }
 
   /** Builds a response header. `revision` must be the revision at which the request read or wrote. */
-  header(revision: number): ResponseHeaderInit {
+  header(revision: number): ResponseHeader {
     const { clusterId, memberId, node } = this.#deps;
-    return { clusterId, memberId, revision, raftTerm: node.term };
+    return { clusterId, memberId, revision, raftTerm: node.term, leaderId: node.leader };
   }
 
   /** Completes the header of a response from the applier. */

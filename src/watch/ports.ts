@@ -50,6 +50,8 @@ export interface HeaderSource {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly raftTerm: number;
+  /** 0 while this member knows no leader. */
+  readonly leaderId: bigint;
 }
 
 /** The send queue of one stream. It is FIFO, and drops nothing while the stream is open. */

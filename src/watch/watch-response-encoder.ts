@@ -51,12 +51,13 @@ export class WatchResponseEncoder {
 
   /** The field `header`: tag, length and message. */
   headerField(revision: number): Uint8Array {
-    const { clusterId, memberId, raftTerm } = this.#source;
+    const { clusterId, memberId, raftTerm, leaderId } = this.#source;
     const last = this.#header?.of;
     if (
       this.#header === undefined ||
       last?.revision !== revision ||
       last.raftTerm !== raftTerm ||
+      last.leaderId !== leaderId ||
       last.memberId !== memberId ||
       last.clusterId !== clusterId
     ) {
@@ -71,8 +72,8 @@ export class WatchResponseEncoder {
   }
 
   #headerOf(revision: number): ResponseHeader {
-    const { clusterId, memberId, raftTerm } = this.#source;
-    return { clusterId, memberId, revision, raftTerm };
+    const { clusterId, memberId, raftTerm, leaderId } = this.#source;
+    return { clusterId, memberId, revision, raftTerm, leaderId };
   }
 }
 

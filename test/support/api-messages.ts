@@ -13,6 +13,8 @@ export interface ResponseHeader {
   member_id: bigint;
   revision: bigint;
   raft_term: bigint;
+  /** 0 from etcd up to 3.8.0-alpha.0. */
+  leader_id: bigint;
 }
 
 export interface KeyValue {

@@ -42,7 +42,6 @@ export interface PeerServiceDeps {
     | 'authenticator'
     | 'clock'
     | 'cluster'
-    | 'clusterId'
     | 'core'
     | 'jobs'
     | 'logger'
@@ -230,25 +229,24 @@ export class PeerService implements PeerHandler {
   }
 
   async hashKv(revision: number): Promise<HashKVResponse> {
-    const { store, clusterId, memberId, node } = this.#deps.server;
+    const { store, core } = this.#deps.server;
     const currentRev = store.currentRev;
     const { hash, compactRevision, hashRevision } = await hashKv(this.#deps.server, revision);
-    const header = { clusterId, memberId, revision: currentRev, raftTerm: node.term };
-    return { header, hash, compactRevision, hashRevision };
+    return { header: core.header(currentRev), hash, compactRevision, hashRevision };
   }
 
   async renewLease({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> {
     const ttl = await this.#deps.leases.renewAsLeader(ID);
-    const { clusterId, memberId, node, store } = this.#deps.server;
-    const header = { clusterId, memberId, revision: store.currentRev, raftTerm: node.term };
+    const { core, store } = this.#deps.server;
+    const header = core.header(store.currentRev);
     return { header, ID, TTL: ttl };
   }
 
   async leaseTimeToLive(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
-    const { clusterId, memberId, node, store } = this.#deps.server;
+    const { core, store } = this.#deps.server;
     const found = await this.#deps.leases.timeToLiveAsLeader(request);
     if (found === undefined) throw etcdError('LeaseNotFound');
-    const header = { clusterId, memberId, revision: store.currentRev, raftTerm: node.term };
+    const header = core.header(store.currentRev);
     return { header, ID: request.ID, TTL: found.TTL, grantedTTL: found.grantedTTL, keys: found.keys };
   }
 

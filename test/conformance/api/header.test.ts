@@ -2,12 +2,15 @@ import { expect, it } from 'vitest';
 import type { ResponseHeader } from '../../support/api-messages.ts';
 import { describeTargets, type Target } from '../../support/target.ts';
 import { under } from '../../support/values.ts';
+import { openWatch } from '../../support/watch-helpers.ts';
 
 /** The revision of a header, after checking that its other fields name this cluster, this member and a term. */
 function revisionOf(target: Target, header: ResponseHeader): bigint {
   expect(header.cluster_id).toBe(target.clusterId);
   expect(header.member_id).toBe(target.memberId);
   expect(header.raft_term).toBeGreaterThan(0n);
+  // etcd sends leader_id only in 3.8, and not yet in its first alpha.
+  if (target.kind === 'quorate' || header.leader_id !== 0n) expect(header.leader_id).toBe(target.memberId);
   return header.revision;
 }
 
@@ -110,6 +113,20 @@ describeTargets('headers', (target) => {
     expect(revisionOf(target(), header)).toBe(0n);
   });
 
+  it('fills the same header in watch responses and in the JSON gateway', async () => {
+    const { client, server } = target();
+    const key = target().prefix();
+    const { stream, created } = await openWatch(client, { key });
+    const { header } = await client.put({ key });
+    expect(revisionOf(target(), created.header)).toBe(header.revision - 1n);
+    expect((await stream.next()).header).toEqual(header);
+    stream.cancel();
+
+    const response = await fetch(`${server.clientUrl}/v3/kv/range`, { method: 'POST', body: '{"key":"eA=="}' });
+    const printed = Object.entries(header).flatMap(([name, value]) => (value === 0n ? [] : [[name, String(value)]]));
+    expect(await response.json()).toEqual({ header: Object.fromEntries(printed) });
+  });
+
   it('sends no header with Defragment, MoveLeader and Snapshot', async () => {
     const { client, memberId } = target();
     expect(await client.defragment()).toEqual({});
@@ -131,7 +148,7 @@ describeTargets('headers', (target) => {
       ],
     });
     const { revision } = txn.header;
-    const inner = { cluster_id: 0n, member_id: 0n, raft_term: 0n };
+    const inner = { cluster_id: 0n, member_id: 0n, raft_term: 0n, leader_id: 0n };
     expect(txn.responses[0]?.response_put?.header).toEqual({ ...inner, revision });
     expect(txn.responses[1]?.response_range?.header).toEqual({ ...inner, revision });
     expect(txn.responses[2]?.response_delete_range?.header).toEqual({ ...inner, revision });

@@ -15,6 +15,7 @@ describeTargets('watch create and cancel', (target) => {
         member_id: target().memberId,
         revision,
         raft_term: created.header.raft_term,
+        leader_id: created.header.leader_id,
       },
       watch_id: 0n,
       created: true,

@@ -290,12 +290,16 @@ function shown(target: Target, { status, headers, body }: HttpAnswer): string {
  */
 let isSpaced = true;
 
-/** Ids by their names, terms, which depend on how elections went, and times to live, which run. */
+/**
+ * Ids by their names, terms, which depend on how elections went, and times to live, which run. `leader_id` is removed,
+ * because etcd 3.7 does not send it.
+ */
 function ids({ clusterId, memberId }: Target, text: string): string {
   const spaced = isSpaced ? text : text.replaceAll(/, (?=["{[])/g, ',').replaceAll('\u00a0', ' ');
   return spaced
     .replaceAll(String(clusterId), 'CLUSTER')
     .replaceAll(String(memberId), 'MEMBER')
+    .replaceAll(/, ?"leader_id":"MEMBER"/g, '')
     .replaceAll(/"raft_term":"\d+"/g, '"raft_term":"TERM"')
     .replaceAll(/"TTL":"(?:5\d|60)"/g, '"TTL":"60"');
 }

@@ -45,7 +45,7 @@ function deletion(key: string, revision: number, before?: KeyValue): Event {
 
 function response(events: Event[], revision = Number(events.at(-1)?.kv.mod_revision ?? 0)): WatchResponse {
   return {
-    header: { cluster_id: 1n, member_id: 1n, revision: BigInt(revision), raft_term: 1n },
+    header: { cluster_id: 1n, member_id: 1n, revision: BigInt(revision), raft_term: 1n, leader_id: 1n },
     watch_id: events.length === 0 ? -1n : 0n,
     created: false,
     canceled: false,

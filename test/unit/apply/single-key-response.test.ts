@@ -6,10 +6,12 @@ import { encodeRangeResponse } from '../../../src/gen/rpc.ts';
 it('makes the bytes that the codec makes, and leaves earlier responses alone', () => {
   const random = new SeededRandom(1);
   const answers = new SingleKeyResponse();
-  let header = { clusterId: 2n ** 63n, memberId: 5n, revision: 1, raftTerm: 2 };
+  let header = { clusterId: 2n ** 63n, memberId: 5n, revision: 1, raftTerm: 2, leaderId: 0n };
   const made = Array.from({ length: 2000 }, () => {
     if (random.below(3) === 0) header = { ...header, revision: header.revision + random.below(200) };
     if (random.below(20) === 0) header = { ...header, raftTerm: header.raftTerm + 1 };
+    // A member learns and loses its leader within a term.
+    if (random.below(20) === 0) header = { ...header, leaderId: header.leaderId === 0n ? 2n ** 63n : 0n };
     const size = random.below(20) === 0 ? random.below(200_000) : random.below(4200);
     const kv = new Uint8Array(size).fill(random.below(256));
     answers.begin(header);

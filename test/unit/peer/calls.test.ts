@@ -37,7 +37,7 @@ class Answering extends RecordingHandler {
   }
 
   override hashKv(revision: number) {
-    const header = { clusterId: CLUSTER, memberId: 1n, revision: 9, raftTerm: 2 };
+    const header = { clusterId: CLUSTER, memberId: 1n, revision: 9, raftTerm: 2, leaderId: 1n };
     return this.#answer({ header, hash: 77, compactRevision: 3, hashRevision: revision });
   }
 
@@ -89,6 +89,15 @@ describe('calls', () => {
       grantedTTL: 30,
     });
     expect(await calls.isDowngradeEnabled(urls)).toBe(true);
+  });
+
+  test('carry the keys of a lease beyond the limit for other responses', async () => {
+    const { urls, handler } = await member();
+    const keys = Array.from({ length: 5 }, () => new Uint8Array(1 << 20));
+    handler.leaseTimeToLive = ({ ID }) => Promise.resolve({ header: undefined, ID, TTL: 20, grantedTTL: 30, keys });
+    const patient = new HttpPeerCalls({ clock: new NodeClock(), clusterId: CLUSTER, responseMs: 20_000 });
+    cleanups.push(() => patient.close());
+    expect((await patient.leaseTimeToLive(urls, { ID: 5n, keys: true })).keys.length).toBe(5);
   });
 
   test.for<[EtcdErrorName, (urls: string[]) => Promise<unknown>]>([

@@ -179,14 +179,20 @@ describe('JSON', () => {
     const text = membersJson(members);
     expect(text).toContain('"id":18446744073709551615,');
     expect(parseMembers(text)).toMatchObject(members);
-    const header = { clusterId: 2n ** 63n, memberId: 2n ** 60n + 1n, revision: 5, raftTerm: 2 };
+    const header = {
+      clusterId: 2n ** 63n,
+      memberId: 2n ** 60n + 1n,
+      revision: 5,
+      raftTerm: 2,
+      leaderId: 2n ** 60n + 3n,
+    };
     const hash = { header, hash: 4_000_000_000, compactRevision: -1, hashRevision: 5 };
     expect(parseHashKv(hashKvJson(hash))).toEqual(hash);
   });
 
   test('of a hash leaves zeros out', () => {
     const hash = {
-      header: { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0 },
+      header: { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0, leaderId: 0n },
       hash: 1,
       compactRevision: 0,
       hashRevision: 0,

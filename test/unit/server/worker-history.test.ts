@@ -15,7 +15,7 @@ import { createRequest, eventsOf, RecordingSink } from '../watch/world.ts';
 
 const SEEDS = 80;
 const STEPS = 120;
-const HEADERS = { clusterId: 1n, memberId: 2n, raftTerm: 3 };
+const HEADERS = { clusterId: 1n, memberId: 2n, raftTerm: 3, leaderId: 2n };
 const OPTIONS = { ...DEFAULT_WATCH_HUB_OPTIONS, revisionEventsMax: 4 };
 /** No watcher begins before it, so that compactions below it take nothing from any, nor the values before their first events. */
 const FIRST_START = 12;

@@ -30,7 +30,13 @@ describe('WatchStream, creating', () => {
     const world = new World();
     world.put('a');
     const [created] = world.open().create({ k: 'a' });
-    expect(created!.header).toEqual({ clusterId: 0xc1n, memberId: 0x8e9e05c52164694dn, revision: 2, raftTerm: 3 });
+    expect(created!.header).toEqual({
+      clusterId: 0xc1n,
+      memberId: 0x8e9e05c52164694dn,
+      revision: 2,
+      raftTerm: 3,
+      leaderId: 7n,
+    });
     expect(brief(created!)).toEqual({ watchId: 0n, created: true, '@': 2 });
   });
 

@@ -197,7 +197,7 @@ export class World {
   wakes = 0;
 
   constructor(options: Partial<WatchHubOptions> = {}) {
-    const headers = { clusterId: 0xc1n, memberId: 0x8e9e05c52164694dn, raftTerm: 3 };
+    const headers = { clusterId: 0xc1n, memberId: 0x8e9e05c52164694dn, raftTerm: 3, leaderId: 7n };
     this.hub = new WatchHub(this.history, headers, { ...DEFAULT_WATCH_HUB_OPTIONS, ...options }, () => this.wakes++);
   }
 

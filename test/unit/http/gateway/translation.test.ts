@@ -13,7 +13,13 @@ const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 const uint64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const bytes = fc.uint8Array({ maxLength: 40 });
 
-const header = fc.record({ cluster_id: uint64, member_id: uint64, revision: int64, raft_term: uint64 });
+const header = fc.record({
+  cluster_id: uint64,
+  member_id: uint64,
+  revision: int64,
+  raft_term: uint64,
+  leader_id: uint64,
+});
 const keyValue = fc.record({
   key: bytes,
   value: bytes,
