@@ -1,9 +1,10 @@
 /** Differences that an operator notices, beyond individual requests, paths and flags. */
 
 export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbolt, so memory use does not grow with their number. The WAL has etcd's format. On first start, quorate converts
-  a data directory of etcd 3.5, 3.6 or 3.7 ([backup.md](backup.md#start-quorate-on-what-etcd-left)). etcd and \`etcdutl\` cannot open quorate's directory. To return to etcd, convert it with \`quorate to-etcd\`, restore a snapshot,
+  a data directory of etcd 3.5 to 3.8 ([backup.md](backup.md#start-quorate-on-what-etcd-left)). etcd and \`etcdutl\` cannot open quorate's directory. To return to etcd, convert it with \`quorate to-etcd\`, restore a snapshot,
   or replace the members one at a time ([operations.md](operations.md#back-to-etcd), [migrate-from-etcd.md](migrate-from-etcd.md#the-way-back)).
 - **Versions**: in a cluster with etcd 3.5 or 3.6 members, quorate acts as a member of that version. The cluster version rises to 3.7 when the last older member has left.
+  A cluster that etcd has raised to 3.8 stays at 3.8 ([migrate-from-etcd.md](migrate-from-etcd.md#etcd-38)).
 - **A member that starts without data** does not vote until enough other voters confirm that it never ran, or a leader has caught it up. In etcd it votes at once, which can
   lose an acknowledged write. The wait costs availability while other voters are down ([operations.md](operations.md#members-run-and-none-leads)).
 - **A member whose disk was rolled back** rejoins in the same way, once the leader's heartbeat reveals the rollback ([operations.md](operations.md#a-disk-was-rolled-back)).

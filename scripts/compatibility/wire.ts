@@ -14,6 +14,8 @@ directions, and connection shutdown. These differences remain:
 - A request with neither \`:authority\` nor \`host\` is served, as in etcd 3.5. Later etcd releases reject it.
 - A field with the wrong wire type is rejected with Internal, as in etcd up to 3.6; etcd 3.7 treats it as an unknown field. quorate writes requests to the Raft log
   as received, and an etcd 3.5 member could not decode such an entry.
+- Response headers carry \`leader_id\`, which etcd adds in 3.8: the leader that the responding member knows, or 0. The Defragment response has no header, as up to etcd 3.7.
+- An explicitly encoded empty \`range_end\` means a single key, as in etcd 3.7.5. quorate removes the field from log entries, because older etcd members would read it as an open range.
 - Calls that are open when the server stops end with a gRPC status. etcd closes the connection instead.
 `;
 
