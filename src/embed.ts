@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ETCD_COMPAT_VERSION } from './config/version.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { openBackup } from './member/backup.ts';
+import type { BootstrapRecord } from './member/bootstrap-record.ts';
 import { findInitialCluster } from './bootstrap/initial-members.ts';
 import { FrontEnd } from './frontend/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
@@ -123,8 +124,12 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   const backup = await openBackup(config, { clock, logger, registry, staleCheck });
   const { onRemoved, onDamage } = deps;
   const callbacks = { onFatal, onRemoved, onDamage };
+  const record = await bootstrapRecord(config, logger);
+  opened.push(() => record?.stop());
+  const startConfig =
+    record === undefined ? config : { ...config, initialClusterState: await record.initialClusterState() };
   const member = await LocalMember.open({
-    config,
+    config: startConfig,
     platform,
     network,
     clock,
@@ -133,11 +138,12 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     ...callbacks,
     backup: backup?.makeWriter,
     backupSource: backupSource(config),
-    findInitialCluster: () => findInitialCluster(config, { clock, logger }),
+    findInitialCluster: () => findInitialCluster(startConfig, { clock, logger }),
   });
   opened.push(() => member.stop());
   await completeRestore(platform.files, config.dataDir, member.state);
   await staleCheck?.beforeStart(member);
+  await record?.add(member.state);
   const tracer = await callTracer(config, logger);
   const shared = { config, member, monitoring, clock, logger, registry, metrics, transport, held, tracer, onFatal };
   const frontEnd = new FrontEnd({ ...shared, tls: tls.client, lookup: names.lookup, listBackup: backup?.list });
@@ -154,6 +160,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     member,
     clientPorts: listeners.clientPorts,
     stop: async () => {
+      record?.stop();
       await member.handOver();
       listeners.close();
       await Promise.all([frontEnd.stop(STOP_GRACE_MS), monitoring.stop(STOP_GRACE_MS)]);
@@ -174,6 +181,13 @@ async function staleDataCheck(
   if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
   const loaded = await import('./member/stale-data-check.ts');
   return new loaded.StaleDataCheck({ config, files, logger: logger.child('backup'), onFatal });
+}
+
+/** Loads the Kubernetes client only for a server that uses it. */
+async function bootstrapRecord(config: ServerConfig, logger: RootLogger): Promise<BootstrapRecord | undefined> {
+  if (config.bootstrapConfigMap === undefined) return undefined;
+  const loaded = await import('./member/bootstrap-record.ts');
+  return loaded.BootstrapRecord.open(config, config.bootstrapConfigMap, logger.child('bootstrap'));
 }
 
 /** Loads the restore code only for a repair. */

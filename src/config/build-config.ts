@@ -70,6 +70,7 @@ export function buildConfig(values: OptionValues, context: BuildContext): BuiltC
     initialClusterState: values.get('initial-cluster-state'),
     forceNewCluster: values.get('force-new-cluster'),
     initialClusterToken: values.get('initial-cluster-token'),
+    bootstrapConfigMap: values.get('bootstrap-configmap') || undefined,
     autoCompaction: readAutoCompaction(values),
     auth: readAuthConfig(values),
     grpcKeepalive: keepalive(values),

@@ -88,6 +88,8 @@ export interface ServerConfig {
   readonly discovery: DiscoveryConfig | undefined;
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
+  /** The Kubernetes ConfigMap that records which members have run. */
+  readonly bootstrapConfigMap?: string | undefined;
   /** Start a one-member cluster from this member's data, because the other members are lost. */
   readonly forceNewCluster: boolean;
 

@@ -99,6 +99,9 @@ function checkBootstrap(values: OptionValues): void {
     (name) => values.isSet(name) && values.text(name) !== '',
   );
   if (ways.length > 1) throw new ConfigError(`only one of ${ways.map((way) => `--${way}`).join(' and ')} can be set`);
+  const discovery = ways.find((way) => way !== 'initial-cluster');
+  if (discovery !== undefined && values.get('bootstrap-configmap') !== '')
+    throw new ConfigError(`only one of --bootstrap-configmap and --${discovery} can be set`);
   if (values.get('name') === '') throw invalid('name', '', 'it must not be empty');
   const odd = /[=,]/.exec(values.get('name'));
   if (odd) throw invalid('name', values.get('name'), `it must not contain ${odd[0]}`);

@@ -59,6 +59,13 @@ export const OWN_OPTIONS = [
     help: 'Megabytes per second that a background verification reads.',
   },
   {
+    name: 'bootstrap-configmap',
+    type: 'string',
+    default: '',
+    support: 'supported',
+    help: "A ConfigMap in the pod's namespace that records which members have run. A recorded member without data rejoins its cluster, and never bootstraps a new one (docs/helm.md).",
+  },
+  {
     name: 'container-defaults',
     type: 'bool',
     default: 'false',

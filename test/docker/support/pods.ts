@@ -22,5 +22,8 @@ export function podArguments(file: string, pod: string): string[] {
   const resources = parseAllDocuments(text).map((document) => document.toJS() as StatefulSet);
   const set = resources.find(({ kind }) => kind === 'StatefulSet');
   const args = set?.spec.template.spec.containers[0]?.args ?? [];
-  return args.map((arg) => arg.replaceAll('$(POD_NAME)', pod).replaceAll('$(NAMESPACE)', 'default'));
+  // These containers have no API server; test/kind/chart.test.ts covers the flag.
+  return args
+    .filter((arg) => !arg.startsWith('--bootstrap-configmap='))
+    .map((arg) => arg.replaceAll('$(POD_NAME)', pod).replaceAll('$(NAMESPACE)', 'default'));
 }

@@ -36,7 +36,9 @@ function configOf(flags: readonly string[], file = ''): ServerConfig {
 }
 
 describe('all examples', () => {
-  const files = readdirSync(DEPLOY, { recursive: true, encoding: 'utf8' }).filter((file) => /\.\w+$/.test(file));
+  const files = readdirSync(DEPLOY, { recursive: true, encoding: 'utf8' }).filter(
+    (file) => /\.\w+$/.test(file) && !file.startsWith('helm/'),
+  );
 
   test('parse', () => {
     const yaml = files.filter((file) => file.endsWith('.yaml'));
@@ -48,7 +50,7 @@ describe('all examples', () => {
     const explained = [...read('deploy/README.md').matchAll(/^\| \[[^\]]+\]\(([^)]+)\)/gm)].map(
       ([, path]) => path ?? '',
     );
-    expect(explained.sort()).toEqual(files.filter((file) => file !== 'README.md').sort());
+    expect(explained.sort()).toEqual([...files.filter((file) => file !== 'README.md'), 'helm/quorate'].sort());
   });
 });
 
@@ -130,7 +132,15 @@ describe('the StatefulSet', () => {
 
   test('has kinds and versions that Kubernetes knows', () => {
     const names = resources.map(({ apiVersion, kind, metadata }) => `${apiVersion} ${kind} ${metadata.name}`);
-    expect(names).toEqual(['v1 Service quorate-peers', 'v1 Service quorate', 'apps/v1 StatefulSet quorate']);
+    expect(names).toEqual([
+      'v1 ServiceAccount quorate',
+      'v1 ConfigMap quorate-bootstrap',
+      'rbac.authorization.k8s.io/v1 Role quorate',
+      'rbac.authorization.k8s.io/v1 RoleBinding quorate',
+      'v1 Service quorate-peers',
+      'v1 Service quorate',
+      'apps/v1 StatefulSet quorate',
+    ]);
   });
 
   test('selects its own pods, and so do the services, the spreading and the budget', () => {
@@ -212,12 +222,13 @@ test('the pod without a volume begins with the backup that it writes', () => {
   const resources = documents('deploy/kubernetes/without-volume.yaml') as Resource[];
   const { spec } = resources.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
   const { labels } = spec.template.metadata;
+  const service = resources.find(({ kind }) => kind === 'Service') as Service;
   expect(spec).toMatchObject({
     replicas: 1,
     selector: { matchLabels: labels },
-    serviceName: resources[0]?.metadata.name,
+    serviceName: service.metadata.name,
   });
-  expect((resources[0] as Service).spec.selector).toEqual(labels);
+  expect(service.spec.selector).toEqual(labels);
   const [container] = spec.template.spec.containers;
   const { backup, restoreFrom, dataDir } = configOf(container?.args ?? []);
   expect(backup?.to).toMatch(/^s3:/);

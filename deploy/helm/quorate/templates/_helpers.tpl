@@ -1,0 +1,90 @@
+{{- define "quorate.name" -}}
+{{ .Values.nameOverride | default .Release.Name }}
+{{- end }}
+
+{{- define "quorate.labels" -}}
+{ app.kubernetes.io/name: {{ include "quorate.name" . }} }
+{{- end }}
+
+{{- define "quorate.scheme" -}}
+{{ .Values.tls.secretName | empty | ternary "http" "https" }}
+{{- end }}
+
+{{/* The URL of a pod without its port. Takes the chart's context and the pod's name. */}}
+{{- define "quorate.podUrl" -}}
+{{- $chart := first . -}}
+{{ include "quorate.scheme" $chart }}://{{ last . }}.{{ include "quorate.name" $chart }}-peers.$(NAMESPACE).svc
+{{- end }}
+
+{{- define "quorate.initialCluster" -}}
+{{- range $ordinal := until (int .Values.members) }}
+{{- $pod := printf "%s-%d" (include "quorate.name" $) $ordinal }}
+{{- if $ordinal }},{{ end }}{{ $pod }}={{ include "quorate.podUrl" (list $ $pod) }}:2380
+{{- end }}
+{{- end }}
+
+{{/* What the members and the restore Jobs share, up to their containers. */}}
+{{- define "quorate.pod" -}}
+serviceAccountName: {{ include "quorate.name" . }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- range $field, $value := dict "imagePullSecrets" .Values.image.pullSecrets "priorityClassName" .Values.priorityClassName "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* What all containers share. */}}
+{{- define "quorate.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+env:
+  - name: POD_NAME
+    valueFrom: { fieldRef: { fieldPath: metadata.name } }
+  - name: NAMESPACE
+    valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+  {{- range .Values.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
+{{- with .Values.backup.credentialsSecret }}
+envFrom:
+  - secretRef: { name: {{ quote . }} }
+{{- end }}
+resources: {{ toJson .Values.resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+volumeMounts:
+  - { name: data, mountPath: /var/lib/quorate }
+  {{- if .Values.tls.secretName }}
+  - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
+  {{- end }}
+  {{- if .Values.backup.keySecret }}
+  - { name: backup-key, mountPath: /etc/quorate/backup, readOnly: true }
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/* List items: all volumes except a claim. */}}
+{{- define "quorate.volumes" -}}
+{{- if not .Values.persistence.enabled }}
+- { name: data, emptyDir: {} }
+{{- end }}
+{{- with .Values.tls.secretName }}
+- { name: tls, secret: { secretName: {{ quote . }} } }
+{{- end }}
+{{- with .Values.backup.keySecret }}
+- { name: backup-key, secret: { secretName: {{ quote . }} } }
+{{- end }}
+{{- range .Values.extraVolumes }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,49 @@
+{{- $name := include "quorate.name" . }}
+{{- $token := .Values.restore.token }}
+{{- if $token }}
+{{- range $ordinal := until (int .Values.members) }}
+{{- $member := printf "%s-%d" $name $ordinal }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $member }}-restore-{{ $token }}
+  labels: {{ include "quorate.labels" $ }}
+spec:
+  backoffLimit: 0
+  template:
+    # The pod has none of the members' labels, which would add it to their Services.
+    spec:
+      restartPolicy: Never
+      {{- include "quorate.pod" $ | nindent 6 }}
+      initContainers:
+        # Keeps whatever the volume holds. The image has no shell.
+        - name: keep-old-data
+          command:
+            - node
+            - --eval
+            - if (fs.existsSync('data')) fs.renameSync('data', 'data.before-{{ $token }}')
+          workingDir: /var/lib/quorate
+          {{- include "quorate.container" $ | nindent 10 }}
+      containers:
+        - name: restore
+          args:
+            - restore
+            - {{ print "--from=" $.Values.backup.url | quote }}
+            {{- if $.Values.backup.keySecret }}
+            - --key-file=/etc/quorate/backup/backup.key
+            {{- end }}
+            - --data-dir=/var/lib/quorate/data
+            - --name={{ $member }}
+            - --initial-advertise-peer-urls={{ include "quorate.podUrl" (list $ $member) }}:2380
+            - --initial-cluster={{ include "quorate.initialCluster" $ }}
+            - --initial-cluster-token={{ $name }}-$(NAMESPACE)-{{ $token }}
+            {{- range $.Values.restore.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          {{- include "quorate.container" $ | nindent 10 }}
+      volumes:
+        - { name: data, persistentVolumeClaim: { claimName: data-{{ $member }} } }
+        {{- include "quorate.volumes" $ | nindent 8 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,141 @@
+{{- $name := include "quorate.name" . }}
+{{- $labels := include "quorate.labels" . }}
+{{- $scheme := include "quorate.scheme" . }}
+{{- $hasVolume := .Values.persistence.enabled }}
+{{- $isAlone := eq (int .Values.members) 1 -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+spec:
+  serviceName: {{ $name }}{{ if $hasVolume }}-peers{{ end }}
+  # Changing this does not change the cluster's membership; see docs/helm.md.
+  replicas: {{ .Values.stopped | ternary 0 .Values.members }}
+  {{- if $hasVolume }}
+  # A member becomes ready only with a quorum, so the pods must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  {{- end }}
+  updateStrategy: { type: RollingUpdate }
+  selector:
+    matchLabels: {{ $labels }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations:
+        {{- merge (dict) .Values.podAnnotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "2381") | toYaml | nindent 8 }}
+    spec:
+      # Covers the preStop hook, a leadership transfer, and the 20 s in which a single member finishes its backup.
+      terminationGracePeriodSeconds: 40
+      {{- include "quorate.pod" . | nindent 6 }}
+      {{- if and .Values.antiAffinity (not $isAlone) }}
+      affinity:
+        podAntiAffinity:
+          # Losing a node with two members would lose quorum.
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{ $labels }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{ $labels }}
+      {{- end }}
+      containers:
+        - name: quorate
+          args:
+            - --data-dir=/var/lib/quorate/data
+            - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            {{- if $hasVolume }}
+            {{- $url := include "quorate.podUrl" (list . "$(POD_NAME)") }}
+            - --name=$(POD_NAME)
+            - --advertise-client-urls={{ $url }}:2379
+            - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
+            - --initial-advertise-peer-urls={{ $url }}:2380
+            - --initial-cluster={{ include "quorate.initialCluster" . }}
+            - --initial-cluster-token={{ $name }}-$(NAMESPACE)
+            {{- else }}
+            - --advertise-client-urls={{ $scheme }}://{{ $name }}:2379
+            {{- end }}
+            - --bootstrap-configmap={{ $name }}-bootstrap
+            {{- with int64 .Values.quotaBytes }}
+            - --quota-backend-bytes={{ . }}
+            {{- end }}
+            {{- with .Values.compactionRetention }}
+            - --auto-compaction-mode=periodic
+            - {{ print "--auto-compaction-retention=" . | quote }}
+            {{- end }}
+            {{- if .Values.tls.secretName }}
+            - --cert-file=/etc/quorate/tls/tls.crt
+            - --key-file=/etc/quorate/tls/tls.key
+            {{- if .Values.tls.requireClientCertificate }}
+            - --trusted-ca-file=/etc/quorate/tls/ca.crt
+            - --client-cert-auth
+            {{- end }}
+            {{- if $hasVolume }}
+            - --peer-cert-file=/etc/quorate/tls/tls.crt
+            - --peer-key-file=/etc/quorate/tls/tls.key
+            - --peer-trusted-ca-file=/etc/quorate/tls/ca.crt
+            - --peer-client-cert-auth
+            {{- end }}
+            {{- end }}
+            {{- with .Values.backup.url }}
+            - {{ print "--backup-to=" . | quote }}
+            {{- if $isAlone }}
+            - {{ print "--restore-from=" . | quote }}
+            {{- end }}
+            {{- if $.Values.backup.keySecret }}
+            - --backup-key-file=/etc/quorate/backup/backup.key
+            {{- end }}
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          {{- include "quorate.container" . | nindent 10 }}
+          ports:
+            - { name: client, containerPort: 2379 }
+            {{- if $hasVolume }}
+            - { name: peer, containerPort: 2380 }
+            {{- end }}
+            - { name: metrics, containerPort: 2381 }
+          {{- if not $isAlone }}
+          lifecycle:
+            # The member serves until all nodes have removed it from the Service. A connection to a pod that is gone would hang.
+            preStop: { sleep: { seconds: 5 } }
+          {{- end }}
+          # These probes use /livez, not /readyz: restarting a member that lacks quorum does not help. A restore may take ten minutes.
+          startupProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 3
+      {{- with include "quorate.volumes" . | trim }}
+      volumes:
+        {{- nindent 8 . }}
+      {{- end }}
+  {{- if $hasVolume }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        # Set storageClassName to a fast class: every write waits for a disk sync.
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ quote .Values.persistence.size }} }
+  {{- end }}

@@ -1,0 +1,120 @@
+/** What the Helm chart renders. test/kind/chart.test.ts installs it. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { parse, parseAllDocuments } from 'yaml';
+import { parseCommandLine } from '../../../src/config/command-line.ts';
+import { promqlUse } from '../../support/promql.ts';
+
+const REPO = join(import.meta.dirname, '../../..');
+const CHART = join(REPO, 'deploy/helm/quorate');
+const hasHelm = spawnSync('helm', ['version']).status === 0;
+if (!hasHelm) console.warn('skipped: the tests of the chart need helm on the PATH');
+
+interface Pod {
+  readonly containers: readonly { args: string[]; volumeMounts: { name: string; mountPath: string }[] }[];
+  readonly volumes?: readonly { name: string }[];
+}
+
+interface Resource {
+  readonly kind: string;
+  readonly metadata: { name: string; labels: Record<string, string> };
+  readonly spec: {
+    readonly replicas: number;
+    readonly selector: { matchLabels: Record<string, string> };
+    readonly template: { spec: Pod };
+    readonly groups: readonly { rules: { expr: string }[] }[];
+  };
+}
+
+function render(values: object): Resource[] {
+  const args = ['template', 'store', CHART, '--namespace=shop', '--kube-version=1.34.0', '--values=-'];
+  const { status, stdout, stderr } = spawnSync('helm', args, { input: JSON.stringify(values), encoding: 'utf8' });
+  if (status !== 0) throw new Error(stderr);
+  return parseAllDocuments(stdout).map((document) => document.toJS() as Resource);
+}
+
+const ofKind = (resources: readonly Resource[], kind: string) => resources.filter((each) => each.kind === kind);
+
+function serverConfig(pod: Pod | undefined) {
+  const args = (pod?.containers[0]?.args ?? []).map((arg) =>
+    arg.replaceAll('$(POD_NAME)', 'store-0').replaceAll('$(NAMESPACE)', 'shop'),
+  );
+  const command = parseCommandLine(args, {}, () => '');
+  if (command.kind !== 'run') throw new Error(JSON.stringify(command));
+  expect(command.warnings).toEqual([]);
+  return command.config;
+}
+
+describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
+  test('is the source of deploy/kubernetes', () => {
+    const { status, stderr } = spawnSync(process.execPath, [join(REPO, 'scripts/gen-manifests.ts'), '--check']);
+    expect({ status, stderr: String(stderr) }).toEqual({ status: 0, stderr: '' });
+  });
+
+  test("has the package's version", () => {
+    const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
+    expect(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8'))).toMatchObject({ version, appVersion: version });
+  });
+
+  test.each([1, 3, 5])('gives %i members with TLS and a backup flags that the server accepts', (members) => {
+    const backup = { url: 's3://bucket/a: b #c', keySecret: 'key' };
+    const resources = render({ members, tls: { secretName: 'tls' }, backup });
+    const [set] = ofKind(resources, 'StatefulSet');
+    const pod = set?.spec.template.spec;
+    const config = serverConfig(pod);
+    expect(set?.spec.replicas).toBe(members);
+    expect(config.initialCluster.map(({ peerURLs }) => peerURLs)).toEqual(
+      Array.from({ length: members }, (_, at) => [`https://store-${at}.store-peers.shop.svc:2380`]),
+    );
+    expect(config).toMatchObject({
+      quotaBytes: 8 * 2 ** 30,
+      bootstrapConfigMap: ofKind(resources, 'ConfigMap')[0]?.metadata.name,
+      clientTls: { requiresCertificate: true },
+      peerTls: { requiresCertificate: true },
+      backup: { to: backup.url },
+    });
+    expect(config.restoreFrom?.url).toBe(members === 1 ? backup.url : undefined);
+    expect(ofKind(resources, 'PodDisruptionBudget')).toHaveLength(members === 1 ? 0 : 1);
+    const mounts = pod?.containers[0]?.volumeMounts.map(({ name }) => name);
+    expect(mounts).toEqual(['data', ...(pod?.volumes ?? []).map(({ name }) => name)]);
+  });
+
+  test('can serve TLS to clients without certificates', () => {
+    const [set] = ofKind(render({ tls: { secretName: 'tls', requireClientCertificate: false } }), 'StatefulSet');
+    expect(serverConfig(set?.spec.template.spec)).toMatchObject({
+      clientTls: { requiresCertificate: false },
+      peerTls: { requiresCertificate: true },
+    });
+  });
+
+  test("restricts the alert rules to the release's pods, and has a job name that etcd's rules match", () => {
+    const resources = render({ monitoring: { serviceMonitor: true, alertRules: true, labels: { release: 'ops' } } });
+    const [rules] = ofKind(resources, 'PrometheusRule');
+    const selectors = (rules?.spec.groups ?? []).flatMap((group) =>
+      group.rules.flatMap(({ expr }) => promqlUse(expr).selectors),
+    );
+    expect(selectors.length).toBeGreaterThan(6);
+    for (const { matchers } of selectors)
+      expect(matchers.map(({ label }) => label).slice(0, 2)).toEqual(['namespace', 'pod']);
+    const [monitor] = ofKind(resources, 'ServiceMonitor');
+    const wanted = Object.entries(monitor?.spec.selector.matchLabels ?? {});
+    const selected = ofKind(resources, 'Service').filter(({ metadata }) =>
+      wanted.every(([label, value]) => metadata.labels[label] === value),
+    );
+    expect(selected.map(({ metadata }) => metadata.name)).toEqual(['store-etcd-metrics']);
+    expect([rules, monitor].map((each) => each?.metadata.labels['release'])).toEqual(['ops', 'ops']);
+  });
+
+  test.each([
+    [{ members: 2 }, /members/],
+    [{ member: 1 }, /member/],
+    [{ backup: { url: 'bucket/path' } }, /url/],
+    [{ persistence: { enabled: false }, members: 1 }, /requires members=1 and backup.url/],
+    [{ persistence: { enabled: false }, backup: { url: 's3://a/b' } }, /requires members=1 and backup.url/],
+    [{ restore: { token: 'a' }, backup: { url: 's3://a/b' } }, /requires stopped=true/],
+  ])('refuses %j', (values, message) => {
+    expect(() => render(values)).toThrow(message);
+  });
+});
