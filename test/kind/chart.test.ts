@@ -1,0 +1,212 @@
+/** The Helm chart on a real cluster, with the commands of docs/helm.md. All members share one node. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { CertificateFolder } from '../support/certificates.ts';
+import { readSteps } from '../support/migration-guide.ts';
+import { etcdBinDir, etcdToolPath, NO_ETCD } from '../support/real-etcd.ts';
+import { releaseMissing } from '../support/released-quorate.ts';
+import {
+  addressOf,
+  apply,
+  docker,
+  eventually,
+  kubectl,
+  NO_KIND,
+  REPO,
+  run,
+  STEP_TIMEOUT_MS,
+} from './support/commands.ts';
+import { CONTROL_PLANE, KindCluster } from './support/kind-cluster.ts';
+import { SteadyWrites } from './support/steady-writes.ts';
+
+const CHART = 'deploy/helm/quorate';
+const STEPS = readSteps('helm.md');
+const TLS_SECTION = readFileSync(join(REPO, 'docs/helm.md'), 'utf8').split('### TLS')[1]!;
+const RESTARTS = Number(process.env['RESTARTS'] ?? 10);
+const SERVICE_ADDRESSES = '10.96.0.0/16';
+const SMALL = { antiAffinity: false, resources: { requests: { cpu: '10m', memory: '64Mi' } } };
+const BACKUP_VOLUME = {
+  extraVolumes: [{ name: 'backup', hostPath: { path: '/var/backup' } }],
+  extraVolumeMounts: [{ name: 'backup', mountPath: '/backup' }],
+};
+
+const lacksHelm = spawnSync('helm', ['version']).status !== 0;
+if (!NO_KIND && lacksHelm) console.warn('skipped: the chart needs helm on the PATH');
+if (!NO_KIND && etcdBinDir() === undefined) console.warn(`skipped: ${NO_ETCD}`);
+const noRelease = await releaseMissing('0.2.0');
+if (!NO_KIND && noRelease !== undefined) console.warn(`skipped: ${noRelease}`);
+
+/** Runs a step of the page. `more` is appended to its last command. */
+const follow = (step: string, more = ''): Promise<string> =>
+  run('bash', ['-euc', `${STEPS.get(step)!.trim()} ${more}`]);
+
+const inApp = (...args: readonly string[]): Promise<string> => kubectl('-n', 'my-app', ...args);
+const upgrade = (release: string, values: object, ...more: readonly string[]): Promise<string> =>
+  run(
+    'helm',
+    ['upgrade', release, CHART, '-n', 'my-app', '--reuse-values', '--values=-', ...more],
+    JSON.stringify(values),
+  );
+const install = (release: string, values: object): Promise<string> =>
+  upgrade(release, { ...SMALL, ...values }, '--install', '--wait', '--timeout=10m');
+const uninstall = (release: string): Promise<string> => run('helm', ['uninstall', release, '-n', 'my-app']);
+const serviceOf = async (release: string): Promise<string> =>
+  `${await inApp('get', 'service', release, '-o=jsonpath={.spec.clusterIP}')}:2379`;
+const whenReady = (pod: string): Promise<string> =>
+  eventually(() => inApp('wait', `pod/${pod}`, '--for=condition=Ready', '--timeout=1m'), 10 * 60_000);
+const whenLogged = (pod: string, line: RegExp): Promise<string> =>
+  eventually(
+    async () => line.exec(await inApp('logs', pod))?.[0] ?? Promise.reject(new Error(`${pod} has not logged ${line}`)),
+  );
+const loseVolumes = (...pods: readonly string[]): Promise<string> =>
+  inApp('delete', ...pods.map((pod) => `pvc/data-${pod}`), ...pods.map((pod) => `pod/${pod}`));
+const etcdctl = (flags: readonly string[], ...args: readonly string[]): Promise<string> =>
+  eventually(() => run(etcdToolPath('etcdctl'), [...flags, ...args]), 60_000);
+
+describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
+  'the chart',
+  { timeout: 2 * STEP_TIMEOUT_MS },
+  () => {
+    const folder = new CertificateFolder();
+    let tls: Record<'cacert' | 'cert' | 'key', string>;
+    let endpoint: string;
+    const secure = (...args: readonly string[]): Promise<string> =>
+      etcdctl([`--endpoints=${endpoint}`, ...Object.entries(tls).map(([flag, path]) => `--${flag}=${path}`)], ...args);
+    const plain = async (release: string, ...args: readonly string[]): Promise<string> =>
+      etcdctl([`--endpoints=${await serviceOf(release)}`], ...args);
+
+    beforeAll(async () => {
+      const cluster = await KindCluster.start();
+      await cluster.loadImage(cluster.image, 'registry.example/quorate:0.2.0');
+      await cluster.addVolumes(24);
+      await docker('exec', CONTROL_PLANE, 'install', '-d', '-o', '65532', '/var/backup');
+      // The tests have a network namespace of their own.
+      await run('ip', ['route', 'replace', SERVICE_ADDRESSES, 'via', await addressOf(CONTROL_PLANE)]);
+      await kubectl('create', 'namespace', 'my-app');
+    }, STEP_TIMEOUT_MS);
+
+    afterAll(async () => {
+      folder.remove();
+      await KindCluster.stop();
+    }, STEP_TIMEOUT_MS);
+
+    test('three members with the documented certificate names form a cluster over TLS', async () => {
+      const names = [...TLS_SECTION.matchAll(/^\| (`.*?`) +\|/gm)].flatMap(([, cell]) =>
+        cell!.replaceAll('`', '').split(', '),
+      );
+      const authority = await folder.authority('ca');
+      const createSecret = async (hosts: readonly string[]): Promise<void> => {
+        const { cert, key, certFile, keyFile } = await authority.issue('quorate', { hosts });
+        const stringData = { 'ca.crt': authority.cert, 'tls.crt': cert, 'tls.key': key };
+        await apply([{ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'tls' }, stringData }], '-n', 'my-app');
+        tls = { cacert: authority.caFile, cert: certFile, key: keyFile };
+      };
+      await createSecret(names);
+      await inApp('create', 'secret', 'generic', 'key', `--from-literal=backup.key=${'k'.repeat(32)}`);
+      const backup = { url: 'file:///backup/three', keySecret: 'key' };
+      const values = folder.write(
+        'values.json',
+        JSON.stringify({ ...SMALL, ...BACKUP_VOLUME, backup, tls: { secretName: 'tls' } }),
+      );
+      await follow('install', `--values ${values} --timeout=10m`);
+      // The test has no cluster DNS, so it adds the Service's address to the certificate. The pods read it without a restart.
+      endpoint = await serviceOf('quorate');
+      await createSecret([...names, endpoint.split(':')[0]!]);
+      for (const pod of ['quorate-0', 'quorate-1', 'quorate-2']) await inApp('annotate', 'pod', pod, 'sync=secret');
+      for (let i = 0; i < 10; i++) await eventually(() => secure('put', 'first', 'value'));
+      expect((await secure('member', 'list')).split('\n')).toHaveLength(3);
+      expect(await inApp('get', 'pdb/quorate', '-o=jsonpath={.status.disruptionsAllowed}')).toBe('1');
+    });
+
+    test(`an upgrade and ${RESTARTS} rolling restarts lose no write, and fail no request`, async () => {
+      const writes = new SteadyWrites(endpoint, tls);
+      try {
+        await upgrade('quorate', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
+        for (let round = 0; round < RESTARTS; round++) {
+          await inApp('rollout', 'restart', 'statefulset/quorate');
+          await inApp('rollout', 'status', 'statefulset/quorate', '--timeout=10m');
+        }
+        await writes.stopWriting();
+        console.log(`${writes.acknowledged.length} acknowledged puts, ${writes.failures.length} failed requests`);
+        expect(writes.acknowledged.length).toBeGreaterThan(10 * RESTARTS);
+        expect(await writes.missing('put/')).toEqual([]);
+        await expect.poll(() => writes.missing('copy/'), { timeout: 60_000, interval: 1000 }).toEqual([]);
+        expect(writes.failures).toEqual([]);
+      } finally {
+        await writes.stop();
+      }
+    });
+
+    test('an upgrade refuses another member count, turning TLS off, and a restore beside running members', async () => {
+      await expect(upgrade('quorate', { members: 5 })).rejects.toThrow('members=5: quorate has 3');
+      await expect(upgrade('quorate', { tls: { secretName: '' } })).rejects.toThrow('cannot turn TLS on or off');
+      await expect(upgrade('quorate', { stopped: true, restore: { token: 'a' } })).rejects.toThrow('members still run');
+    });
+
+    test('a pod that loses its volume rejoins under its old ID', async () => {
+      const members = await secure('member', 'list');
+      await follow('replace-volume');
+      await whenLogged('quorate-1', /caught up after losing its log/);
+      await whenReady('quorate-1');
+      expect(await secure('member', 'list')).toBe(members);
+    });
+
+    test('pods that all lose their volumes bootstrap nothing, and the backup restores them', async () => {
+      const pods = ['quorate-0', 'quorate-1', 'quorate-2'];
+      await secure('put', 'last', 'value');
+      await loseVolumes(...pods);
+      for (const pod of pods) await whenLogged(pod, /cannot join the cluster yet/);
+      expect(await inApp('get', 'statefulset/quorate', '-o=jsonpath={.status.availableReplicas}')).toBe('0');
+      await follow('restore', '--timeout=10m');
+      expect(await secure('get', 'last', '--print-value-only')).toBe('value');
+      await uninstall('quorate');
+    });
+
+    test('a sole member that loses its volume refuses to start, until the command that it prints is run', async () => {
+      await install('alone', { members: 1 });
+      await plain('alone', 'put', 'key', 'value');
+      await upgrade('alone', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
+      expect(await plain('alone', 'get', 'key', '--print-value-only')).toBe('value');
+      await loseVolumes('alone-0');
+      await run('bash', ['-c', await whenLogged('alone-0', /kubectl patch [^\\\n]*$/m)]);
+      await inApp('delete', 'pod/alone-0');
+      await whenReady('alone-0');
+      expect(await plain('alone', 'get', 'key')).toBe('');
+      await uninstall('alone');
+    });
+
+    test('a member without a volume restores its backup in each new pod', async () => {
+      const backup = { url: 'file:///backup/small' };
+      await install('small', { ...BACKUP_VOLUME, members: 1, persistence: { enabled: false }, backup });
+      await plain('small', 'put', 'key', 'value');
+      await inApp('delete', 'pod/small-0');
+      await whenReady('small-0');
+      expect(await plain('small', 'get', 'key', '--print-value-only')).toBe('value');
+      await uninstall('small');
+    });
+
+    test('five members form a cluster', async () => {
+      await install('five', { members: 5 });
+      expect((await plain('five', 'member', 'list')).match(/started, five-\d/g)).toHaveLength(5);
+      await uninstall('five');
+    });
+
+    test.skipIf(noRelease !== undefined)(
+      'the manifests apply over the released ones, and Helm can take them over',
+      async () => {
+        await kubectl('create', 'namespace', 'released');
+        for (const file of ['statefulset', 'disruption', 'without-volume']) {
+          const path = `deploy/kubernetes/${file}.yaml`;
+          // The API server rejects a changed selector or volume claim. No pod needs to run for that.
+          for (const text of [await run('git', ['show', `ab876f6:${path}`]), readFileSync(join(REPO, path), 'utf8')])
+            await apply(text.replace(/replicas: \d/, 'replicas: 0'), '-n', 'released');
+        }
+        const args = ['install', 'quorate', CHART, '-n', 'released', '--set=stopped=true', '--take-ownership'];
+        if (!(await run('helm', ['version', '--short'])).startsWith('v3.')) args.push('--force-conflicts');
+        expect(await run('helm', args)).toContain('STATUS: deployed');
+      },
+    );
+  },
+);
