@@ -44,6 +44,11 @@ const KUBERNETES_OPTIONS = {
     describe: 'then end the server this way, and restart it with a cold page cache',
   },
   restore: { type: 'boolean', describe: 'then save a snapshot, delete the data directory and restore it' },
+  flood: { type: 'number', describe: 'instead of the phases: create this many custom resources beside the load' },
+  'flood-quota': {
+    type: 'string',
+    describe: "with --flood: their prefix quota, as 256MiB, under the store's default quota",
+  },
   churn: { type: 'number', describe: 'database-size: seconds of updates (default: 30, with --full 180)' },
 } as const;
 
@@ -82,7 +87,7 @@ export function parseOptions(
     .options(KUBERNETES_OPTIONS)
     .group(Object.keys(KUBERNETES_OPTIONS), 'The cases kubernetes and database-size:')
     .check((given) => {
-      for (const name of ['duration', 'warmup', 'memory-gb', 'ballast-gb', 'churn'] as const) {
+      for (const name of ['duration', 'warmup', 'memory-gb', 'ballast-gb', 'churn', 'flood'] as const) {
         const value = given[name];
         if (value !== undefined && !(value > 0)) throw new Error(`--${name} must be a number above 0`);
       }
@@ -93,6 +98,11 @@ export function parseOptions(
       if (given.members > 1 && (given.restart !== undefined || given.restore === true)) {
         throw new Error('--restart and --restore are for one member');
       }
+      if (given.flood !== undefined && (given.members > 1 || given.server !== 'quorate')) {
+        throw new Error('--flood is for one member, with --server quorate');
+      }
+      if (given['flood-quota'] !== undefined && given.flood === undefined)
+        throw new Error('--flood-quota needs --flood');
       if (given.publish && given.checkout !== undefined) throw new Error('--publish is for this checkout');
       return true;
     })
@@ -133,6 +143,8 @@ export function parseOptions(
       ballastGB: parsed.ballastGb,
       restart: parsed.restart,
       restore: parsed.restore,
+      flood: parsed.flood,
+      floodQuota: parsed.floodQuota,
       churnSeconds: parsed.churn,
     },
   };

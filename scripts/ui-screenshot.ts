@@ -1,5 +1,6 @@
 /**
- * The pictures of docs/ui.md: a cluster of three members under load, as the dashboard shows it in a headless browser.
+ * The pictures of the dashboard, taken in a headless browser: three members under load (docs/ui.md), and one member that a
+ * custom resource floods (docs/emergencies.md). `--only=cluster` or `--only=flood` takes one set.
  * `node_modules/.bin/node scripts/ui-screenshot.ts [--seconds=150] [--out=docs] [--all]`; with --all in the dark and on a phone too.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,17 +17,21 @@ import type { RawClient } from '../test/support/raw-client.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
 
 const { values } = parseArgs({
-  options: { seconds: { type: 'string' }, out: { type: 'string' }, all: { type: 'boolean' } },
+  options: { seconds: { type: 'string' }, out: { type: 'string' }, all: { type: 'boolean' }, only: { type: 'string' } },
 });
 const seconds = Number(values.seconds ?? '150');
 const out = values.out ?? join(import.meta.dirname, '..', 'docs');
-
-const backup = mkdtempSync(join(tmpdir(), 'ui-screenshot-'));
 
 const startedSeconds = Date.now() / 1000;
 let isOver = false;
 
 await withBundle(async () => {
+  if (values.only !== 'flood') await shootCluster();
+  if (values.only !== 'cluster') await shootFlood();
+});
+
+async function shootCluster(): Promise<void> {
+  const backup = mkdtempSync(join(tmpdir(), 'ui-screenshot-'));
   const cluster = await TestCluster.start(
     ['quorate', 'quorate', 'quorate'],
     ['--enable-ui', `--backup-to=${pathToFileURL(backup).href}`],
@@ -50,7 +55,7 @@ await withBundle(async () => {
       await shoot(page, 'ui-phone.png', 'light');
     }
     await page.setViewportSize({ width: 1280, height: 800 });
-    await page.goto(`${url}#/keys?prefix=${encodeURIComponent('/registry/pods/')}`);
+    await page.goto(`${url}#/keys?prefix=${encodeURIComponent('/registry/pods/shop-0/')}`);
     await page.getByRole('button', { name: '/web-0' }).first().click();
     await page.locator('.history tr').nth(1).waitFor();
     await shoot(page, 'ui-keys.png', 'dark', false);
@@ -62,7 +67,46 @@ await withBundle(async () => {
     await cluster.stop();
     rmSync(backup, { recursive: true, force: true });
   }
-});
+}
+
+async function shootFlood(): Promise<void> {
+  isOver = false;
+  const cluster = await TestCluster.start(['quorate'], ['--enable-ui', '--prefix-quota=/registry/events/=256MiB']);
+  const browser = await launchBrowser();
+  try {
+    const { client, server } = await cluster.leader();
+    const load = [0, 1, 2].map((number) => writer(client, number));
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.5 });
+    await page.goto(`${server.clientUrl}/ui/#/usage`);
+    await sleep(seconds * 500);
+    load.push(flooder(client));
+    await sleep(seconds * 500);
+    await page.getByRole('button', { name: 'Prefixes in /registry/example.com/reports/' }).click();
+    await page.mouse.move(0, 0);
+    await shoot(page, 'ui-usage.png', 'light');
+    isOver = true;
+    await Promise.all(load);
+  } finally {
+    isOver = true;
+    await browser.close();
+    await cluster.stop();
+  }
+}
+
+/** A controller that creates a report on each reconciliation, and deletes none. */
+async function flooder(client: RawClient): Promise<void> {
+  const metadata = { managedFields: [{ manager: 'report-operator' }] };
+  for (let n = 0; !isOver; n++) {
+    const value = JSON.stringify({
+      apiVersion: 'example.com/v1',
+      kind: 'Report',
+      metadata,
+      spec: 'x'.repeat(4000 + (n % 997)),
+    });
+    await client.put({ key: `/registry/example.com/reports/${n % 9 === 0 ? 'staging' : 'scanner'}/scan-${n}`, value });
+    await sleep(2);
+  }
+}
 
 async function shoot(page: Page, file: string, colorScheme: 'light' | 'dark', fullPage = true): Promise<void> {
   await page.emulateMedia({ colorScheme });
@@ -84,7 +128,17 @@ async function writer(client: RawClient, number: number): Promise<void> {
     const createdSeconds = Math.floor(startedSeconds - 977 * (1 + (n % 400)));
     // Of another length each time, as what a pod's status says.
     const rest = Buffer.from([0x1a, 100 + (n % 20), ...new Uint8Array(100 + (n % 20))]);
-    const value = storedObject({ apiVersion: 'v1', kind: 'Pod', name, namespace, labels, createdSeconds, rest });
+    const managers = [{ manager: 'kubelet', timeSeconds: createdSeconds }];
+    const value = storedObject({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      name,
+      namespace,
+      labels,
+      createdSeconds,
+      managers,
+      rest,
+    });
     const key = `/registry/pods/${namespace}/${name}`;
     const puts = Array.from({ length: 1 + (n % 4) }, () => client.put({ key, value }));
     if (n % 5 === 0) puts.push(client.put({ key: `/registry/leases/node-${n % 40}`, value: String(n), lease: ID }));

@@ -154,6 +154,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   });
   collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
   await member.start();
+  frontEnd.usage.start();
   listeners.openToClients(frontEnd.sinks);
   logger.info('ready to serve client requests');
   return {

@@ -6,6 +6,7 @@
  */
 import { type BenchCase, type CaseContext, cost, type Measurement, type StartServer } from '../case.ts';
 import { clientFigures, serverFigures } from '../kubernetes/figures.ts';
+import { FLOOD_PREFIX, floodFigures } from '../kubernetes/flood.ts';
 import { Limits } from '../kubernetes/limits.ts';
 import { Lister } from '../kubernetes/lister.ts';
 import { OpenLoop, type Phase } from '../kubernetes/open-loop.ts';
@@ -35,10 +36,11 @@ const EVENT_TTL_SECONDS = 86_400;
 const GB = 1e9;
 /** For the time limit: the preload, the snapshot and the restore together. */
 const TIME_PER_GB_MS = 600_000;
+const TIME_PER_FLOOD_OBJECT_MS = 1;
 
 export function kubernetesCase(sizes: Sizes, members: number, options: KubernetesOptions): BenchCase {
   const settings = settingsOf(sizes.kubernetes, options);
-  const { profile, objectBytes, ballastGB, memoryGB, warmupMs, durationMs } = settings;
+  const { profile, objectBytes, ballastGB, memoryGB, warmupMs, durationMs, flood, floodQuota } = settings;
   // Published results are replaced by name, so the name holds every option that changes the workload.
   const variants = [
     members > 1 && `${members} members`,
@@ -46,6 +48,8 @@ export function kubernetesCase(sizes: Sizes, members: number, options: Kubernete
     ballastGB > 0 && `${ballastGB} GB ballast`,
     memoryGB !== undefined && `${memoryGB} GB memory`,
     !settings.lists && 'no LISTs',
+    flood !== undefined && `flood of ${flood}`,
+    floodQuota !== undefined && `${floodQuota} quota`,
   ].filter((variant) => variant !== false);
   const nodes = options.nodes ?? PROFILES[0].nodes;
   const dataGB = members * (ballastGB + (profile.pods * objectBytes) / GB);
@@ -55,7 +59,9 @@ export function kubernetesCase(sizes: Sizes, members: number, options: Kubernete
     title: [`Kubernetes with ${profile.nodes.toLocaleString('en')} nodes for ${durationMs / 1000} s`, ...variants].join(
       ', ',
     ),
-    extraTimeMs: Math.round(2 * (warmupMs + durationMs) + dataGB * TIME_PER_GB_MS),
+    extraTimeMs: Math.round(
+      2 * (warmupMs + durationMs) + dataGB * TIME_PER_GB_MS + (flood ?? 0) * TIME_PER_FLOOD_OBJECT_MS,
+    ),
     run: async (context) => {
       const limits = new Limits(context.dir, members, memoryGB === undefined ? undefined : Math.round(memoryGB * GB));
       const round = new Round(context, settings, limits);
@@ -82,7 +88,7 @@ class Round {
   }
 
   async run(members: number): Promise<Measurement[]> {
-    const { diskLimit, durationMs, compactionMs, restart, restore, quietMs } = this.#settings;
+    const { diskLimit, durationMs, compactionMs, restart, restore, quietMs, flood } = this.#settings;
     const leader = await this.#start(members);
     const startMs = performance.now();
     const load = await this.#preload(leader.port);
@@ -90,6 +96,7 @@ class Round {
     await Promise.all(this.#servers.map((server) => settle(server, quietMs)));
 
     let { warmupMs } = this.#settings;
+    if (flood !== undefined) return [...figures, ...(await floodFigures(leader.port, load, flood, warmupMs))];
     if (diskLimit !== 'on') {
       figures.push(...(await this.#phase(load, '', { warmupMs, durationMs })));
       // The server is warm now, and its compactions have work to do.
@@ -125,7 +132,9 @@ class Round {
   }
 
   #options(member: number): StartServer {
-    return { probe: true, flags: [RAISED_QUOTA_FLAG], wrapper: this.#limits.wrapper(member) };
+    const { floodQuota } = this.#settings;
+    const quota = floodQuota === undefined ? RAISED_QUOTA_FLAG : `--prefix-quota=${FLOOD_PREFIX}=${floodQuota}`;
+    return { probe: true, flags: [quota], wrapper: this.#limits.wrapper(member) };
   }
 
   async #preload(port: number): Promise<OpenLoop> {

@@ -30,6 +30,9 @@ export interface KubernetesOptions {
   readonly ballastGB?: number | undefined;
   readonly restart?: 'kill' | 'stop' | undefined;
   readonly restore?: boolean | undefined;
+  /** How many objects of a custom resource to create beside the load, and the limit of their prefix, as `256MiB`. */
+  readonly flood?: number | undefined;
+  readonly floodQuota?: string | undefined;
   readonly churnSeconds?: number | undefined;
 }
 
@@ -44,6 +47,8 @@ export interface Settings extends KubernetesSizes {
   readonly ballastGB: number;
   readonly restart: 'kill' | 'stop' | undefined;
   readonly restore: boolean;
+  readonly flood: number | undefined;
+  readonly floodQuota: string | undefined;
 }
 
 export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): Settings {
@@ -70,5 +75,7 @@ export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): 
     ballastGB: options.ballastGB ?? 0,
     restart: options.restart ?? (isSmoke ? 'kill' : undefined),
     restore: options.restore ?? isSmoke,
+    flood: options.flood,
+    floodQuota: options.floodQuota,
   };
 }

@@ -52,6 +52,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate. Reports the detection and the repair of damaged data.',
   },
   {
+    names: ['quorate_prefix_*'],
+    kind: 'additional',
+    reason: 'Only in quorate. Reports keys, bytes and quotas per key prefix.',
+  },
+  {
     names: ['etcd_debugging_mvcc_range_total'],
     kind: 'additional',
     until: '3.5',

@@ -43,12 +43,17 @@ const REMARKS: Readonly<Record<string, Remark>> = {
   },
 };
 
-export const RPCS: readonly Entry[] = ALL_SERVICES.flatMap(({ name: service, methods }) =>
+const ETCD_RPCS: readonly Entry[] = ALL_SERVICES.flatMap(({ name: service, methods }) =>
   Object.keys(methods).map((method): Entry => {
     const name = `${service}/${method}`;
     return { name, ...(REMARKS[name] ?? { status: 'works', note: '' }) };
   }),
 );
+
+export const RPCS: readonly Entry[] = [
+  ...ETCD_RPCS,
+  { name: 'quorate.Usage/Report', status: 'differs', note: 'Only in quorate. Serves `quorate usage`.' },
+];
 
 /** Remarks whose RPC does not exist. Empty unless a name is mistyped. */
 export const STRAY_REMARKS: readonly string[] = Object.keys(REMARKS).filter(

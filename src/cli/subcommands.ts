@@ -85,6 +85,7 @@ export const DATA_COMMANDS: readonly string[] = [
   'undo',
   'history',
   'to-etcd',
+  'usage',
   'verify',
 ];
 

@@ -10,6 +10,7 @@ import { readInitialCluster } from './initial-cluster.ts';
 import { readLogConfig } from './log-config.ts';
 import { type OptionValues } from './option-values.ts';
 import { type OptionName, specOf } from './options.ts';
+import { readQuotaSettings } from './prefix-quota.ts';
 import type { GrpcKeepaliveConfig, ServerConfig, TracingConfig } from './server-config.ts';
 import { readTlsConfig, tlsWarnings } from './tls-options.ts';
 import { differsFromDefault, validate } from './validate.ts';
@@ -150,6 +151,7 @@ function raft(values: OptionValues): Pick<ServerConfig, RaftField> {
 
 type LimitField =
   | 'quotaBytes'
+  | 'prefixQuotas'
   | 'backendBatchIntervalMs'
   | 'maxTxnOps'
   | 'maxRequestBytes'
@@ -168,8 +170,10 @@ type LimitField =
 
 function limits(values: OptionValues): Pick<ServerConfig, LimitField> {
   const quota = values.get('quota-backend-bytes');
+  const quotaBytes = quota < 0 ? Infinity : quota || QUOTA_BYTES_DEFAULT;
   return {
-    quotaBytes: quota < 0 ? Infinity : quota || QUOTA_BYTES_DEFAULT,
+    quotaBytes,
+    prefixQuotas: readQuotaSettings(values, quotaBytes),
     backendBatchIntervalMs: positiveOr(values.get('backend-batch-interval'), BACKEND_BATCH_INTERVAL_MS_DEFAULT),
     maxTxnOps: values.get('max-txn-ops'),
     maxRequestBytes: values.get('max-request-bytes'),

@@ -8,6 +8,7 @@ interface Command {
 
 export const COMMANDS = {
   health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
+  usage: { usage: '[--watch] [<file>]', description: 'show which prefixes and keys fill the store' },
   snapshot: { usage: 'save | status | restore <file>', description: 'save, examine or restore a snapshot file' },
   hashkv: { usage: '<file>', description: 'print the hash of the keys and their history in a snapshot file' },
   backups: { usage: '<url>', description: 'list the restore points of a continuous backup' },

@@ -1,6 +1,6 @@
 /**
  * Parses the server's command line like Go's flag package: --f=v, --f v or -f v. A boolean is bare or uses =. The last
- * occurrence wins. Flags end at the first non-flag argument, or after --.
+ * occurrence wins, unless the option is repeatable. Flags end at the first non-flag argument, or after --.
  *
  * Only the subcommands (src/cli) use yargs, because it cannot follow these rules. It takes `false` in `--pre-vote
  * false` as the value and strips quotes from values. It also either continues after a positional argument, or stops
@@ -42,7 +42,9 @@ export function parseFlags(argv: readonly string[]): FlagsResult {
     const bare = option.spec.type === 'bool' || option.spec.type === 'ignored' ? 'true' : undefined;
     const text = inline ?? bare ?? argv[next++];
     if (text === undefined) throw usageError(`flag --${name} needs a value`);
-    values.set(parseSetting(name, text, `flag --${name}`, USAGE_EXIT_CODE));
+    const earlier = option.spec.repeatable === true && names.has(name) ? values.text(option.name) : '';
+    const joined = earlier === '' || text === '' ? text : `${earlier},${text}`;
+    values.set(parseSetting(name, joined, `flag --${name}`, USAGE_EXIT_CODE));
     names.add(name);
   }
   const positional = argv[next];

@@ -35,6 +35,8 @@ export interface OptionSpec {
   readonly fileKey?: string | null;
   /** Its value is never shown. */
   readonly secret?: true;
+  /** A list whose flag may be given several times. Otherwise the last occurrence wins. */
+  readonly repeatable?: true;
   /** A list that a file nevertheless writes as comma-separated text. */
   readonly fileText?: true;
 }

@@ -1,4 +1,5 @@
 /** The configuration of a server: checked, complete and frozen. Derived from the options by build-config.ts. */
+import type { QuotaSettings } from '../usage/quota.ts';
 import type { InitialMember } from '../server/raft/bootstrap.ts';
 import type { AutoCompaction } from '../server/background/compaction-schedule.ts';
 import type { CompactionPauses } from '../server/state/compactor.ts';
@@ -113,6 +114,7 @@ export interface ServerConfig {
 
   /** Infinity: no limit. */
   readonly quotaBytes: number;
+  readonly prefixQuotas: QuotaSettings;
   readonly backendBatchIntervalMs: number;
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;

@@ -21,7 +21,9 @@ import { SELF } from '../server/callers/caller.ts';
 import type { Server } from '../server/core.ts';
 import type { MaintenanceApi } from '../server/api/maintenance-api.ts';
 import type { KvApi } from '../server/api/kv-api.ts';
-import type { StatusView } from '../ui/cluster-view.ts';
+import type { UsageMonitor } from '../server/usage/usage-monitor.ts';
+import type { StatusView, UsageView } from '../ui/cluster-view.ts';
+import type { UsageQuery } from '../ports/usage-report.ts';
 import { BackupOverview, type ListBackup } from '../member/backup-overview.ts';
 
 /** The parts of the server that the dashboard reads. */
@@ -45,6 +47,7 @@ export interface DashboardDeps {
   readonly server: ShownServer;
   readonly kv: KvApi;
   readonly maintenance: MaintenanceApi;
+  readonly usage: UsageMonitor;
   readonly clock: Clock;
   /** TLS options for connecting to other members' client URLs. */
   readonly tls: (() => ConnectionOptions) | undefined;
@@ -69,11 +72,13 @@ class MemberSource implements ClusterSource {
   readonly #maintenance: MaintenanceApi;
   readonly #client: UnaryClient;
   readonly #kv: KvApi;
+  readonly #usage: UsageMonitor;
   readonly #backup: BackupOverview | undefined;
 
-  constructor({ server, kv, maintenance, clock, tls, lookup, listBackup }: DashboardDeps) {
+  constructor({ server, kv, maintenance, usage, clock, tls, lookup, listBackup }: DashboardDeps) {
     this.#server = server;
     this.#kv = kv;
+    this.#usage = usage;
     this.#backup = listBackup && new BackupOverview(listBackup, clock, server.logger);
     this.#maintenance = maintenance;
     this.#client = new UnaryClient({ clock, tls, lookup });
@@ -107,6 +112,10 @@ class MemberSource implements ClusterSource {
       status: statusView(this.#maintenance.ownStatus()),
       ...(this.#backup !== undefined && { backups: this.#backup.view }),
     };
+  }
+
+  usage(token: string | undefined, query: UsageQuery): Promise<UsageView> {
+    return this.#usage.report({ ...SELF, token }, query);
   }
 
   /** A serializable read suffices, because the page requests a revision that this member reported to it. */

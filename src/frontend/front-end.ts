@@ -26,6 +26,7 @@ import { HealthStatus } from '../rpc/services/health-service.ts';
 import { registerKv } from '../rpc/services/kv-service.ts';
 import { registerLease } from '../rpc/services/lease-service.ts';
 import { registerMaintenance } from '../rpc/services/maintenance-service.ts';
+import { registerUsage } from '../rpc/services/usage-service.ts';
 import { registerWatch } from '../rpc/services/watch-service.ts';
 import type { RpcTransport } from '../rpc/transport-options.ts';
 import { ElectionApi } from '../server/api/election-api.ts';
@@ -35,6 +36,9 @@ import { KvApi } from '../server/api/kv-api.ts';
 import { LockApi } from '../server/api/lock-api.ts';
 import { MaintenanceApi } from '../server/api/maintenance-api.ts';
 import { QuotaMonitor } from '../server/background/quota-monitor.ts';
+import { PrefixQuotas } from '../server/usage/prefix-quotas.ts';
+import { UsageMonitor } from '../server/usage/usage-monitor.ts';
+import { collectUsageMetrics } from '../member/metrics/usage-metrics.ts';
 import type { ListBackup } from '../member/backup-overview.ts';
 import { addDebugEndpoints } from './debug-endpoints.ts';
 import type { RunningDashboard } from './dashboard.ts';
@@ -70,6 +74,8 @@ export interface FrontEndDeps {
 }
 
 export class FrontEnd {
+  /** To be started once the member has started. */
+  readonly usage: UsageMonitor;
   readonly #health = new HealthStatus();
   readonly #member: LocalMember;
   #isStopping = false;
@@ -86,7 +92,9 @@ export class FrontEnd {
   constructor(deps: FrontEndDeps) {
     const { member, monitoring, metrics, config, held } = deps;
     this.#member = member;
-    const kv = new KvApi(member.server, member.compactor, held, new ReadDurations(metrics));
+    this.usage = new UsageMonitor(member.server, config.prefixQuotas);
+    const quotas = makeQuotas(deps, this.usage);
+    const kv = new KvApi({ ...member.server, quotas }, member.compactor, held, new ReadDurations(metrics));
     const source = new ServerHealth(member.server, kv);
     this.#queue = new KeyQueue({
       core: member.core,
@@ -108,6 +116,7 @@ export class FrontEnd {
     this.#space = new QuotaMonitor(member.server, { liftsAlarm: config.autoDisarm, rewrite });
     this.#space.start();
     const services = registerServices(deps, kv, this.#queue, maintenance);
+    registerUsage(services, this.usage);
     this.#health.register(services);
     this.#dispatcher = makeDispatcher(deps, services, source);
     member.server.disk.onChange(() => this.#onDiskHealthChange());
@@ -170,6 +179,7 @@ export class FrontEnd {
         server: member.server,
         kv,
         maintenance,
+        usage: this.usage,
         clock,
         lookup,
         tls: tls && (() => tls.dialOptions()),
@@ -191,12 +201,22 @@ export class FrontEnd {
     this.#queue.stop();
     this.#gateway?.stop();
     this.#space.stop();
+    this.usage.stop();
     void this.#dashboard?.then(({ close }) => close(), ignore);
     await Promise.all([this.#transport.stop(graceMs), this.#http.stop(graceMs)]);
   }
 }
 
 function ignore(): void {}
+
+/** Also registers the metrics of usage and quotas. Returns undefined if no quota is set. */
+function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMonitor): PrefixQuotas | undefined {
+  const { prefixes, resourceType } = config.prefixQuotas;
+  const quotas = prefixes.length > 0 || resourceType !== undefined ? new PrefixQuotas(member.server, usage) : undefined;
+  const areKeysProtected = (): boolean => member.server.auth.enabled || config.clientTls?.requiresCertificate === true;
+  collectUsageMetrics(registry, { usage, quotas, areKeysProtected });
+  return quotas;
+}
 
 function makeDispatcher(deps: FrontEndDeps, services: ServiceRegistry, source: ServerHealth): Dispatcher {
   const { config, clock, logger, registry, onFatal } = deps;

@@ -2,6 +2,7 @@
  * Reads the metadata of a stored Kubernetes object. ObjectMeta is field 1 of every kind.
  * Annotations are not read, because they may contain a Secret's data.
  */
+import { encodingOf } from './encoding.ts';
 import { readObject, type Fields } from './fields.ts';
 
 export interface OwnerReference {
@@ -56,6 +57,14 @@ export function metadataOf(value: Uint8Array): ObjectMetadata | undefined {
       managers: metadata.messages(17, 'managedFields').map(fieldManager),
     };
   });
+}
+
+/** JSON and CBOR must be parsed in full, and a larger value would block the event loop too long. */
+const PARSED_BYTES_MAX = 256 * 1024;
+
+/** As metadataOf, for the server's main thread: also returns undefined for a value that is too large to parse there. */
+export function quickMetadataOf(value: Uint8Array): ObjectMetadata | undefined {
+  return value.length > PARSED_BYTES_MAX && encodingOf(value).type !== 'protobuf' ? undefined : metadataOf(value);
 }
 
 /** The manager that changed the object last, as far as `managedFields` shows: its times have a resolution of one second. */

@@ -9,7 +9,8 @@
 import { assert } from '../base/assert.ts';
 import type { Job } from '../ports/job.ts';
 import type { ValueVisitor, Cursor } from './backend.ts';
-import { histIsTombstone, histMain, histSameKey, histSub } from './key-index.ts';
+import { HistValue, histMain, histSameKey, histSub } from './key-index.ts';
+import { KeyValueHead } from './key-value.ts';
 import type { CompactionHash } from './hash-kv.ts';
 import { RevisionHasher } from './revision-hasher.ts';
 import { FINISHED_COMPACT_REV, encodeMetaRevision } from './meta.ts';
@@ -30,6 +31,8 @@ export interface CompactionPlan {
    * complete.
    */
   readonly hashes: boolean;
+  /** Called for each deleted version or tombstone, with its key in `hist`. */
+  readonly onDeleted: (histRow: Uint8Array, valueBytes: number) => void;
   /** Called once all dead rows are deleted, before the job's last step returns. */
   readonly onFinished: (revision: number, hash: CompactionHash | undefined, deletedRows: number) => void;
   readonly onClose: () => void;
@@ -38,14 +41,20 @@ export interface CompactionPlan {
 interface DeadVersion {
   readonly revKey: Uint8Array;
   readonly histKey: Uint8Array;
+  readonly valueBytes: number;
 }
 
-/** Finds out whether a row of table `hist` is a tombstone, without a copy of its value. */
-class VersionKind implements ValueVisitor {
-  isTombstone = false;
+/** Finds the length of the user's value in a row of table `rev`, without a copy of the row. */
+class ValueLength implements ValueVisitor {
+  readonly #head = new KeyValueHead();
 
-  take(bytes: Uint8Array, start: number): void {
-    this.isTombstone = histIsTombstone(bytes, start);
+  take(bytes: Uint8Array, start: number, end: number): void {
+    this.#head.read(bytes, start, end);
+  }
+
+  of(row: Cursor): number {
+    row.visitValue(this);
+    return this.#head.valueEnd - this.#head.valueStart;
   }
 }
 
@@ -58,7 +67,8 @@ export class CompactionJob implements Job<number> {
   #position: Uint8Array;
   #finished = false;
   readonly #version = new RowVersion();
-  readonly #kind = new VersionKind();
+  readonly #kind = new HistValue();
+  readonly #valueLength = new ValueLength();
   /** Versions and tombstones. */
   #deletedRows = 0;
 
@@ -82,6 +92,7 @@ export class CompactionJob implements Job<number> {
     for (const version of dead) {
       this.#buffer.delete('rev', version.revKey);
       this.#buffer.delete('hist', version.histKey);
+      this.#plan.onDeleted(version.histKey, version.valueBytes);
     }
     this.#deletedRows += dead.length;
     if (atEnd) this.#finish();
@@ -124,12 +135,13 @@ export class CompactionJob implements Job<number> {
     assert(history.seek(newest), 'a revision is missing from the index', { main: version.main, sub: version.sub });
     const isNewest = histMain(history.key) === version.main && histSub(history.key) === version.sub;
     if (!isNewest || (version.isTombstone && version.main < to))
-      dead.push({ revKey: rows.key, histKey: version.own(rows) });
+      dead.push({ revKey: rows.key, histKey: version.own(rows), valueBytes: this.#valueLength.of(rows) });
     if (!(isNewest ? history.next() : history.seek(version.before(rows)))) return;
     const row = history.key;
     if (!histSameKey(row, newest) || histMain(row) >= from) return;
     history.visitValue(this.#kind);
-    dead.push({ revKey: encodeRevision(histMain(row), histSub(row), this.#kind.isTombstone), histKey: row });
+    const { isTombstone, valueBytes } = this.#kind;
+    dead.push({ revKey: encodeRevision(histMain(row), histSub(row), isTombstone), histKey: row, valueBytes });
   }
 
   #finish(): void {

@@ -209,6 +209,21 @@ export function histIsTombstone(bytes: Uint8Array, start = 0): boolean {
   return bytes[start] === 1;
 }
 
+/** Reads the value of a row of `hist` without a copy. */
+export class HistValue implements ValueVisitor {
+  isTombstone = false;
+  /** The length of the user's value; 0 for a tombstone. */
+  valueBytes = 0;
+  /** The key's version number, which is 1 for a create and 0 for a tombstone. */
+  version = 0;
+
+  take(bytes: Uint8Array, start: number): void {
+    this.isTombstone = histIsTombstone(bytes, start);
+    this.valueBytes = this.isTombstone ? 0 : getUint32BE(bytes, start + 17);
+    this.version = this.isTombstone ? 0 : getUint64BE(bytes, start + 9);
+  }
+}
+
 /** Reads a row that is not a tombstone. */
 export function decodeHist(row: Uint8Array, value: Uint8Array): KeyVersion {
   assert(value.length >= HIST_BYTES, 'not a version row', { length: value.length });

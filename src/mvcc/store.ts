@@ -23,6 +23,7 @@ import {
   encodeMetaRevision,
   readMetaRevision,
 } from './meta.ts';
+import type { StoreObserver } from './observer.ts';
 import { OperationTotals } from './operation-totals.ts';
 import { type Part, wholeOf } from './parts.ts';
 import type { PreviousVersions } from './previous-versions.ts';
@@ -47,6 +48,7 @@ export class MvccStore implements RangeSource {
   readonly buffer: WriteBuffer;
   /** Counts the operations of clients and log entries. */
   readonly totals = new OperationTotals();
+  observer: StoreObserver | undefined;
   #currentRev = FIRST_REVISION;
   /** What the meta row says or will say after the next flush. */
   #storedRev = FIRST_REVISION;
@@ -81,6 +83,7 @@ export class MvccStore implements RangeSource {
     this.#compactionHashes.length = 0;
     this.#previous = undefined;
     this.#counts = this.#load();
+    this.observer?.reset();
   }
 
   #load(): CountIndex {
@@ -115,6 +118,11 @@ export class MvccStore implements RangeSource {
 
   get reader(): WriteBuffer {
     return this.buffer;
+  }
+
+  /** Whether a write transaction is open. Between two events, that can only be a staged one. */
+  get isWriting(): boolean {
+    return this.#txn !== undefined;
   }
 
   /** How many keys are live now. */
@@ -152,10 +160,11 @@ export class MvccStore implements RangeSource {
     this.#counts.save(this.buffer);
     const counts = this.#counts.fork();
     const stage = this.buffer.stage();
-    const txn = new StagedTxn({
+    const txn: StagedTxn = new StagedTxn({
       buffer: stage,
       counts,
       totals: this.totals,
+      observer: this.observer,
       currentRev: this.#currentRev,
       compactRev: this.#compactRev,
       versionAt: () => unreachable('a staged transaction makes no events'),
@@ -168,6 +177,7 @@ export class MvccStore implements RangeSource {
       givenUp: () => {
         stage.close();
         this.#txn = undefined;
+        if (txn.span !== undefined) this.observer?.reset();
       },
     });
     this.#txn = txn;
@@ -281,6 +291,7 @@ export class MvccStore implements RangeSource {
       from: this.#finishedCompactRev,
       to: this.#compactRev,
       hashes,
+      onDeleted: (histRow, valueBytes) => this.observer?.compacted(histRow, valueBytes),
       onFinished: (revision, hash, deletedRows) => {
         this.totals.compactedRows += deletedRows;
         this.#finishedCompactRev = revision;
@@ -333,6 +344,9 @@ export class MvccStore implements RangeSource {
     return {
       buffer: this.buffer,
       totals: this.totals,
+      get observer() {
+        return store.observer;
+      },
       get counts() {
         return store.#counts;
       },

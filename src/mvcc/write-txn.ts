@@ -15,6 +15,7 @@ import {
   visitKeyValue,
   rangeNow,
 } from './range.ts';
+import type { StoreObserver } from './observer.ts';
 import type { OperationTally, OperationTotals } from './operation-totals.ts';
 import { encodeRevision } from './revision.ts';
 import { ROWS } from './row-bytes.ts';
@@ -36,6 +37,7 @@ export interface TxnHost {
   readonly compactRev: number;
   readonly counts: CountIndex;
   readonly totals: OperationTotals;
+  readonly observer: StoreObserver | undefined;
   /** The newest version of `key` with main revision at most `revision`; undefined if there is none or it is a tombstone. */
   versionAt(key: Uint8Array, revision: number): KeyVersion | undefined;
   /** The transaction is over; `main` is the current revision from now on. */
@@ -145,6 +147,7 @@ export class WriteTxn implements RangeSource {
     buffer.put('rev', encodeRevision(main, sub), kv);
     buffer.put('hist', histKey(ownKey, main, sub), encodeHist(version));
     if (previous === undefined) this.#host.counts.add(buffer, ownKey, main);
+    this.#host.observer?.put(ownKey, version, previous);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) {
       if (previousLease !== 0n) buffer.delete('leaseKeys', leaseKeyRow(previousLease, ownKey));
@@ -262,6 +265,7 @@ export class WriteTxn implements RangeSource {
     buffer.delete('cur', ownKey);
     buffer.put('hist', histKey(ownKey, main, sub), encodeHistTombstone());
     this.#host.counts.remove(ownKey, main);
+    this.#host.observer?.delete(ownKey, previous);
     if (previous.lease !== 0n) buffer.delete('leaseKeys', leaseKeyRow(previous.lease, ownKey));
     if (this.#events === undefined) return this.noteChange(ownKey, previous);
     const kv = encodeDeleted(ownKey, main);

@@ -24,6 +24,7 @@ import { LocalMember } from '../member/local-member.ts';
 import type { MemberDeps } from '../member/member-deps.ts';
 import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
 import { openRepairs } from '../bootstrap/repair/repair-record.ts';
+import { reportOfIdleStore } from '../usage/build-report.ts';
 import { threadVerifier } from '../workers/verify-thread.ts';
 import { lockIdle } from './idle-directory.ts';
 import { replayLog } from './replay-log.ts';
@@ -54,6 +55,8 @@ export const directoryAccess: DirectoryAccess = {
   verifyDirectory: async (paths, onProgress) =>
     (await import('./verify-directory.ts')).verifyDirectory(paths, onProgress),
   summarize: (directory) => withOfflineMember(directory, (member, end) => Promise.resolve(summaryOf(member, end))),
+  reportUsage: (directory, query) =>
+    withOfflineMember(directory, ({ state }) => Promise.resolve(reportOfIdleStore(state.store, query))),
   saveReplayed: (source, file) => replayLog({ ...source, makeDeps: memberDeps }, (member) => saveTo(file, member)),
   replayInPlace: (source, observe) => replayLog({ ...source, makeDeps: memberDeps, observe }, () => Promise.resolve()),
   convertToEtcd: async (conversion) => (await import('./to-etcd/convert.ts')).convertToEtcd(conversion),

@@ -49,6 +49,8 @@ export interface ObjectView {
   readonly labels: readonly (readonly [name: string, value: string])[];
   /** Unix time. */
   readonly createdSeconds?: number;
+  /** Says how the value is encrypted or compressed. The other facts are then empty. */
+  readonly opaque?: string;
 }
 
 export interface AlarmView {
@@ -91,4 +93,56 @@ export interface StatusView {
 export interface ClusterFailure {
   readonly error: string;
   readonly gateway: boolean;
+}
+
+/** GET /ui/api/usage: the fields of ports/usage-report.ts that the page shows. Prefixes and keys are already escaped. */
+export interface UsageView {
+  readonly complete: boolean;
+  readonly windowSeconds?: number;
+  readonly total?: FiguresView;
+  readonly prefixes: readonly PrefixView[];
+  readonly other?: FiguresView;
+  readonly fastestGrowing?: {
+    readonly prefix: string;
+    readonly growthBytesPerSecond: number;
+    readonly manager?: string;
+  };
+  readonly largestKeys: readonly KeyUsageView[];
+  readonly busiestKeys: readonly (KeyUsageView & { readonly updates: number })[];
+  readonly quotas?: readonly QuotaView[];
+  readonly database?: { readonly usedBytes: number; readonly quotaBytes?: number };
+}
+
+export type UsageSort = 'size' | 'keys' | 'live' | 'history' | 'writes' | 'written' | 'growth' | 'prefix';
+
+export interface FiguresView {
+  readonly keys: number;
+  readonly liveBytes: number;
+  readonly historyBytes: number;
+  readonly writesPerSecond?: number;
+  readonly writtenBytesPerSecond?: number;
+  readonly growthBytesPerSecond?: number;
+}
+
+export interface PrefixView extends FiguresView {
+  readonly prefix: string;
+  readonly resource?: string;
+  readonly complete: boolean;
+  readonly children: readonly PrefixView[];
+  readonly other?: FiguresView;
+}
+
+export interface KeyUsageView {
+  readonly key: string;
+  readonly truncated?: true;
+  readonly bytes: number;
+  readonly manager?: string;
+}
+
+export interface QuotaView {
+  readonly prefix: string;
+  readonly unit: 'bytes' | 'keys';
+  readonly limit: number;
+  readonly used: number;
+  readonly complete: boolean;
 }

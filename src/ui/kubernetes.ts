@@ -58,10 +58,11 @@ export function preview({ value, isSecret: isHidden }: KeyValue, bytesMax: numbe
 
 /** One line: what it is and how old. */
 export function summary(object: ObjectView): string {
-  return `${object.kind}, ${ageOf(object)} old`;
+  return object.opaque ?? `${object.kind}, ${ageOf(object)} old`;
 }
 
 export function objectFacts(object: ObjectView): [string, string][] {
+  if (object.opaque !== undefined) return [['Value', object.opaque]];
   const facts: [string, string][] = [
     ['Kind', object.kind],
     ['API version', object.apiVersion],

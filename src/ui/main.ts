@@ -6,15 +6,22 @@ import { KeysPage } from './keys-page.ts';
 import { loginPage } from './login.ts';
 import type { Metrics } from './metrics-text.ts';
 import { Overview, POLL_SECONDS } from './overview.ts';
+import { UsagePage } from './usage-page.ts';
 import { WatchPage } from './watch-page.ts';
 
-const PAGES = ['overview', 'keys', 'watch'] as const;
+const PAGES = ['overview', 'usage', 'keys', 'watch'] as const;
 type PageName = (typeof PAGES)[number];
-const TITLES: Readonly<Record<PageName, string>> = { overview: 'Overview', keys: 'Keys', watch: 'Watch' };
+const TITLES: Readonly<Record<PageName, string>> = {
+  overview: 'Overview',
+  usage: 'Usage',
+  keys: 'Keys',
+  watch: 'Watch',
+};
 
 class App {
   readonly #api = new Api();
   readonly #overview = new Overview();
+  readonly #usage = new UsagePage(this.#api);
   readonly #keys = new KeysPage(this.#api, (error) => this.#failed(error));
   readonly #watch = new WatchPage(this.#api, (error) => this.#failed(error));
   readonly #links = new Map<PageName, HTMLElement>();
@@ -47,7 +54,10 @@ class App {
 
   start(): void {
     addEventListener('hashchange', () => this.#route());
-    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#overview.redraw());
+    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => {
+      this.#overview.redraw();
+      this.#usage.redraw();
+    });
     document.addEventListener('securitypolicyviolation', ({ effectiveDirective }) => {
       if (effectiveDirective === 'connect-src') this.#isRefused = true;
     });
@@ -58,7 +68,9 @@ class App {
   async #pollForever(): Promise<never> {
     for (;;) {
       const startedMs = performance.now();
-      if (!document.hidden && !this.#isLoggingIn) await this.#poll();
+      if (!document.hidden && !this.#isLoggingIn) {
+        await Promise.all([this.#poll(), this.#usage.element.isConnected && this.#usage.refresh()]);
+      }
       const restMs = POLL_SECONDS * 1000 - (performance.now() - startedMs);
       await new Promise((resolve) => setTimeout(resolve, Math.max(restMs, POLL_SECONDS * 500)));
     }
@@ -113,6 +125,7 @@ class App {
     if (this.#isLoggingIn) return;
     this.#isLoggingIn = true;
     this.#watch.stop();
+    this.#usage.clear();
     this.#api.logOut();
     this.#user.replaceChildren();
     this.#nav.hidden = true;
@@ -151,6 +164,10 @@ class App {
         'Keys are read through the JSON gateway, which this address does not serve: it is switched off ' +
         '(--enable-grpc-gateway), or this is an address for metrics only. The overview works without it.';
       return el('main', {}, el('p.card.notice', {}, text));
+    }
+    if (name === 'usage') {
+      this.#usage.open(query);
+      return this.#usage.element;
     }
     if (name === 'keys') void this.#keys.open(query);
     else this.#watch.open(query);

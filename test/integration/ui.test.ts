@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { gzipSync } from 'node:zlib';
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { credentials } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -209,7 +210,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await client.put({ key: '/registry/pods/shop/web-1', value: object('Pod', 'web-1') });
     const secret = { key: '/registry/secrets/shop/db', value: object('Secret', 'db', secretData({ a: 'hunter2' })) };
     await client.put(secret);
-    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/registry/')}`);
+    const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/registry/')}&flat=1`);
     const answers: Promise<string>[] = [];
     page.on('response', (response) => {
       if (/range|objects/.test(response.url())) answers.push(response.text());
@@ -281,7 +282,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     const page = await open(url, { viewport: { width: 360, height: 740 }, colorScheme: 'dark' });
     await rows(page, 'Members').first().waitFor();
     await page.getByRole('region', { name: 'CPU' }).locator('canvas').waitFor();
-    for (const hash of ['#/overview', '#/keys', '#/watch']) {
+    for (const hash of ['#/overview', '#/usage', '#/keys', '#/watch']) {
       await page.goto(url + hash);
       expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(360);
     }
@@ -376,6 +377,13 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
     await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('alert'), 'permission denied');
     expect(await rows(page, 'Keys').count()).toBe(0);
 
+    await page.getByRole('link', { name: 'Usage' }).click();
+    await expectText(page.locator('.usage').getByRole('alert'), 'permission denied');
+    await page.getByLabel('Prefix', { exact: true }).fill('/mine/');
+    await page.getByRole('button', { name: 'Show', exact: true }).click();
+    await expect.poll(() => rows(page, 'Prefixes').locator('a').allTextContents(), SOON).toEqual(['/mine/']);
+    expect(await page.locator('main').textContent()).not.toContain('/secret/');
+
     expect(await page.evaluate('JSON.stringify([localStorage, sessionStorage, document.cookie])')).toBe('[{},{},""]');
     await page.getByRole('button', { name: 'Log out' }).click();
     await page.getByLabel('Password').waitFor();
@@ -393,6 +401,75 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
     await root.call('UserDelete', { name: 'bob' });
     await page.getByLabel('Password').waitFor();
     forgive(page, unauthorized);
+  });
+});
+
+describe.runIf(hasBrowser())('a store that fills up', () => {
+  const widgets = '/registry/example.com/widgets/';
+  const markup = '/<img src=x onerror=alert(1)>/';
+  let server: ServerProcess;
+  let client: RawClient;
+
+  beforeAll(async () => {
+    server = await startQuorate({ flags: ['--enable-ui', `--prefix-quota=${widgets}=130keys`], readyTimeoutMs });
+    client = new RawClient(server.endpoint);
+    const managers = [{ manager: '<b>operator</b>', timeSeconds: 1 }];
+    const value = storedObject({ apiVersion: 'example.com/v1', kind: 'Widget', name: 'w', managers });
+    const keys = Array.from({ length: 130 }, (_, n) => `${widgets}${n < 120 ? 'shop' : 'test'}/w-${n}`);
+    await Promise.all(keys.map((key) => client.put({ key, value })));
+    await client.put({ key: `${markup}k`, value: 'x'.repeat(5000) });
+    await client.put({ key: '/registry/secrets/shop/db', value: 'k8s:enc:aescbc:v1:key1:\x01\x02' });
+    await client.put({ key: '/registry/secrets/shop/packed', value: gzipSync('hunter2') });
+  });
+  afterAll(async () => {
+    client?.close();
+    await server?.stop();
+  });
+
+  test('the usage tree sorts and expands, and its chart follows a growing prefix', async () => {
+    const page = await open(`${server.clientUrl}/ui/#/usage`);
+    const tree = page.getByRole('region', { name: 'Prefixes' });
+    const names = (): Promise<string[]> => tree.locator('a').allTextContents();
+    await expect.poll(names, SOON).toEqual([widgets, markup, '/registry/secrets/']);
+    await tree.getByRole('button', { name: 'Keys', exact: true }).click();
+    await expect.poll(names, SOON).toEqual([widgets, '/registry/secrets/', markup]);
+    await tree.getByRole('button', { name: `Prefixes in ${widgets}` }).click();
+    expect(await names()).toEqual([widgets, 'shop/', 'test/', '/registry/secrets/', markup]);
+    expect(await tree.locator('[data-label=Keys]').allTextContents()).toEqual(['130', '120', '10', '2', '1']);
+    await expectText(rows(page, 'Quotas'), /130 keys130 keysrejects new keys$/);
+    await expectText(rows(page, 'Largest keys').first(), `${markup}k`);
+    await expectText(rows(page, 'Largest keys').nth(1), /<b>operator<\/b>$/);
+    expect(await page.locator('main img, main b').count()).toBe(0);
+
+    const chart = page.getByRole('region', { name: 'Size', exact: true });
+    const before = await picture(chart);
+    await client.put({ key: `${markup}k`, value: 'x'.repeat(1024 ** 2) });
+    await expectText(page.locator('.summary'), `Fastest growing: ${markup}`);
+    await expectText(chart.locator('.entry', { hasText: markup }).locator('.value'), '1.00 MiB');
+    await expect.poll(() => picture(chart), SOON).not.toBe(before);
+    await expectText(rows(page, 'Most updated keys'), `${markup}k`);
+    await tree.getByRole('link', { name: 'test/' }).click();
+    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–10 of 10 /);
+  });
+
+  test('the key browser descends by prefix, and names encrypted and compressed values', async () => {
+    const page = await open(`${server.clientUrl}/ui/#/keys`);
+    const listed = (): Promise<string[]> => rows(page, 'Keys').locator('.key').allTextContents();
+    await expect.poll(listed, SOON).toEqual([`${markup}1 key`, '/registry/132 keys']);
+    await page.getByRole('link', { name: '/registry/' }).click();
+    await expect.poll(listed, SOON).toEqual(['/registry/example.com/130 keys', '/registry/secrets/2 keys']);
+    await page.getByRole('link', { name: '/registry/secrets/' }).click();
+    await page.getByRole('link', { name: '/registry/secrets/shop/' }).click();
+    const encrypted = 'Encrypted by the API server (aescbc v1, key1)';
+    await expect
+      .poll(() => rows(page, 'Keys').locator('.about').allTextContents(), SOON)
+      .toEqual([encrypted, 'Compressed (gzip)']);
+    await page.getByRole('button', { name: '/shop/db' }).click();
+    await expectText(page.getByRole('region', { name: 'Key', exact: true }).locator('.object'), encrypted);
+    await page.getByRole('navigation', { name: 'Folders' }).getByRole('link', { name: '/registry/' }).click();
+    await expect.poll(() => rows(page, 'Keys').count(), SOON).toBe(2);
+    await page.getByLabel('Flat list').check();
+    await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–50 of 132 at revision/);
   });
 });
 

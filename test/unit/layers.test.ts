@@ -14,6 +14,7 @@ const LEVELS: Record<string, number> = {
   watch: 3,
   membership: 3,
   auth: 3,
+  usage: 3,
   apply: 4,
   server: 5,
   undo: 5,

@@ -6,6 +6,7 @@ import type { Output } from '../subcommands.ts';
 import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, valueOf, type Args } from './command-parts.ts';
 import { connectionOptions, connectionSettings } from './connection-options.ts';
 import { toEtcdCommand } from './to-etcd.ts';
+import { usageCommand } from './usage.ts';
 import { verifyCommand } from './verify.ts';
 import { WRITE_OUT, writeOut, type Fact, type WriteOut } from '../write-out.ts';
 
@@ -64,6 +65,7 @@ export function dataCommands(
     snapshot,
     hash,
     inspection(output, access, ended),
+    usageCommand(output, access, ended),
     verifyCommand(output, access, ended),
     toEtcdCommand(output, access, ended),
   ];

@@ -1,14 +1,7 @@
 /** `hashkv`: computes, from a database file, the hash that the HashKV RPC would return. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fillDatabase } from '../../storage/bbolt/fill-database.ts';
-import { MvccStore } from '../../mvcc/store.ts';
-import { WriteBuffer } from '../../mvcc/write-buffer.ts';
-import { openDatabase } from '../../storage/database/open.ts';
-import { startProgress } from '../progress.ts';
+import type { MvccStore } from '../../mvcc/store.ts';
 import type { Fact } from '../write-out.ts';
-import { withDatabase } from './snapshot-file.ts';
+import { withSnapshotStore } from './snapshot-store.ts';
 
 /** Rows hashed per step. */
 const UNITS = 10_000;
@@ -19,38 +12,19 @@ export interface OfflineHashKv {
   readonly compactRevision: number;
 }
 
-/**
- * `revision` 0 means the current one. The hash depends on which versions of a key are the newest, so the database is
- * first converted to LMDB in a temporary directory. Memory use thus does not grow with the number of keys.
- */
-export async function offlineHashKv(path: string, revision: number): Promise<OfflineHashKv> {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-hashkv-'));
-  const progress = await startProgress('Hashing');
-  try {
-    return await withDatabase(path, async (reader) => {
-      const copy = openDatabase({ path: join(dir, 'copy.mdb'), noSync: true, noJournal: true });
-      try {
-        await fillDatabase(reader, copy, (share) => progress.update(share));
-        return hashOf(new WriteBuffer(copy), revision);
-      } finally {
-        copy.close();
-      }
-    });
-  } finally {
-    progress.stop();
-    rmSync(dir, { recursive: true, force: true });
-  }
+/** `revision` 0 means the current one. */
+export function offlineHashKv(path: string, revision: number): Promise<OfflineHashKv> {
+  return withSnapshotStore(path, 'Hashing', (store) => hashOf(store, revision));
 }
 
-function hashOf(buffer: WriteBuffer, revision: number): OfflineHashKv {
-  const job = new MvccStore(buffer).hashKvJob(revision);
+function hashOf(store: MvccStore, revision: number): OfflineHashKv {
+  const job = store.hashKvJob(revision);
   try {
     while (!job.step(UNITS));
     const { hash, hashRevision, compactRevision } = job.result();
     return { hash, hashRevision, compactRevision };
   } finally {
     job.close();
-    buffer.close();
   }
 }
 

@@ -17,6 +17,21 @@ export const OWN_OPTIONS = [
     help: 'Disarm the NOSPACE alarm automatically once there is free space, and for requests that free space. If false, an operator must disarm it, as in etcd.',
   },
   {
+    name: 'prefix-quota',
+    type: 'list',
+    default: '',
+    support: 'supported',
+    repeatable: true,
+    help: 'Limits on the live bytes or keys under a prefix, as /registry/events/=1GiB or /jobs/=50000keys. A prefix at its limit accepts no new keys. Repeat the flag, or separate limits with commas (docs/emergencies.md).',
+  },
+  {
+    name: 'resource-type-quota',
+    type: 'string',
+    default: '',
+    support: 'supported',
+    help: 'Limit on the live bytes of each Kubernetes resource type, as a share of --quota-backend-bytes, such as 25%. A type at its limit accepts no new objects.',
+  },
+  {
     name: 'open-log-level',
     type: 'bool',
     default: 'false',

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { EtcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { ClusterFailure, ClusterView, ObjectView } from '../../ui/cluster-view.ts';
+import type { ClusterFailure, ClusterView, ObjectView, UsageView } from '../../ui/cluster-view.ts';
+import { usageQueryOf } from '../../ports/usage-report.ts';
 import { goJson, methodNotAllowed, movedTo, notFound, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { loadAssets, type UiAsset } from './assets.ts';
 import { ClusterCollector } from './cluster-collector.ts';
@@ -43,8 +44,9 @@ export class Dashboard {
     if (path === '/ui') return movedTo('/ui/', request);
     const name = path === '/ui/' ? PAGE : path.slice('/ui/'.length);
     if (name === 'api/cluster') return this.#cluster(request, gateway);
-    // Expose object metadata only at addresses where the gateway already makes keys readable.
+    // Expose object metadata and key names only at addresses where the gateway already makes keys readable.
     if (name === 'api/objects' && gateway) return this.#objects(request, gateway);
+    if (name === 'api/usage' && gateway) return this.#usage(request, gateway);
     return this.#file(request, name);
   }
 
@@ -71,6 +73,16 @@ export class Dashboard {
   #objects(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
     return apiResponse<ObjectView[]>(request, gateway, (token) => readObjects(this.#source, token, request.query));
   }
+
+  #usage(request: HttpRequest, gateway: boolean): Promise<HttpResponse> {
+    const fields = [...request.query].map(([name, text]) => [
+      name,
+      name === 'prefix' || name === 'sort' ? text : Number(text),
+    ]);
+    return apiResponse<UsageView>(request, gateway, (token) =>
+      this.#source.usage(token, usageQueryOf(Object.fromEntries(fields))),
+    );
+  }
 }
 
 async function apiResponse<View extends object>(
@@ -83,7 +95,7 @@ async function apiResponse<View extends object>(
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
     const failure: ClusterFailure = { error: error.message, gateway };
-    return json(request, 401, failure);
+    return json(request, error.reason === undefined ? 400 : 401, failure);
   }
 }
 

@@ -1,18 +1,17 @@
 /** Extracts what the dashboard shows of a Kubernetes object from a stored value. */
 import { encodingOf } from '../../kubernetes/encoding.ts';
-import { metadataOf } from '../../kubernetes/metadata.ts';
+import { quickMetadataOf } from '../../kubernetes/metadata.ts';
 import type { ObjectView } from '../../ui/cluster-view.ts';
 
 export type ObjectFacts = Omit<ObjectView, 'key'>;
 
-/** JSON and CBOR must be parsed in full, and a larger value would block the event loop too long. */
-const PARSED_BYTES_MAX = 256 * 1024;
 const LABELS_MAX = 64;
 
-/** Returns undefined if the value is not a Kubernetes object. */
+/** Returns undefined if the value is neither a Kubernetes object, nor encrypted or compressed. */
 export function objectFacts(value: Uint8Array): ObjectFacts | undefined {
-  if (value.length > PARSED_BYTES_MAX && encodingOf(value).type !== 'protobuf') return undefined;
-  const metadata = metadataOf(value);
+  const opaque = opaqueText(value);
+  if (opaque !== undefined) return { apiVersion: '', kind: '', name: '', namespace: '', labels: [], opaque };
+  const metadata = quickMetadataOf(value);
   if (metadata === undefined) return undefined;
   const { apiVersion, kind, name, namespace, labels, createdSeconds } = metadata;
   return {
@@ -23,4 +22,12 @@ export function objectFacts(value: Uint8Array): ObjectFacts | undefined {
     labels: labels.slice(0, LABELS_MAX),
     ...(createdSeconds !== undefined && { createdSeconds }),
   };
+}
+
+function opaqueText(value: Uint8Array): string | undefined {
+  const encoding = encodingOf(value);
+  if (encoding.type === 'compressed') return `Compressed (${encoding.algorithm})`;
+  if (encoding.type !== 'encrypted') return undefined;
+  const { provider, version, keyName } = encoding;
+  return `Encrypted by the API server (${provider} ${version}${keyName === '' ? '' : `, ${keyName}`})`;
 }

@@ -20,6 +20,7 @@ import type { Caller } from '../callers/caller.ts';
 import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';
 import type { MemoryBudget } from '../callers/memory-budget.ts';
+import type { PrefixQuotas } from '../usage/prefix-quotas.ts';
 import { readInWorker } from './worker-ranges.ts';
 import { LargeReads } from './large-reads.ts';
 import { MeasuredReads, type ReadDurations } from './measured-reads.ts';
@@ -34,7 +35,10 @@ const MARK_ATTEMPTS = 5;
 export type KvApiDeps = Pick<
   Server,
   'core' | 'alarms' | 'auth' | 'authenticator' | 'clock' | 'jobs' | 'limits' | 'logger' | 'readers' | 'store'
->;
+> & {
+  /** undefined if no prefix has a quota. */
+  readonly quotas?: PrefixQuotas | undefined;
+};
 
 export class KvApi {
   readonly #core: ServerCore;
@@ -81,7 +85,8 @@ export class KvApi {
   put(caller: Caller, put: Proposal<'put'>): Promise<PutResponseInit> {
     this.#requireSpace(putCost(put.request));
     validatePut(put.request);
-    return this.#core.propose(caller, put);
+    const judging = this.#deps.quotas?.admit(caller, put);
+    return judging?.then(() => this.#core.propose(caller, put)) ?? this.#core.propose(caller, put);
   }
 
   deleteRange(caller: Caller, deletion: Proposal<'deleteRange'>): Promise<Responses['deleteRange']> {
@@ -96,7 +101,9 @@ export class KvApi {
     const isMark = cost > 0 && this.#deps.limits.autoDisarm && isCompactionMark(request);
     if (cost > 0 && !isMark) this.#requireSpace(cost);
     validateTxn(request, this.#deps.limits.txnOpsMax);
-    return isMark && this.#isShortOfSpace() ? this.#proposeMark(caller, txn) : this.#core.propose(caller, txn);
+    if (isMark && this.#isShortOfSpace()) return this.#proposeMark(caller, txn);
+    const judging = isMark ? undefined : this.#deps.quotas?.admit(caller, txn);
+    return judging?.then(() => this.#core.propose(caller, txn)) ?? this.#core.propose(caller, txn);
   }
 
   /**

@@ -42,6 +42,7 @@ describe('the configuration', () => {
       learnersMax: 1,
       joinRetryMs: 60_000,
       quotaBytes: 2_147_483_648,
+      prefixQuotas: { prefixes: [] },
       backendBatchIntervalMs: 1000,
       maxTxnOps: 128,
       maxRequestBytes: 1_572_864,

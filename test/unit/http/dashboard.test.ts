@@ -7,7 +7,8 @@ import { CACHED_MS } from '../../../src/http/ui/cluster-collector.ts';
 import type { ClusterSource, OwnView } from '../../../src/http/ui/cluster-source.ts';
 import type { FirstKeyRequest } from '../../../src/http/ui/objects.ts';
 import { Dashboard, securityHeaders } from '../../../src/http/ui/dashboard.ts';
-import type { ClusterView, ObjectView, StatusView } from '../../../src/ui/cluster-view.ts';
+import type { ClusterView, ObjectView, StatusView, UsageView } from '../../../src/ui/cluster-view.ts';
+import type { UsageQuery } from '../../../src/ports/usage-report.ts';
 import { storedObject } from '../../support/kubernetes-values.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -51,6 +52,12 @@ class Source implements ClusterSource {
 
   own(): OwnView {
     return OWN;
+  }
+
+  async usage(token: string | undefined, query: UsageQuery): Promise<UsageView> {
+    await this.permit(token);
+    this.asked.push(JSON.stringify(query));
+    return { complete: true, prefixes: [], largestKeys: [], busiestKeys: [] };
   }
 
   async firstKey(token: string | undefined, { key, rangeEnd }: FirstKeyRequest): Promise<KeyValue | undefined> {
@@ -104,6 +111,16 @@ async function rig() {
 }
 
 describe('the dashboard', () => {
+  test('serves usage only beside the gateway, to a permitted user and for a valid query', async () => {
+    const { ask, source } = await rig();
+    expect(await ask('/ui/api/usage?prefix=7&keys=2')).toMatchObject({ status: 200 });
+    expect(source.asked.map((query): unknown => JSON.parse(query))).toMatchObject([{ prefix: '7', keys: 2 }]);
+    expect(await ask('/ui/api/usage', {}, 'GET', false)).toMatchObject({ status: 404 });
+    expect(await ask('/ui/api/usage?keys=many')).toMatchObject({ status: 400 });
+    source.token = 'needed';
+    expect(await ask('/ui/api/usage')).toMatchObject({ status: 401 });
+  });
+
   test('serves its page with a strict policy, and only once to who has it', async () => {
     const { ask } = await rig();
     const page = await ask('/ui/', { host: 'etcd.example:2379' });

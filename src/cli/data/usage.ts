@@ -1,0 +1,157 @@
+/** `quorate usage`: shows what fills a running member, a snapshot file or a stopped member's data directory. */
+import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { CommandModule, Options } from 'yargs';
+import { Code, EtcdError } from '../../base/etcd-error.ts';
+import { messageOf } from '../../base/thrown.ts';
+import { COMMANDS } from '../../config/commands.ts';
+import type { DirectoryAccess } from '../../ports/directory-access.ts';
+import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '../../rpc/services/usage-service.ts';
+import { reportOfIdleStore } from '../../usage/build-report.ts';
+import {
+  DEFAULT_QUERY,
+  SORT_ORDERS,
+  usageQueryOf,
+  type UsageQuery,
+  type UsageReport,
+} from '../../ports/usage-report.ts';
+import type { Output } from '../subcommands.ts';
+import { BadArguments, guarded, milliseconds, text, valueOf, type Args } from './command-parts.ts';
+import { connectionOptions, connectionSettings } from './connection-options.ts';
+import type { Connection } from './connection.ts';
+import { usageText } from './usage-text.ts';
+
+const CLEAR_SCREEN = '\x1b[H\x1b[2J';
+
+const OPTIONS = {
+  prefix: { type: 'string', default: DEFAULT_QUERY.prefix, describe: 'show only what starts with this prefix' },
+  sort: { choices: SORT_ORDERS, default: DEFAULT_QUERY.sort, describe: 'the order of the prefixes' },
+  prefixes: { type: 'number', default: DEFAULT_QUERY.prefixes, describe: 'how many prefixes to list' },
+  children: { type: 'number', default: DEFAULT_QUERY.children, describe: 'how many namespaces or subprefixes of each' },
+  keys: { type: 'number', default: DEFAULT_QUERY.keys, describe: 'how many of the largest and the most updated keys' },
+  watch: { type: 'boolean', default: false, describe: 'refresh until interrupted' },
+  interval: { type: 'string', default: '2s', describe: 'with --watch: the time between refreshes' },
+  'write-out': { alias: 'w', choices: ['table', 'json'], default: 'table', describe: 'the output format' },
+  'data-dir': { type: 'string', default: '', describe: "read a stopped member's data directory" },
+  'wal-dir': { type: 'string', default: '', describe: 'its WAL directory, if not in the data directory' },
+} as const satisfies Record<string, Options>;
+
+/** `ended` receives the exit code. */
+export function usageCommand(
+  output: Output,
+  access: () => Promise<DirectoryAccess>,
+  ended: (exitCode: number) => void,
+): CommandModule {
+  return {
+    command: 'usage [path]',
+    describe: COMMANDS.usage.description,
+    builder: (yargs) =>
+      yargs
+        .positional('path', { type: 'string', describe: "a snapshot file, or a stopped member's data directory" })
+        .options({ ...OPTIONS, ...connectionOptions(process.env, 'the members to try, separated by commas') })
+        .strict(),
+    handler: async (args) => ended(await guarded(output, () => usage(args, output, access))),
+  };
+}
+
+async function usage(args: Args, output: Output, access: () => Promise<DirectoryAccess>): Promise<string> {
+  const query = queryOf(args);
+  const format = text(args, 'write-out') === 'json' ? JSON.stringify : usageText;
+  const paths = [text(args, 'path'), text(args, 'data-dir')].filter((path) => path !== '');
+  const [path] = paths;
+  if (paths.length > 1) throw new BadArguments('give either a path or --data-dir');
+  if (path !== undefined) {
+    if (args['watch'] === true) throw new BadArguments('--watch needs a running member, not a file or a directory');
+    if (text(args, 'data-dir') !== '' || (existsSync(path) && statSync(path).isDirectory())) {
+      return format(await reportOfDirectory(await access(), path, text(args, 'wal-dir'), query));
+    }
+    const { withSnapshotStore } = await import('./snapshot-store.ts');
+    return format(await withSnapshotStore(path, 'Reading', (store) => reportOfIdleStore(store, query)));
+  }
+  const intervalMs = milliseconds(args, 'interval');
+  const { Connection } = await import('./connection.ts');
+  const connection = await Connection.open(connectionSettings(args));
+  try {
+    const frame = async (): Promise<string> => format(await reportOfMember(connection, query));
+    if (args['watch'] !== true) return await frame();
+    await watch(frame, output, intervalMs, format === usageText && process.stdout.isTTY);
+    return '';
+  } finally {
+    connection.close();
+  }
+}
+
+function queryOf(args: Args): UsageQuery {
+  try {
+    return usageQueryOf(Object.fromEntries(Object.keys(DEFAULT_QUERY).map((name) => [name, valueOf(args, name)])));
+  } catch (error) {
+    throw new BadArguments(messageOf(error).replace('value for ', 'argument for --'));
+  }
+}
+
+async function reportOfMember(connection: Connection, query: UsageQuery): Promise<UsageReport> {
+  try {
+    return decodeJsonMessage(await connection.call(USAGE_REPORT_PATH, encodeJsonMessage(query))) as UsageReport;
+  } catch (error) {
+    if (!(error instanceof EtcdError)) throw error;
+    if (error.code === Code.Unimplemented) {
+      const advice = 'save a snapshot with `quorate snapshot save FILE`, and run `quorate usage FILE`';
+      throw new Error(`this member is etcd or an earlier quorate, and does not count usage: ${advice}`, {
+        cause: error,
+      });
+    }
+    if (error.code !== Code.PermissionDenied) throw error;
+    throw new Error(`${error.message}: the user must be allowed to read all keys, or all under --prefix`, {
+      cause: error,
+    });
+  }
+}
+
+async function reportOfDirectory(
+  access: DirectoryAccess,
+  dataDir: string,
+  walDir: string,
+  query: UsageQuery,
+): Promise<UsageReport> {
+  // A private temporary directory, so that other users cannot read the copy.
+  const temporary = mkdtempSync(join(tmpdir(), 'quorate-usage-'));
+  try {
+    const directory = { dataDir, walDir, workDir: join(temporary, 'copy'), committedOnly: false };
+    return await access.reportUsage(directory, query);
+  } finally {
+    rmSync(temporary, { recursive: true, force: true });
+  }
+}
+
+/** Prints frames until the reader of the output has gone. It outlasts a restart of the member. */
+async function watch(
+  frame: () => Promise<string>,
+  output: Output,
+  intervalMs: number,
+  isScreen: boolean,
+): Promise<void> {
+  const closed = new AbortController();
+  process.stdout.once('error', () => closed.abort());
+  while (!closed.signal.aborted) {
+    try {
+      const shown = await frame();
+      output.out(isScreen ? CLEAR_SCREEN + fitted(shown, process.stdout) : shown);
+    } catch (error) {
+      const isTemporary =
+        error instanceof EtcdError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
+      if (!isTemporary) throw error;
+      output.error(`Error: ${error.message}; trying again`);
+    }
+    await sleep(intervalMs);
+  }
+}
+
+/** Cuts the text to the terminal's size, so that its first lines do not scroll away. A size of 0 is unknown. */
+function fitted(shown: string, { rows, columns }: NodeJS.WriteStream): string {
+  const lines = shown.split('\n').slice(0, rows > 1 ? rows - 1 : undefined);
+  return lines
+    .map((line) => (columns > 1 && line.length > columns ? `${line.slice(0, columns - 1)}…` : line))
+    .join('\n');
+}

@@ -1,0 +1,106 @@
+/**
+ * Rejects a request that would create a key under an exhausted prefix quota. The member that receives the request
+ * decides before it proposes, so applying stays the same on all members, and concurrent requests may overshoot a limit.
+ */
+import { authorize } from '../../apply/authorize.ts';
+import { holds, RangeComparison } from '../../apply/compare.ts';
+import type { Proposal } from '../../apply/proposal.ts';
+import { rangeOf } from '../../apply/range-of.ts';
+import { Code, EtcdError } from '../../base/etcd-error.ts';
+import { keyText } from '../../base/key-text.ts';
+import type { Compare, PutRequest, RequestOp, TxnRequest } from '../../gen/rpc.ts';
+import { POINTERS } from '../../mvcc/key-index.ts';
+import { exhaustedQuota, type Quota } from '../../usage/quota.ts';
+import type { Caller } from '../callers/caller.ts';
+import type { Server } from '../core.ts';
+import type { UsageMonitor } from './usage-monitor.ts';
+
+const LOG_INTERVAL_MS = 60_000;
+
+export type PrefixQuotasDeps = Pick<Server, 'authenticator' | 'clock' | 'core' | 'jobs' | 'logger' | 'store'>;
+export type PuttingProposal = Proposal<'put'> | Proposal<'txn'>;
+
+export class PrefixQuotas {
+  /** Requests rejected so far. */
+  rejections = 0;
+  readonly #deps: PrefixQuotasDeps;
+  readonly #usage: Pick<UsageMonitor, 'ledger' | 'quotas'>;
+  #loggedMs = -Infinity;
+
+  constructor(deps: PrefixQuotasDeps, usage: Pick<UsageMonitor, 'ledger' | 'quotas'>) {
+    this.#deps = deps;
+    this.#usage = usage;
+  }
+
+  /** Returns undefined if the request may be proposed at once. Otherwise the promise rejects if it may not be. */
+  admit(caller: Caller, proposal: PuttingProposal): Promise<void> | undefined {
+    const isSuspect =
+      proposal.kind === 'put' ? this.#violated(proposal.request) !== undefined : this.#mayViolate(proposal.request);
+    return isSuspect ? this.#judge(caller, proposal) : undefined;
+  }
+
+  async #judge(caller: Caller, proposal: PuttingProposal): Promise<void> {
+    const { authenticator, core, store } = this.#deps;
+    // A member that lags must not take the update of a key that it has not seen yet for a create.
+    await core.linearizable();
+    // The verdict reveals whether keys exist and whether comparisons hold.
+    await authenticator.permit(caller, (auth, user) => authorize(auth, store, user, proposal));
+    const puts = proposal.kind === 'put' ? [proposal.request] : await this.#executedPuts(proposal.request);
+    for (const put of puts) {
+      const quota = this.#violated(put);
+      if (quota !== undefined) throw this.#rejection(quota);
+    }
+  }
+
+  #violated({ key, ignoreValue, ignoreLease }: PutRequest): Quota | undefined {
+    // Such a put fails instead of creating a key.
+    if (ignoreValue || ignoreLease) return undefined;
+    const quota = exhaustedQuota(this.#usage.quotas, this.#usage.ledger, key);
+    return quota !== undefined && POINTERS.find(this.#deps.store.reader, key) === undefined ? quota : undefined;
+  }
+
+  /** Considers all branches. */
+  #mayViolate({ success, failure }: TxnRequest): boolean {
+    const isSuspect = ({ requestPut: put, requestTxn: txn }: RequestOp): boolean =>
+      put === undefined ? txn !== undefined && this.#mayViolate(txn) : this.#violated(put) !== undefined;
+    return success.some(isSuspect) || failure.some(isSuspect);
+  }
+
+  /** The puts of the branches that the txn would take now. */
+  async #executedPuts({ compare, success, failure }: TxnRequest): Promise<PutRequest[]> {
+    let succeeded = true;
+    for (const one of compare) succeeded &&= await this.#holds(one);
+    const puts: PutRequest[] = [];
+    for (const { requestPut: put, requestTxn: txn } of succeeded ? success : failure) {
+      if (put !== undefined) puts.push(put);
+      else if (txn !== undefined) puts.push(...(await this.#executedPuts(txn)));
+    }
+    return puts;
+  }
+
+  async #holds(compare: Compare): Promise<boolean> {
+    const { jobs, store } = this.#deps;
+    if (compare.rangeEnd.length === 0) return holds(compare, store);
+    const comparison = new RangeComparison(compare);
+    await jobs.run(store.rangeJob(rangeOf(compare.key, compare.rangeEnd), comparison));
+    return comparison.holds;
+  }
+
+  /**
+   * etcd's client does not retry FailedPrecondition, and kube-apiserver passes the text on to its own client.
+   * ResourceExhausted is the code of NOSPACE.
+   */
+  #rejection({ prefix, source, used, unit, limit }: Quota): EtcdError {
+    const { clock, logger } = this.#deps;
+    this.rejections++;
+    if (clock.monotonicMs() - this.#loggedMs >= LOG_INTERVAL_MS) {
+      this.#loggedMs = clock.monotonicMs();
+      logger.warn('prefix quota exceeded; rejecting new keys', { prefix: keyText(prefix), quota: source, used, unit });
+    }
+    return new EtcdError(
+      Code.FailedPrecondition,
+      `quorate: prefix quota exceeded: ${keyText(prefix)} holds ${used} ${unit} and its limit is ${limit} (${source}); ` +
+        'delete keys under this prefix or raise the limit',
+    );
+  }
+}

@@ -1,0 +1,168 @@
+/** Keeps the usage ledger of a running member: runs its scans in the background, times its rates and serves reports. */
+import { EMPTY, prefixEnd, startsWithBytes } from '../../base/bytes.ts';
+import { keyOfText, keyText } from '../../base/key-text.ts';
+import type { KeyVersion } from '../../mvcc/key-index.ts';
+import type { StoreObserver } from '../../mvcc/observer.ts';
+import { WorkJob, type Job } from '../../ports/job.ts';
+import { buildReport } from '../../usage/build-report.ts';
+import { Ledger } from '../../usage/ledger.ts';
+import { notableQuotas, type QuotaSettings } from '../../usage/quota.ts';
+import type { QuotaUsage, UsageQuery, UsageReport } from '../../ports/usage-report.ts';
+import type { Caller } from '../callers/caller.ts';
+import type { Server } from '../core.ts';
+
+/** Rates cover the current window and the one before. */
+const WINDOW_MS = 10_000;
+const WINDOW_MS_MIN = 1000;
+/** Scans take at most this share of the main thread's time, waiting for the disk included. */
+const SCAN_SHARE = 0.25;
+/** A report waits this long for running scans, so that a small store is never reported as incomplete. */
+const REPORT_WAIT_MS = 500;
+const REFILL_INTERVAL_MS = 60_000;
+/** The smallest key as the start of a range, and "no end" as its end. */
+const ZERO_BYTE = Uint8Array.of(0);
+
+export type UsageMonitorDeps = Pick<
+  Server,
+  'authenticator' | 'clock' | 'core' | 'jobs' | 'limits' | 'logger' | 'store'
+>;
+
+export class UsageMonitor implements StoreObserver {
+  readonly quotas: QuotaSettings;
+  readonly #deps: UsageMonitorDeps;
+  #ledger: Ledger;
+  /** When the previous and the current window began. */
+  #windowsMs: readonly [number, number] = [0, 0];
+  #cancelWindow: (() => void) | undefined;
+  #isScanning = false;
+  /** Until this time the scans pause, to keep to SCAN_SHARE. */
+  #resumeMs = 0;
+  #refilledMs = -Infinity;
+
+  constructor(deps: UsageMonitorDeps, quotas: QuotaSettings) {
+    this.#deps = deps;
+    this.quotas = quotas;
+    this.#ledger = this.#newLedger();
+  }
+
+  /** Replaced when a snapshot is installed. */
+  get ledger(): Ledger {
+    return this.#ledger;
+  }
+
+  /** Call once the log is replayed, so that its entries do not count as recent writes. */
+  start(): void {
+    this.#deps.store.observer = this;
+    this.reset();
+  }
+
+  stop(): void {
+    this.#deps.store.observer = undefined;
+    this.#cancelWindow?.();
+  }
+
+  put(key: Uint8Array, version: KeyVersion, previous: KeyVersion | undefined): void {
+    this.#ledger.put(key, version, previous);
+    this.#scanIfNeeded();
+  }
+
+  delete(key: Uint8Array, previous: KeyVersion): void {
+    this.#ledger.delete(key, previous);
+    this.#scanIfNeeded();
+  }
+
+  compacted(histRow: Uint8Array, valueBytes: number): void {
+    this.#ledger.compacted(histRow, valueBytes);
+  }
+
+  reset(): void {
+    this.#ledger = this.#newLedger();
+    this.#cancelWindow?.();
+    this.#beginWindow(this.#deps.clock.monotonicMs());
+    this.#scanIfNeeded();
+  }
+
+  /** Reports this member's state, like a serializable read. The caller must be allowed to read all keys in the query's scope. */
+  async report(caller: Caller, query: UsageQuery): Promise<UsageReport> {
+    const { authenticator, clock, core, jobs, limits, store } = this.#deps;
+    const scope = keyOfText(query.prefix);
+    const who = await authenticator.permit(caller, (auth, user) =>
+      auth.checkRead(user, scope.length === 0 ? ZERO_BYTE : scope, prefixEnd(scope) ?? ZERO_BYTE),
+    );
+    this.#refill();
+    const deadlineMs = clock.monotonicMs() + REPORT_WAIT_MS;
+    while (this.#ledger.isScanning && clock.monotonicMs() < deadlineMs) await jobs.pause();
+    const windowSeconds = Math.round(Math.max(WINDOW_MS_MIN, clock.monotonicMs() - this.#windowsMs[0])) / 1000;
+    const quotas = this.quotaUsage(scope);
+    const report = await jobs.run(new WorkJob(buildReport(this.#ledger, store, query, windowSeconds)));
+    authenticator.checkFresh(who);
+    const { quotaBytes } = limits;
+    const database = { usedBytes: core.sizeBytes(), ...(Number.isFinite(quotaBytes) && { quotaBytes }) };
+    return { ...report, quotas, database };
+  }
+
+  quotaUsage(scope = EMPTY): QuotaUsage[] {
+    return notableQuotas(this.quotas, this.#ledger)
+      .filter(({ prefix }) => startsWithBytes(prefix, scope))
+      .map(({ prefix, unit, limit, used, isComplete }) => ({
+        prefix: keyText(prefix),
+        unit,
+        limit,
+        used,
+        complete: isComplete,
+      }));
+  }
+
+  #newLedger(): Ledger {
+    return new Ledger({ pinned: this.quotas.prefixes.map(({ prefix }) => keyOfText(prefix)) });
+  }
+
+  #beginWindow(previousMs: number): void {
+    const { clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    this.#windowsMs = [previousMs, nowMs];
+    this.#cancelWindow = clock.after(WINDOW_MS, () => {
+      this.#ledger.nextWindow();
+      this.#beginWindow(nowMs);
+    });
+  }
+
+  #refill(): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (nowMs - this.#refilledMs < REFILL_INTERVAL_MS || !this.#ledger.refill()) return;
+    this.#refilledMs = nowMs;
+    this.#scanIfNeeded();
+  }
+
+  #scanIfNeeded(): void {
+    if (this.#isScanning || !this.#ledger.isScanning) return;
+    this.#isScanning = true;
+    // Not at once, because the store may be in the middle of a change.
+    this.#deps.clock.soon(() => void this.#scan());
+  }
+
+  async #scan(): Promise<void> {
+    const { clock, jobs, logger, store } = this.#deps;
+    this.#resumeMs = Math.max(this.#resumeMs, clock.monotonicMs());
+    const job: Job<void> = {
+      step: (units) => {
+        const startMs = clock.monotonicMs();
+        this.#ledger.step(store.reader, units);
+        this.#resumeMs += (clock.monotonicMs() - startMs) / SCAN_SHARE;
+        return !this.#ledger.isScanning;
+      },
+      result: () => {},
+      close: () => {},
+    };
+    try {
+      // The ledger already has the changes of an open large write, which a scan could not see yet.
+      await jobs.run(job, () => store.isWriting || clock.monotonicMs() < this.#resumeMs);
+    } catch (error) {
+      // No retry: the database has reported the damage, and the member restarts to repair it.
+      if (!jobs.isStopped) logger.error('failed to count the keys per prefix', { error: String(error) });
+      return;
+    }
+    this.#isScanning = false;
+    this.#scanIfNeeded();
+  }
+}
