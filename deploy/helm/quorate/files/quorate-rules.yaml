@@ -56,3 +56,27 @@ groups:
         annotations:
           summary: A quorate member has not verified its files for a day.
           description: No scrub has completed on {{ $labels.instance }}. Check its log, its free space and --scrub-interval.
+      # The window spans two of kube-apiserver's compactions, so that the history between them does not count as growth.
+      - alert: quoratePrefixFillsStore
+        expr: |
+          topk by (job, instance) (1, deriv(quorate_prefix_live_bytes[10m]) + deriv(quorate_prefix_history_bytes[10m]) > 0)
+          and on (job, instance)
+          predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes[10m], 3600) > (etcd_server_quota_backend_bytes > 0)
+          and on (job, instance)
+          etcd_mvcc_db_total_size_in_use_in_bytes > etcd_server_quota_backend_bytes / 2
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A key prefix is filling the store.
+          description: >-
+            {{ $labels.instance }} will reach its quota within an hour. The fastest-growing prefix is {{ $labels.prefix }}, at
+            {{ $value | humanize1024 }}B/s. Run `quorate usage` to find the writer.
+      - alert: quoratePrefixQuotaNearlyUsed
+        expr: quorate_prefix_quota_used_ratio > 0.9
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A key prefix is near its quota.
+          description: '{{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota on {{ $labels.instance }}. At 100% it accepts no new keys.'
