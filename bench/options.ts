@@ -45,6 +45,7 @@ const KUBERNETES_OPTIONS = {
   },
   restore: { type: 'boolean', describe: 'then save a snapshot, delete the data directory and restore it' },
   flood: { type: 'number', describe: 'instead of the phases: create this many custom resources beside the load' },
+  'flood-batch': { type: 'number', describe: 'with --flood: objects per txn (default: 1)' },
   'flood-quota': {
     type: 'string',
     describe: "with --flood: their prefix quota, as 256MiB, under the store's default quota",
@@ -87,7 +88,7 @@ export function parseOptions(
     .options(KUBERNETES_OPTIONS)
     .group(Object.keys(KUBERNETES_OPTIONS), 'The cases kubernetes and database-size:')
     .check((given) => {
-      for (const name of ['duration', 'warmup', 'memory-gb', 'ballast-gb', 'churn', 'flood'] as const) {
+      for (const name of ['duration', 'warmup', 'memory-gb', 'ballast-gb', 'churn', 'flood', 'flood-batch'] as const) {
         const value = given[name];
         if (value !== undefined && !(value > 0)) throw new Error(`--${name} must be a number above 0`);
       }
@@ -144,6 +145,7 @@ export function parseOptions(
       restart: parsed.restart,
       restore: parsed.restore,
       flood: parsed.flood,
+      floodBatch: parsed.floodBatch,
       floodQuota: parsed.floodQuota,
       churnSeconds: parsed.churn,
     },

@@ -48,7 +48,8 @@ export function kubernetesCase(sizes: Sizes, members: number, options: Kubernete
     ballastGB > 0 && `${ballastGB} GB ballast`,
     memoryGB !== undefined && `${memoryGB} GB memory`,
     !settings.lists && 'no LISTs',
-    flood !== undefined && `flood of ${flood}`,
+    flood !== undefined && `flood of ${flood.objects}`,
+    flood !== undefined && flood.batch > 1 && `${flood.batch} per txn`,
     floodQuota !== undefined && `${floodQuota} quota`,
   ].filter((variant) => variant !== false);
   const nodes = options.nodes ?? PROFILES[0].nodes;
@@ -60,7 +61,7 @@ export function kubernetesCase(sizes: Sizes, members: number, options: Kubernete
       ', ',
     ),
     extraTimeMs: Math.round(
-      2 * (warmupMs + durationMs) + dataGB * TIME_PER_GB_MS + (flood ?? 0) * TIME_PER_FLOOD_OBJECT_MS,
+      2 * (warmupMs + durationMs) + dataGB * TIME_PER_GB_MS + (flood?.objects ?? 0) * TIME_PER_FLOOD_OBJECT_MS,
     ),
     run: async (context) => {
       const limits = new Limits(context.dir, members, memoryGB === undefined ? undefined : Math.round(memoryGB * GB));

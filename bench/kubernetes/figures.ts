@@ -30,7 +30,7 @@ export function clientFigures(tally: Tally, durationMs: number): Measurement[] {
   ];
 }
 
-function failures(tally: Tally, operation: Operation): Measurement[] {
+export function failures(tally: Tally, operation: Operation): Measurement[] {
   return [
     cost(`failed ${operation}`, tally.failed(operation), 'requests'),
     ...[...tally.failures[operation]].map(([text, count]) => cost(`failed ${operation} (${text})`, count, 'requests')),

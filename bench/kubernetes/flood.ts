@@ -14,34 +14,43 @@ import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '../../s
 import { cost, MB, type Measurement } from '../case.ts';
 import { withClient } from '../cases/clients.ts';
 import { CallError, type Client } from '../load/client.ts';
-import { guardedPut } from '../load/workload.ts';
+import { guardedPut, KeySpace } from '../load/workload.ts';
+import { failures } from './figures.ts';
 import type { OpenLoop } from './open-loop.ts';
-import { namespacedKeys } from './resources.ts';
+import { Tally } from './tally.ts';
 
-const KIND = 'example.com/widgets';
-export const FLOOD_PREFIX = `/registry/${KIND}/`;
+export const FLOOD_PREFIX = '/registry/example.com/widgets/';
 const MANAGER = 'widget-operator';
 /** A million of them do not fit into the default quota beside the 5,000-node cluster. */
 const OBJECT_BYTES = 1500;
-const CREATES_IN_FLIGHT = 64;
+const OBJECTS_PER_NAMESPACE = 10_000;
+const TXNS_IN_FLIGHT = 64;
 const RETRY_MS = 100;
 const POLL_MS = 500;
 /** The load runs in phases of this length until the flood has ended. */
 const PHASE_MS = 10_000;
 const PAGE_KEYS = 5000;
 
-/** Starts the flood after a warm-up. `objects` counts the attempts, of which a quota may reject some. */
+export interface FloodSize {
+  /** Counts the attempts, of which a quota may reject some. */
+  readonly objects: number;
+  /** Objects per txn. An API server creates one, and more let a slow machine finish. */
+  readonly batch: number;
+}
+
+/** Starts the flood after a warm-up. */
 export async function floodFigures(
   port: number,
   load: OpenLoop,
-  objects: number,
+  size: FloodSize,
   warmupMs: number,
 ): Promise<Measurement[]> {
-  let [writes, failedWrites] = [0, 0];
+  const all = new Tally(0);
   const runLoad = async (durationMs: number): Promise<void> => {
     const [tally] = await load.run([port], { warmupMs: 0, durationMs }, () => Promise.resolve());
-    writes += tally.scheduledWrites;
-    failedWrites += tally.failed('writes');
+    all.scheduledWrites += tally.scheduledWrites;
+    const { writes } = all.failures;
+    for (const [text, count] of tally.failures.writes) writes.set(text, (writes.get(text) ?? 0) + count);
   };
   await runLoad(warmupMs);
   const startMs = performance.now();
@@ -50,7 +59,7 @@ export async function floodFigures(
     while (isFlooding) await runLoad(Math.min(PHASE_MS, warmupMs));
   };
   const [rejected, namedMs] = await Promise.all([
-    withClient(port, (client) => flood(client, objects)).finally(() => (isFlooding = false)),
+    withClient(port, (client) => flood(client, size)).finally(() => (isFlooding = false)),
     withClient(port, (client) => untilNamed(client, () => isFlooding)),
     loadMeanwhile(),
   ]);
@@ -64,8 +73,8 @@ export async function floodFigures(
       cost('until the flood ends', floodMs / 1000, 's'),
       cost('largest deviation from a full scan', await deviationPercent(client), '%'),
       cost('creates that the quota rejected', rejected, 'requests'),
-      { name: 'other writes', unit: 'requests', better: 'more', value: writes },
-      cost('failed other writes', failedWrites, 'requests'),
+      { name: 'other writes', unit: 'requests', better: 'more', value: all.scheduledWrites },
+      ...failures(all, 'writes'),
       cost('alarms', alarms.length, 'times'),
       cost('dbSizeInUse', (await client.status()).dbSizeInUse / MB, 'MB'),
     ];
@@ -73,27 +82,32 @@ export async function floodFigures(
 }
 
 /** Resolves to the number of creates that a prefix quota rejected. NOSPACE ends the run. */
-async function flood(client: Client, objects: number): Promise<number> {
-  const keys = namespacedKeys(KIND);
+async function flood(client: Client, { objects, batch }: FloodSize): Promise<number> {
+  const keys = new KeySpace(FLOOD_PREFIX, (n) => `namespace-${Math.floor(n / OBJECTS_PER_NAMESPACE)}/widget-${n}`);
   const object = { apiVersion: 'example.com/v1', kind: 'Widget', metadata: { managedFields: [{ manager: MANAGER }] } };
   const value = Buffer.from(JSON.stringify(object).padEnd(OBJECT_BYTES));
   let [next, rejected] = [0, 0];
-  const create = async (key: Uint8Array): Promise<void> => {
+  const create = async (created: readonly Uint8Array[]): Promise<void> => {
+    const txns = created.map((key) => guardedPut(key, value, 0));
     try {
-      await client.txn(guardedPut(key, value, 0));
+      await client.txn({
+        compare: txns.flatMap(({ compare = [] }) => compare),
+        success: txns.flatMap(({ success = [] }) => success),
+      });
     } catch (error) {
       if (!(error instanceof CallError) || error.status < 0) throw error;
-      if (error.status === Code.FailedPrecondition) rejected++;
+      if (error.status === Code.FailedPrecondition) rejected += created.length;
       // An overloaded server times out or has too many requests, and a controller would try again.
       else if (error.status === Code.Unavailable || error.status === Code.Unknown)
-        await sleep(RETRY_MS).then(() => create(key));
+        await sleep(RETRY_MS).then(() => create(created));
       else throw error;
     }
   };
   const createAll = async (): Promise<void> => {
-    while (next < objects) await create(keys.key(next++));
+    while (next < objects)
+      await create(Array.from({ length: Math.min(batch, objects - next) }, () => keys.key(next++)));
   };
-  await Promise.all(Array.from({ length: CREATES_IN_FLIGHT }, createAll));
+  await Promise.all(Array.from({ length: TXNS_IN_FLIGHT }, createAll));
   return rejected;
 }
 

@@ -1,5 +1,6 @@
 /** The profiles of the Kubernetes workload, and the settings that follow from the command line. */
 import type { KubernetesSizes } from '../sizes.ts';
+import type { FloodSize } from './flood.ts';
 
 export interface Profile {
   readonly nodes: number;
@@ -30,8 +31,9 @@ export interface KubernetesOptions {
   readonly ballastGB?: number | undefined;
   readonly restart?: 'kill' | 'stop' | undefined;
   readonly restore?: boolean | undefined;
-  /** How many objects of a custom resource to create beside the load, and the limit of their prefix, as `256MiB`. */
+  /** How many objects of a custom resource to create beside the load, how many per txn, and the limit of their prefix, as `256MiB`. */
   readonly flood?: number | undefined;
+  readonly floodBatch?: number | undefined;
   readonly floodQuota?: string | undefined;
   readonly churnSeconds?: number | undefined;
 }
@@ -47,7 +49,7 @@ export interface Settings extends KubernetesSizes {
   readonly ballastGB: number;
   readonly restart: 'kill' | 'stop' | undefined;
   readonly restore: boolean;
-  readonly flood: number | undefined;
+  readonly flood: FloodSize | undefined;
   readonly floodQuota: string | undefined;
 }
 
@@ -75,7 +77,7 @@ export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): 
     ballastGB: options.ballastGB ?? 0,
     restart: options.restart ?? (isSmoke ? 'kill' : undefined),
     restore: options.restore ?? isSmoke,
-    flood: options.flood,
+    flood: options.flood === undefined ? undefined : { objects: options.flood, batch: options.floodBatch ?? 1 },
     floodQuota: options.floodQuota,
   };
 }
