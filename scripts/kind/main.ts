@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { CommandFailed, repo, run, show, succeeds } from './commands.ts';
@@ -130,8 +130,12 @@ async function create({ plan, nodeImage }: Wanted, config: string): Promise<void
   say('creating the Kind cluster (some minutes, the first time)');
   writeFileSync(creationMarker(plan), '');
   const image = nodeImage === undefined ? [] : ['--image', nodeImage];
-  show('kind', ['create', 'cluster', '--config', configFile(plan), ...image]);
-  rmSync(creationMarker(plan));
+  try {
+    show('kind', ['create', 'cluster', '--config', configFile(plan), ...image]);
+  } finally {
+    // After a failure, kind has removed the nodes itself. A signal ends this process without coming here.
+    rmSync(creationMarker(plan));
+  }
 }
 
 async function resume(plan: KindPlan): Promise<void> {
@@ -215,7 +219,9 @@ function parsePlan(args: string[]): Wanted {
     image: values.image ?? BUILT_IMAGE,
     flags: args.slice(end + 1),
   };
-  return { plan, builds: values.image === undefined, nodeImage: values['node-image'], template: values.config };
+  // run.mjs has changed to the repository's root; PWD is still the user's directory.
+  const template = values.config === undefined ? undefined : resolve(process.env['PWD'] ?? '', values.config);
+  return { plan, builds: values.image === undefined, nodeImage: values['node-image'], template };
 }
 
 const [verb, ...args] = process.argv.slice(2);
