@@ -46,9 +46,13 @@ done
 # A run that was killed has left its containers.
 remove_containers
 
+# kind is a static program, so it makes an image by itself.
+docker image inspect probe >/dev/null 2>&1 || tar -C "$downloads/$KIND" -c kind | docker import - probe >/dev/null
+docker run --rm --privileged --cgroupns=private probe /kind version >/dev/null || unavailable 'privileged containers do not run here'
+
 QUORATE_NODE_IMAGE="$(bash "$here/node-image.sh")"
 export QUORATE_NODE_IMAGE
-docker run --rm --privileged --cgroupns=private --entrypoint cat "$QUORATE_NODE_IMAGE" /usr/bin/kubectl >/run/bin/kubectl ||
-  unavailable 'privileged containers do not run here'
+docker run --rm --entrypoint cat "$QUORATE_NODE_IMAGE" /usr/bin/kubectl >/run/bin/kubectl
 chmod +x /run/bin/kubectl
-"$@"
+# Whatever its status, a failed command must not look like a skipped one.
+"$@" || exit 1
