@@ -45,5 +45,5 @@ export async function buildImage(tag = 'quorate:test', target: 'quorate' | 'kube
 export async function loadImage(nodes: readonly string[], image: string, as = image): Promise<void> {
   await docker('tag', image, as);
   const script = 'docker save "$1" | docker exec -i "$2" ctr -n k8s.io images import -';
-  for (const node of nodes) await run('bash', ['-o', 'pipefail', '-c', script, 'bash', as, node]);
+  await Promise.all(nodes.map((node) => run('bash', ['-o', 'pipefail', '-c', script, 'bash', as, node])));
 }

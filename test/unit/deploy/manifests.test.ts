@@ -255,6 +255,7 @@ describe('the examples for kubeadm', () => {
     const config = theOnly<{ etcd: { local: { imageTag: string } } }>('deploy/kubeadm/stacked.yaml');
     const version = /ETCD_COMPAT_VERSION = '([^']+)'/.exec(read('src/config/version.ts'))?.[1];
     expect(config).toMatchObject({ apiVersion: 'kubeadm.k8s.io/v1beta4', kind: 'ClusterConfiguration' });
+    expect(config).toHaveProperty('controlPlaneEndpoint');
     expect(config.etcd.local.imageTag).toBe(`${version}-0`);
     expect(read('Dockerfile')).toContain(' AS kubeadm\nUSER 0:0\n');
     expect(theOnly('deploy/kubeadm/patches/etcd.yaml')).toMatchObject({
