@@ -8,6 +8,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { rangeOf } from '../../apply/range-of.ts';
 import { chainFrom, lastRestorePoint, type Chain, type Generation } from '../../backup/catalog.ts';
 import type { BackupKey } from '../../backup/key.ts';
 import type { ObjectStore } from '../../backup/object-store.ts';
@@ -48,16 +49,6 @@ type Observer = (store: ReplayedStore, timeMs: number | undefined) => boolean;
 type Damaged = ReadonlyMap<string, string>;
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-const PLAIN_RANGE = {
-  sortOrder: 0,
-  sortTarget: 0,
-  keysOnly: false,
-  countOnly: false,
-  minModRevision: 0,
-  maxModRevision: 0,
-  minCreateRevision: 0,
-  maxCreateRevision: 0,
-};
 
 export class BackupHistory implements History {
   readonly #deps: BackupHistoryDeps;
@@ -94,7 +85,7 @@ export class BackupHistory implements History {
 
   async read(range: KeyRange, revision: number, limit: number): Promise<KeyValue[]> {
     const store = (this.isAtHand(revision) ? this.#replayed?.store : undefined) ?? (await this.#replayTo(revision));
-    return store.range({ ...PLAIN_RANGE, ...range, revision, limit }).kvs.map((kv) => decodeKeyValue(kv));
+    return store.range({ ...rangeOf(range.key, range.rangeEnd), revision, limit }).kvs.map((kv) => decodeKeyValue(kv));
   }
 
   async changes(query: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan> {
