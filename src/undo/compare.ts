@@ -1,8 +1,7 @@
 /** Compares the scope's earlier state with the cluster, key by key. Both are streamed, and only the differences are kept. */
 import { compareBytes, copyBytes, equalBytes } from '../base/bytes.ts';
-import { isEtcdError } from '../base/etcd-error.ts';
 import type { KeyValue } from '../gen/mvccpb.ts';
-import { keyAt, merged, NOW, type Cluster, type History } from './history.ts';
+import { merged, NOW, versionIfHeld, type Cluster, type History } from './history.ts';
 import { isNamespaceDefault, isTerminating, objectInfo, skipReason, type SkipReason } from './objects.ts';
 import { versionBeforeDeletion } from './rewind.ts';
 import { scanScope, type Scope } from './scope.ts';
@@ -127,13 +126,4 @@ function stepFor(
 
 function problem({ key }: KeyValue, reason: string): Problem {
   return { key: copyBytes(key), reason };
-}
-
-async function versionIfHeld(history: History, key: Uint8Array, revision: number): Promise<KeyValue | undefined> {
-  try {
-    return history.isAtHand(revision) ? await keyAt(history, key, revision) : undefined;
-  } catch (error) {
-    if (isEtcdError(error, 'Compacted')) return undefined;
-    throw error;
-  }
 }

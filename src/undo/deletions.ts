@@ -4,7 +4,7 @@ import { parseKey, resourcePrefixLength } from '../kubernetes/key.ts';
 import { metadataOf } from '../kubernetes/metadata.ts';
 import { inRange, withPrefix, type Change, type History, type RevisionSpan } from './history.ts';
 import { isOpaque } from './objects.ts';
-import { defaultAccountKey, namespaceKey, namespaceOf, type Scope } from './scope.ts';
+import { defaultAccountKey, namespaceKey, namespaceOf, namespaceOfPrefix, type Scope } from './scope.ts';
 
 interface Extent {
   /** The revision that began the deletion. The state to restore is the one before it. */
@@ -43,10 +43,7 @@ export async function findDeletions(
   const finder = new DeletionFinder(scope);
   const namespaces = withPrefix(namespaceKey(scope, ''));
   const puts = inRange(scope.range, namespaces.key) ? namespaces : undefined;
-  const span = await history.changes({ deletions: scope.range, puts, fromRevision: 0 }, (change) => {
-    finder.add(change);
-    return true;
-  });
+  const span = await history.changes({ deletions: scope.range, puts }, (change) => finder.add(change));
   return { deletions: finder.finish(), span };
 }
 
@@ -54,7 +51,10 @@ class DeletionFinder {
   readonly #scope: Scope;
   #found: Deletion[] = [];
   readonly #terminating = new Map<string, NamespaceDeletion>();
-  /** The last update of each encrypted namespace, which may have begun its deletion. See revisionBeforeTermination. */
+  /**
+   * The last update of each encrypted namespace. It counts as the beginning once the default ServiceAccount goes. Only
+   * Pods are deleted earlier, and the undo itself finds the exact revision.
+   */
   readonly #suspected = new Map<string, NamespaceDeletion>();
   /** By resource type or first path segment. The one that was extended longest ago comes first. */
   readonly #open = new Map<string, PrefixDeletion>();
@@ -80,7 +80,7 @@ class DeletionFinder {
       'namespace' in other &&
       other.first < first &&
       first <= other.last &&
-      other.namespace === namespaceOf(this.#scope, Uint8Array.of(...prefix, 0));
+      other.namespace === namespaceOfPrefix(this.#scope, prefix);
     return this.#found
       .filter((each) => !('prefix' in each && this.#found.some((other) => isPartOf(each, other))))
       .slice(-DELETIONS_MAX);

@@ -1,5 +1,6 @@
 /** The interfaces through which undo reads a running cluster or a backup, and writes to the cluster. */
 import { compareBytes, EMPTY, equalBytes, prefixEnd, successor } from '../base/bytes.ts';
+import { isEtcdError } from '../base/etcd-error.ts';
 import type { KeyValue } from '../gen/mvccpb.ts';
 
 /** As in etcd's API: an empty `rangeEnd` selects one key, and "\0" all keys from `key` on. */
@@ -23,8 +24,6 @@ export interface Change {
 export interface ChangeQuery {
   readonly deletions: KeyRange;
   readonly puts: KeyRange | undefined;
-  /** 0: as far back as the history goes. */
-  readonly fromRevision: number;
 }
 
 /** Inclusive. */
@@ -39,8 +38,8 @@ export interface History {
   read(range: KeyRange, revision: number, limit: number): Promise<KeyValue[]>;
   /** False if reading this revision would first have to rebuild a state. */
   isAtHand(revision: number): boolean;
-  /** Visits changes in revision order until `visit` returns false. Resolves to the revisions that it searched. */
-  changes(query: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan>;
+  /** Visits the changes in revision order, as far back as the history goes. Resolves to the revisions that it searched. */
+  changes(query: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan>;
 }
 
 export interface Write {
@@ -82,6 +81,20 @@ export function inRange({ key: start, rangeEnd }: KeyRange, key: Uint8Array): bo
 
 export async function keyAt(history: History, key: Uint8Array, revision: number): Promise<KeyValue | undefined> {
   return (await history.read(singleKey(key), revision, 1))[0];
+}
+
+/** As keyAt, but also undefined if the revision is compacted or not at hand. */
+export async function versionIfHeld(
+  history: History,
+  key: Uint8Array,
+  revision: number,
+): Promise<KeyValue | undefined> {
+  try {
+    return history.isAtHand(revision) ? await keyAt(history, key, revision) : undefined;
+  } catch (error) {
+    if (isEtcdError(error, 'Compacted')) return undefined;
+    throw error;
+  }
 }
 
 /** Reads a range in pages of about PAGE_BYTES, as estimated from the previous page. */

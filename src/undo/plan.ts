@@ -6,8 +6,8 @@ import { lostVolumes, reusedAddresses, written } from './losses.ts';
 import { isOpaque, isTerminating } from './objects.ts';
 import { orderSteps } from './order.ts';
 import { revisionBeforeTermination } from './rewind.ts';
-import { defaultAccountKey, namespaceKey } from './scope.ts';
-import type { Differences, Step } from './step.ts';
+import { defaultAccountKey, namespaceKey, namespaceOfPrefix } from './scope.ts';
+import type { Differences, Problem, Step } from './step.ts';
 
 /** All texts are safe to print. */
 export interface Plan extends Omit<Differences, 'steps'> {
@@ -24,21 +24,18 @@ export interface Plan extends Omit<Differences, 'steps'> {
 
 export async function planUndo(request: UndoRequest): Promise<Plan> {
   const { cluster, history, scope } = request;
-  const { namespace } = scope;
-  const before =
+  const namespace = scope.namespace ?? namespaceOfPrefix(scope, scope.range.key);
+  const { revision, isProven } =
     namespace === undefined
-      ? request.revision
+      ? { revision: request.revision, isProven: true }
       : await revisionBeforeTermination(history, scope, namespace, request.revision);
-  const revision = before ?? request.revision;
   const differences = await compareStates({ ...request, revision });
   const reused = await reusedAddresses(cluster, scope, differences.steps);
   const steps = differences.steps.filter((step) => !reused.has(step));
   const writes = steps.filter(({ action }) => action !== 'remove');
   const { missing, terminating } = await namespaceStates(request, writes);
   const warnings = [
-    ...(before === undefined
-      ? [`the namespace is encrypted, and may have been terminating at revision ${revision}`]
-      : []),
+    ...rewindWarnings(request.revision, revision),
     ...missing.map((name) => `namespace ${safeText(name)} does not exist: --namespace restores it too`),
     ...ownerWarnings(request, writes),
     ...encryptionWarnings(request, writes),
@@ -47,7 +44,12 @@ export async function planUndo(request: UndoRequest): Promise<Plan> {
     revision,
     groups: orderSteps(steps),
     skipped: differences.skipped,
-    problems: [...differences.problems, ...reused.values(), ...(await lostVolumes(cluster, scope, steps))],
+    problems: [
+      ...differences.problems,
+      ...reused.values(),
+      ...(isProven ? [] : unprovenNamespaces(writes)),
+      ...(await lostVolumes(cluster, scope, steps)),
+    ],
     warnings,
     blockers: terminating.map(
       (name) =>
@@ -56,6 +58,19 @@ export async function planUndo(request: UndoRequest): Promise<Plan> {
     ),
     mayHaveOwned: writes.some((step) => isOpaqueObject(step) || (step.object?.metadata?.owners.length ?? 0) > 0),
   };
+}
+
+function rewindWarnings(requested: number, revision: number): string[] {
+  if (revision === requested) return [];
+  return [
+    `the namespace was or may have been terminating at revision ${requested}, so the plan goes back to revision ${revision}`,
+  ];
+}
+
+function unprovenNamespaces(writes: readonly Step[]): Problem[] {
+  const reason =
+    'is encrypted, and may have been terminating at that revision: if it does not come back as Active, choose a revision before an earlier update from `quorate history`';
+  return written(writes, 'namespaces').map(([{ key }]) => ({ key, reason }));
 }
 
 /** Examines the namespaces that the plan writes into, but does not write itself. */
@@ -71,7 +86,7 @@ async function namespaceStates(
     const live = await keyAt(cluster, namespaceKey(scope, name), NOW);
     if (live === undefined) missing.push(name);
     else if (isTerminating(live.value)) terminating.push(name);
-    // See revisionBeforeTermination.
+    // An encrypted namespace shows its termination only by the loss of its default ServiceAccount.
     else if (isOpaque(live.value) && live.version > 1 && !(await keyAt(cluster, defaultAccountKey(scope, name), NOW)))
       terminating.push(name);
   }

@@ -5,9 +5,9 @@
  * that timestamp is deleted again. A namespace has by then lost some of its objects, so the whole undo moves back.
  */
 import type { KeyValue } from '../gen/mvccpb.ts';
-import { keyAt, singleKey, type History } from './history.ts';
+import { keyAt, versionIfHeld, withPrefix, type History } from './history.ts';
 import { isOpaque, isTerminating } from './objects.ts';
-import { defaultAccountKey, namespaceKey, type Scope } from './scope.ts';
+import { defaultAccountKey, namespaceKey, scanScope, type Scope } from './scope.ts';
 
 /** The last version of an object without a deletionTimestamp. `read` returns its version at a revision, if that is known. */
 export async function versionBeforeDeletion(
@@ -19,37 +19,43 @@ export async function versionBeforeDeletion(
   return version;
 }
 
-/** Returns `revision`, or the last revision before the namespace began terminating. undefined: that cannot be determined. */
+export interface Rewound {
+  /** The requested revision, or the last one before the namespace began terminating. */
+  readonly revision: number;
+  /** False if the namespace is encrypted, and the history does not show whether it was terminating at `revision`. */
+  readonly isProven: boolean;
+}
+
+/**
+ * An encrypted namespace hides its deletionTimestamp, and any of its updates may have set it. A version is known to be
+ * active if it is the first one, or if an object was created under it: the API server refuses that during termination.
+ */
 export async function revisionBeforeTermination(
   history: History,
   scope: Scope,
   name: string,
-  revision: number,
-): Promise<number | undefined> {
-  for (let at = revision; ;) {
-    const namespace = await keyAt(history, namespaceKey(scope, name), at);
-    if (namespace === undefined) return at;
-    if (!isOpaque(namespace.value)) {
-      if (!isTerminating(namespace.value)) return at;
-    } else {
-      // The API server writes the deletionTimestamp in an update. The namespace controller then deletes the default
-      // ServiceAccount before it writes to the namespace again, so that deletion marks the terminating versions.
-      const hasAccount = (await keyAt(history, defaultAccountKey(scope, name), at)) !== undefined;
-      if (namespace.version === 1) return hasAccount || at === revision ? at : undefined;
-      if (hasAccount && (at < revision || !(await losesAccount(history, scope, name, at)))) return at;
-    }
-    at = namespace.modRevision - 1;
+  requested: number,
+): Promise<Rewound> {
+  const contents = { ...scope, range: withPrefix(scope.root), namespace: name };
+  for (let revision = requested; ;) {
+    const namespace = await keyAt(history, namespaceKey(scope, name), revision);
+    if (namespace === undefined || (await isActive(history, contents, namespace, revision)))
+      return { revision, isProven: true };
+    const earlier = namespace.modRevision - 1;
+    // An update from before the last compaction is probably an edit, and going back that far would restore stale objects.
+    const mayBeActive =
+      isOpaque(namespace.value) && (await keyAt(history, defaultAccountKey(scope, name), revision)) !== undefined;
+    if (mayBeActive && (await versionIfHeld(history, namespace.key, earlier)) === undefined)
+      return { revision, isProven: false };
+    revision = earlier;
   }
 }
 
-/** Whether the default ServiceAccount is deleted after `revision`, and is not back when the namespace next changes. */
-async function losesAccount(history: History, scope: Scope, name: string, revision: number): Promise<boolean> {
-  const [namespace, account] = [namespaceKey(scope, name), defaultAccountKey(scope, name)];
-  let changedAt: number | undefined;
-  const query = { deletions: singleKey(namespace), puts: singleKey(namespace), fromRevision: revision + 1 };
-  const { last } = await history.changes(query, (change) => {
-    changedAt = change.revision;
-    return false;
-  });
-  return (await keyAt(history, account, changedAt === undefined ? last : changedAt - 1)) === undefined;
+async function isActive(history: History, contents: Scope, namespace: KeyValue, revision: number): Promise<boolean> {
+  if (!isOpaque(namespace.value)) return !isTerminating(namespace.value);
+  // For the first version, the namespace's own key passes this test.
+  for await (const { createRevision } of scanScope(history, contents, revision)) {
+    if (createRevision >= namespace.modRevision) return true;
+  }
+  return false;
 }

@@ -32,6 +32,11 @@ export function namespaceOf({ root }: Scope, key: Uint8Array): string | undefine
   return object?.resource === 'namespaces' ? object.name : object?.namespace || undefined;
 }
 
+/** The namespace that holds all keys with this prefix, if there is one. */
+export function namespaceOfPrefix({ root }: Scope, prefix: Uint8Array): string | undefined {
+  return parseKey(successor(prefix), root)?.namespace || undefined;
+}
+
 /** The scope's keys at a revision, in key order. */
 export function scanScope(history: History, scope: Scope, revision: number): AsyncGenerator<KeyValue> {
   const { namespace, range } = scope;

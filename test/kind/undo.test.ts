@@ -126,6 +126,7 @@ async function containerOf(component: string): Promise<string> {
 describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
   const objects = new Map<string, string[]>();
   const undoOptions = new Map<string, string[]>();
+  const durationsMs = new Map<string, number>();
   let member: string;
   let client: RawClient;
   let processes: string[];
@@ -224,7 +225,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
       `${namespace}: objects back after ${Math.round(restoredAtMs - startMs)} ms, Service after ${Math.round(performance.now() - startMs)} ms\n${summary}`,
     );
     expect(printed).not.toContain('hunter2');
-    expect(restoredAtMs - startMs).toBeLessThan(BACK_WITHIN_MS);
+    durationsMs.set(namespace, restoredAtMs - startMs);
   });
 
   test('five minutes later, the owned Secrets and all other objects are still there', async () => {
@@ -235,5 +236,10 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
       await expectResponse(namespace);
     }
     expect(await otherProcesses()).toEqual(processes);
+  });
+
+  // Last, because a busy machine can fail this alone.
+  test.each(CASES)('namespace $namespace was back within 10 s', ({ namespace }) => {
+    expect(durationsMs.get(namespace)).toBeLessThan(BACK_WITHIN_MS);
   });
 });

@@ -56,11 +56,11 @@ export class MemoryCluster implements Cluster {
     return Promise.resolve(kvs.slice(0, limit));
   }
 
-  changes({ deletions, puts, fromRevision }: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan> {
-    const first = fromRevision || Math.max(this.compactRevision, 1);
+  changes({ deletions, puts }: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan> {
+    const first = Math.max(this.compactRevision, 1);
     for (const change of this.#changes) {
       const range = change.current === undefined ? deletions : puts;
-      if (change.revision >= first && range !== undefined && inRange(range, change.key) && !visit(change)) break;
+      if (change.revision >= first && range !== undefined && inRange(range, change.key)) visit(change);
     }
     return Promise.resolve({ first, last: this.revision });
   }

@@ -43,8 +43,8 @@ export interface BackupHistoryDeps {
   readonly warn: (line: string) => void;
 }
 
-/** Called before the first entry and after each one, with the entry's time. Returns false to end the replay. */
-type Observer = (store: ReplayedStore, timeMs: number | undefined) => boolean;
+/** Called before the first entry and after each one, with the entry's time. */
+type Observer = (store: ReplayedStore, timeMs: number | undefined) => void;
 
 type Damaged = ReadonlyMap<string, string>;
 
@@ -88,29 +88,19 @@ export class BackupHistory implements History {
     return store.range({ ...rangeOf(range.key, range.rangeEnd), revision, limit }).kvs.map((kv) => decodeKeyValue(kv));
   }
 
-  async changes(query: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan> {
+  async changes(query: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan> {
     /** The first revision that has not been visited. It outlasts an attempt, so that no change is visited twice. */
-    let next = query.fromRevision;
-    let first = next;
+    let next = 0;
+    let first = 0;
     const observe: Observer = (store, timeMs) => {
       if (next === 0) first = next = Math.max(store.compactRev, 1);
       for (const { revision, key, kv, previous } of store.changesFrom(next)) {
         const range = kv === undefined ? query.deletions : query.puts;
         if (range === undefined || !inRange(range, key)) continue;
         const before = previous();
-        if (
-          !visit({
-            revision,
-            key,
-            current: kv && decodeKeyValue(kv),
-            previous: before && decodeKeyValue(before),
-            timeMs,
-          })
-        )
-          return false;
+        visit({ revision, key, current: kv && decodeKeyValue(kv), previous: before && decodeKeyValue(before), timeMs });
       }
       next = Math.max(next, store.currentRev + 1);
-      return true;
     };
     return this.#withListing(async (generation, damaged, isRelisted) => {
       const chain = this.#chainToEnd(generation, next, damaged);
@@ -165,23 +155,22 @@ export class BackupHistory implements History {
     await downloadSnapshot(source, chain, workDir);
     /** The batches that have been read, but not applied completely. */
     const pending: { lastIndex: number; timeMs: number }[] = [];
-    let isWanted = true;
     let failure: Error | undefined;
     async function* entries(): AsyncGenerator<readonly LoggedEntry[]> {
       for await (const batch of chainBatches(source, chain)) {
-        if (!isWanted) return;
+        if (failure !== undefined) return;
         if (observe !== undefined) pending.push({ lastIndex: batch.entries.at(-1)?.index ?? 0, timeMs: batch.timeMs });
         yield batch.entries;
       }
     }
     await this.#deps.access.replayInPlace({ workDir, entries: entries(), throughRevision }, (store, index) => {
-      if (observe === undefined || !isWanted) return;
+      if (observe === undefined || failure !== undefined) return;
       while ((pending[0]?.lastIndex ?? Infinity) < (index ?? 0)) pending.shift();
       try {
-        isWanted = observe(store, index === undefined ? undefined : pending[0]?.timeMs);
+        observe(store, index === undefined ? undefined : pending[0]?.timeMs);
       } catch (error) {
         // An exception must not reach the apply loop.
-        [isWanted, failure] = [false, asError(error)];
+        failure = asError(error);
       }
     });
     if (failure !== undefined) throw failure;

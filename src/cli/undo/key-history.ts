@@ -43,12 +43,11 @@ async function printVersions(history: History, key: Uint8Array, source: string, 
       columns([String(revision), timeText(timeMs), ...(kv === undefined ? ['deleted'] : describe(kv))], WIDTHS),
     );
   };
-  const query = { deletions: singleKey(key), puts: singleKey(key), fromRevision: 0 };
+  const query = { deletions: singleKey(key), puts: singleKey(key) };
   const { first, last } = await history.changes(query, ({ revision, current, previous, timeMs }) => {
     // A compaction keeps the version that was current at its revision.
     if (count === 0 && previous !== undefined) print(previous.modRevision, previous);
     print(revision, current, timeMs);
-    return true;
   });
   const unchanged = count === 0 ? await keyAt(history, key, last) : undefined;
   if (unchanged !== undefined) print(unchanged.modRevision, unchanged);

@@ -51,7 +51,7 @@ export class LiveCluster implements Cluster {
     return true;
   }
 
-  async changes(query: ChangeQuery, visit: (change: Change) => boolean): Promise<RevisionSpan> {
+  async changes(query: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan> {
     const { version } = await this.status();
     if (EARLY_PROGRESS.test(version)) {
       throw new Error(

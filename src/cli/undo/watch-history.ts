@@ -27,13 +27,13 @@ class WatchCompacted extends Error {
 /** Implements History.changes for the revisions up to `last`. */
 export async function watchHistory(
   connection: Connection,
-  { deletions, puts, fromRevision }: ChangeQuery,
+  { deletions, puts }: ChangeQuery,
   last: number,
-  visit: (change: Change) => boolean,
+  visit: (change: Change) => void,
 ): Promise<RevisionSpan> {
-  let mayStartLater = fromRevision === 0;
+  let mayStartLater = true;
   // Only a cancelled watch reveals the compact revision.
-  for (let first = Math.max(fromRevision, 1); ;) {
+  for (let first = 1; ;) {
     const span = { first, last };
     const streams = [
       watch(connection, deletions, FilterType.NOPUT, span),
@@ -42,7 +42,7 @@ export async function watchHistory(
     try {
       for await (const pair of merged(...streams, (a, b) => a.revision - b.revision || -1)) {
         mayStartLater = false;
-        if (!visit((pair[0] ?? pair[1]) as Change)) break;
+        visit((pair[0] ?? pair[1]) as Change);
       }
       return span;
     } catch (error) {
@@ -59,7 +59,7 @@ async function* watch(
   filter: number,
   { first, last }: RevisionSpan,
 ): AsyncGenerator<Change> {
-  if (range === undefined || first > last) return;
+  if (range === undefined) return;
   const encode = (request: WatchRequestInit): Buffer => Buffer.from(encodeWatchRequest(request));
   const stream = client.makeBidiStreamRequest('/etcdserverpb.Watch/Watch', encode, decodeWatchResponse, metadata);
   // Cancelling emits an error after the loop has stopped listening.

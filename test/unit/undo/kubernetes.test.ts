@@ -41,9 +41,10 @@ const pathOf = ({ key }: { key: Uint8Array }): string => text(key).slice(ROOT.le
 const paths = ({ groups }: Plan): string[] => groups.flat().map(pathOf);
 const problems = (made: Plan): string[] => made.problems.map((each) => `${pathOf(each)}: ${each.reason}`);
 
-/** As the API server and the namespace controller do it. */
+/** As the API server and the namespace controller do it. The controller first reports that it waits for the Pods. */
 function deleteNamespace(...contents: string[]): void {
   put(NAMESPACE, DELETING);
+  put(NAMESPACE, { ...DELETING, labels: { status: 'pods remain' } });
   remove(...contents);
   put(NAMESPACE, { ...DELETING, labels: { status: 'updated' } });
   remove(NAMESPACE);
@@ -91,16 +92,28 @@ describe('a namespace', () => {
       }
     });
 
-    test('is listed once, with that revision', async () => {
+    test('a prefix within it also goes back to that revision', async () => {
+      const made = await plan(before + 4, under('secrets/shop/'));
+      expect(paths(made)).toEqual(['secrets/shop/a']);
+      expect(made.warnings[0]).toContain(`goes back to revision ${before}`);
+    });
+
+    test('is listed once, with a revision from before its objects went', async () => {
       const { deletions } = await findDeletions(cluster, { root, range: ALL_KEYS, namespace: undefined });
       expect(deletions).toMatchObject([
-        { namespace: 'shop', first: before + 1, last: cluster.revision, keys: 4, isFinished: true },
+        {
+          namespace: 'shop',
+          first: before + (encrypts.test(NAMESPACE) ? 2 : 1),
+          last: cluster.revision,
+          keys: 4,
+          isFinished: true,
+        },
       ]);
     });
 
     test('is not restored from a terminating state when the earlier one is compacted', async () => {
-      cluster.compactRevision = before + 2;
-      await expect(plan(before + 2)).rejects.toThrow('compacted');
+      cluster.compactRevision = before + 4;
+      await expect(plan(before + 4)).rejects.toThrow('compacted');
     });
   });
 
@@ -117,6 +130,16 @@ describe('a namespace', () => {
       expect([reverting.blockers, paths(reverting)]).toEqual([[], [NAMESPACE, ACCOUNT]]);
     },
   );
+
+  test('that is encrypted is a problem if nothing proves that it was active', async () => {
+    encrypts = /./;
+    for (const path of [NAMESPACE, ACCOUNT, NAMESPACE]) put(path);
+    const revision = (cluster.compactRevision = cluster.revision);
+    deleteNamespace(ACCOUNT);
+    const made = await plan(revision);
+    expect(paths(made)).toEqual([NAMESPACE, ACCOUNT]);
+    expect(problems(made)).toEqual([expect.stringContaining('may have been terminating')]);
+  });
 
   test('that did not exist at the revision is an error', async () => {
     await expect(plan(put('namespaces/other'))).rejects.toThrow('no such keys existed at revision 2');
