@@ -2,7 +2,7 @@
 import { compareBytes, copyBytes, equalBytes } from '../base/bytes.ts';
 import type { KeyValue } from '../gen/mvccpb.ts';
 import { merged, NOW, versionIfHeld, type Cluster, type History } from './history.ts';
-import { isNamespaceDefault, isTerminating, objectInfo, skipReason, type SkipReason } from './objects.ts';
+import { isOpaque, isTerminating, objectInfo, skipReason, type SkipReason } from './objects.ts';
 import { versionBeforeDeletion } from './rewind.ts';
 import { scanScope, type Scope } from './scope.ts';
 import type { Differences, Problem, Step } from './step.ts';
@@ -24,6 +24,7 @@ export interface UndoRequest {
 /** The memory of a step or a problem, beside its key and value. */
 const ENTRY_BYTES = 1000;
 export const CHANGED_MEANWHILE = 'changed after the plan was made';
+const OTHER_STORAGE = 'was created again, and replacing it could delete the new volume: delete it with kubectl first';
 
 /** undefined: the key needs nothing. */
 type Decision = Step | Problem | SkipReason | undefined;
@@ -56,7 +57,8 @@ export async function compareStates(request: UndoRequest): Promise<Differences> 
       );
     }
   }
-  if (isEmpty && !request.removeNewer) {
+  // Removing a namespace's keys would bypass its finalizers, and leave its Pods behind.
+  if (isEmpty && (!request.removeNewer || scope.namespace !== undefined)) {
     throw new Error(
       `no such keys existed at revision ${revision}: check the name, or choose a revision before the deletion`,
     );
@@ -82,7 +84,9 @@ async function decide(request: UndoRequest, earlier: KeyValue, live: KeyValue | 
   if (wanted === undefined) {
     return problem(earlier, `was already being deleted at revision ${revision}: choose an earlier revision`);
   }
-  return live !== undefined && equalBytes(live.value, wanted.value) ? 'restored' : stepFor(request, wanted, live);
+  if (live !== undefined && equalBytes(live.value, wanted.value)) return 'restored';
+  if (live !== undefined && isOtherStorage(scope, earlier, live)) return problem(live, OTHER_STORAGE);
+  return stepFor(request, wanted, live);
 }
 
 function wantedVersion({ history, scope }: UndoRequest, earlier: KeyValue): Promise<KeyValue | undefined> {
@@ -96,14 +100,32 @@ async function judgeExisting({ cluster, scope }: UndoRequest, earlier: KeyValue,
   if (object !== undefined && isTerminating(live.value)) {
     return problem(live, 'is still being deleted: repeat the undo once it is gone');
   }
-  if (live.createRevision === earlier.createRevision) return 'modified';
+  if (live.createRevision === earlier.createRevision) {
+    const mayBeTerminating = object?.resource === 'namespaces' && isOpaque(live.value);
+    return mayBeTerminating
+      ? problem(live, 'is encrypted and has changed: check that it is not terminating')
+      : 'modified';
+  }
   // An earlier run may have recreated the key, and a controller may have updated it since.
-  const uid = object?.metadata?.uid ?? '';
-  if (uid !== '' && uid === objectInfo(scope, earlier)?.metadata?.uid) return 'restored';
   const first = live.version === 1 ? live : await versionIfHeld(cluster, live.key, live.createRevision);
   if (first !== undefined && equalBytes(first.value, earlier.value)) return 'restored';
-  if (object !== undefined && isNamespaceDefault(object)) return 'managed';
+  if (isSameObject(scope, earlier, live)) return 'modified';
+  if (object?.resource === 'configmaps' && object.name === 'kube-root-ca.crt') return 'managed';
+  if (isOtherStorage(scope, earlier, live)) return problem(live, OTHER_STORAGE);
   return problem(live, 'was created again with another value: --revert-modified replaces it');
+}
+
+function isSameObject(scope: Scope, earlier: KeyValue, live: KeyValue): boolean {
+  const uid = objectInfo(scope, live)?.metadata?.uid ?? '';
+  return (
+    live.createRevision === earlier.createRevision || (uid !== '' && uid === objectInfo(scope, earlier)?.metadata?.uid)
+  );
+}
+
+/** Kubernetes reclaims a volume whose claim has another UID than the volume records. */
+function isOtherStorage(scope: Scope, earlier: KeyValue, live: KeyValue): boolean {
+  const { resource = '' } = objectInfo(scope, live) ?? {};
+  return ['persistentvolumeclaims', 'persistentvolumes'].includes(resource) && !isSameObject(scope, earlier, live);
 }
 
 function stepFor(

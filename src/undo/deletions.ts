@@ -1,5 +1,6 @@
 /** Finds bulk deletions in a history, for the operator to choose from: of namespaces, and of many keys with one prefix. */
 import { copyBytes, equalBytes, toBinaryString } from '../base/bytes.ts';
+import type { KeyValue } from '../gen/mvccpb.ts';
 import { parseKey, resourcePrefixLength } from '../kubernetes/key.ts';
 import { metadataOf } from '../kubernetes/metadata.ts';
 import { inRange, withPrefix, type Change, type History, type RevisionSpan } from './history.ts';
@@ -22,6 +23,8 @@ interface NamespaceDeletion extends Extent {
 interface PrefixDeletion extends Extent {
   /** The longest prefix that the keys share. */
   prefix: Uint8Array;
+  /** The deletion that this one was split from, if that is too small to be listed by itself. */
+  readonly smallStart: PrefixDeletion | undefined;
 }
 
 export type Deletion = NamespaceDeletion | PrefixDeletion;
@@ -121,14 +124,16 @@ class DeletionFinder {
       this.#close(group);
     }
     const group = toBinaryString(key.subarray(0, resourcePrefixLength(key, root) || key.indexOf(SLASH, 1) + 1));
-    // The state before the open deletion lacks a key that was created since.
-    if ((previous?.createRevision ?? 0) >= (this.#open.get(group)?.first ?? Infinity)) this.#close(group);
+    const open = this.#open.get(group);
+    // The state before the open deletion lacks a key that was written since.
+    if (open !== undefined && previous !== undefined && lastOwnWrite(previous) >= open.first) this.#close(group);
     const deletion = this.#open.get(group) ?? {
       prefix: copyBytes(key),
       first: revision,
       last: revision,
       keys: 0,
       timeMs,
+      smallStart: open !== undefined && open.keys < BULK_KEYS_MIN ? { ...open, smallStart: undefined } : undefined,
     };
     const differsAt = deletion.prefix.findIndex((byte, at) => byte !== key[at]);
     if (differsAt !== -1)
@@ -146,7 +151,17 @@ class DeletionFinder {
 
   #keep(deletion: Deletion): void {
     if ('prefix' in deletion && deletion.keys < BULK_KEYS_MIN) return;
+    const start = 'prefix' in deletion ? (deletion.smallStart ?? []) : [];
     // Twice the number, because finish() drops some.
-    this.#found = [...this.#found, deletion].sort((a, b) => a.first - b.first).slice(-2 * DELETIONS_MAX);
+    this.#found = [this.#found, start, deletion]
+      .flat()
+      .sort((a, b) => a.first - b.first)
+      .slice(-2 * DELETIONS_MAX);
   }
+}
+
+/** The last revision that wrote the key and is known not to be part of its deletion. Only a readable object shows that of an update. */
+function lastOwnWrite({ value, createRevision, modRevision }: KeyValue): number {
+  const metadata = metadataOf(value);
+  return metadata !== undefined && metadata.deletionSeconds === undefined ? modRevision : createRevision;
 }

@@ -58,15 +58,23 @@ export async function lostVolumes(cluster: Cluster, scope: Scope, steps: readonl
     .filter(([, volume]) => isDeletedWithClaim(volume))
     .map(([{ key }]) => ({ key, reason: 'the object comes back, but its reclaim policy has deleted the contents' }));
   const restored = new Set(volumes.map(([{ object }]) => object?.name));
-  for (const [{ key }, claim] of written(recreated, 'persistentvolumeclaims')) {
+  for (const [{ key, object }, claim] of written(recreated, 'persistentvolumeclaims')) {
     const name = readObject(claim, ({ fields }) => fields.message(2, 'spec').text(3, 'volumeName')) ?? '';
     if (name === '' || restored.has(name)) continue;
     const volume = await keyAt(cluster, registryKey(scope, `persistentvolumes/${name}`), NOW);
-    if (volume !== undefined && !isTerminating(volume.value) && !isDeletedWithClaim(volume.value)) continue;
-    const state = volume === undefined ? 'has been deleted' : 'is being deleted';
+    const state = lossOf(volume?.value, object?.metadata?.uid);
+    if (state === undefined) continue;
     lost.push({ key, reason: `the claim comes back, but not the contents: its volume ${safeText(name)} ${state}` });
   }
   return lost;
+}
+
+/** Why a claim cannot have its volume back; undefined if it can. */
+function lossOf(volume: Uint8Array | undefined, claimUid: string | undefined): string | undefined {
+  if (volume === undefined) return 'has been deleted';
+  const boundUid = readObject(volume, ({ fields }) => fields.message(2, 'spec').message(4, 'claimRef').text(4, 'uid'));
+  if (boundUid !== undefined && boundUid !== '' && boundUid !== claimUid) return 'now belongs to another claim';
+  return isTerminating(volume) || isDeletedWithClaim(volume) ? 'is being deleted' : undefined;
 }
 
 function isDeletedWithClaim(volume: Uint8Array): boolean {

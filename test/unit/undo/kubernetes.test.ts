@@ -141,9 +141,22 @@ describe('a namespace', () => {
     expect(problems(made)).toEqual([expect.stringContaining('may have been terminating')]);
   });
 
-  test('that did not exist at the revision is an error', async () => {
-    await expect(plan(put('namespaces/other'))).rejects.toThrow('no such keys existed at revision 2');
+  test('that is encrypted is a problem while its Pods drain', async () => {
+    encrypts = /./;
+    put(NAMESPACE);
+    const before = put(ACCOUNT);
+    put(NAMESPACE, DELETING);
+    expect(problems(await plan(before))).toEqual([expect.stringContaining('check that it is not terminating')]);
   });
+
+  test.each([false, true])(
+    'that did not exist at the revision is an error (--remove-newer: %s)',
+    async (removeNewer) => {
+      const revision = put('namespaces/other');
+      put(NAMESPACE);
+      await expect(plan(revision, { removeNewer })).rejects.toThrow('no such keys existed at revision 2');
+    },
+  );
 });
 
 describe('an object', () => {
@@ -199,11 +212,20 @@ describe('an object', () => {
     put('secrets/shop/a');
     put('configmaps/shop/c', DELETING);
     const again = await plan(revision);
-    expect(Object.fromEntries(again.skipped)).toEqual({ restored: 2, managed: 1 });
+    expect(Object.fromEntries(again.skipped)).toEqual({ restored: 2 });
     expect(problems(again)).toEqual([
       expect.stringMatching(/shop\/b: was created again/),
       expect.stringMatching(/shop\/c: is still being deleted/),
+      expect.stringMatching(/shop\/default: was created again/),
     ]);
+  });
+
+  test('that was restored from an earlier revision does not count as restored', async () => {
+    const early = put('configmaps/shop/a');
+    const late = put('configmaps/shop/a', { labels: { a: 'b' } });
+    remove('configmaps/shop/a');
+    await applyPlan(cluster, (await plan(early)).groups);
+    expect(Object.fromEntries((await plan(late)).skipped)).toEqual({ modified: 1 });
   });
 });
 
@@ -296,6 +318,25 @@ describe('what does not come back', () => {
     ]);
   });
 
+  test('a claim whose volume has another claim is reported', async () => {
+    const revision = put('persistentvolumeclaims/shop/data', spec(field(3, 'kept')));
+    remove('persistentvolumeclaims/shop/data');
+    put('persistentvolumes/kept', spec(message(4, field(4, 'other')), field(5, 'Retain')));
+    expect(problems(await plan(revision))).toEqual([expect.stringContaining('kept now belongs to another claim')]);
+  });
+
+  test.each([/^$/, /./])('a claim that was created again is never replaced (%s)', async (pattern) => {
+    encrypts = pattern;
+    const claim = 'persistentvolumeclaims/shop/data';
+    const revision = put(claim, spec(field(3, 'old')));
+    remove(claim);
+    put(claim, { uid: 'new', ...spec(field(3, 'new')) });
+    for (const revertModified of [false, true]) {
+      const made = await plan(revision, { revertModified });
+      expect([paths(made), problems(made)]).toEqual([[], [expect.stringContaining('could delete the new volume')]]);
+    }
+  });
+
   test('a prefix warns of a missing namespace and of owners outside the plan', async () => {
     const revision = put('secrets/shop/a', ownedBy('elsewhere'));
     remove('secrets/shop/a');
@@ -329,4 +370,36 @@ test('bulk deletions are grouped by prefix, without leases, Pods and small ones'
     [`${ROOT}configmaps/shop/`, first + 13, 12],
     ['/app/z/', later, 12],
   ]);
+});
+
+describe('a bulk deletion', () => {
+  const maps = Array.from({ length: 30 }, (_, i) => `configmaps/shop/${i}`);
+  const listed = async (): Promise<number[][]> => {
+    const { deletions } = await findDeletions(cluster, { root, range: ALL_KEYS, namespace: undefined });
+    return deletions.map(({ first, keys }) => [first - 1, keys]);
+  };
+
+  test('is not listed with a revision from before an update of one of its objects', async () => {
+    for (const path of maps) put(path);
+    const unrelated = put('configmaps/other/x');
+    remove('configmaps/other/x');
+    const updated = put(maps[0]!, { labels: { a: 'b' } });
+    remove(...maps);
+    expect(await listed()).toEqual([
+      [unrelated, 1],
+      [updated, 30],
+    ]);
+  });
+
+  test('keeps its beginning if a short-lived key interrupts it', async () => {
+    for (const path of maps) put(path);
+    const { revision } = cluster;
+    remove(...maps.slice(0, 8));
+    const created = put('configmaps/shop/temporary');
+    remove('configmaps/shop/temporary', ...maps.slice(8));
+    expect(await listed()).toEqual([
+      [revision, 8],
+      [created, 23],
+    ]);
+  });
 });
