@@ -28,6 +28,10 @@ const REPAIR_MS_MAX = 60_000;
 /** A member that has ended this often in a row counts as stopped. */
 const EXITS_MAX = 3;
 const CRC_RECORD = 4;
+const REFUSAL: Readonly<Record<ServerKind, RegExp>> = {
+  quorate: /^quorate: .*(damaged|corrupt|does not fit).*snapshot save/m,
+  etcd: /"level":"fatal"/,
+};
 
 export interface Outcome {
   readonly seed: number;
@@ -164,7 +168,7 @@ function inflict({ victim: { server }, random, sectors }: FaultDeps): { text: st
   return { text: `${kind} at ${offset} of ${basename(path)}`, isInLastGroup };
 }
 
-/** Restarts the member whenever it has ended, until it serves all keys. A quorate member must also pass a scrub. */
+/** Restarts the member whenever it has ended, until it serves all keys. A quorate member must also pass a scrub, and etcd a restart. */
 async function settle(
   { server, client }: ClusterMember,
   workload: Workload,
@@ -173,15 +177,17 @@ async function settle(
   let exits = 0;
   for (const deadlineMs = performance.now() + REPAIR_MS_MAX; performance.now() < deadlineMs; await sleep(50)) {
     if (!server.running) {
-      if (exits++ === EXITS_MAX)
-        return /^quorate: .*(damaged|corrupt|does not fit).*snapshot save/m.test(server.logTail())
-          ? 'stopped'
-          : 'broken';
+      if (exits++ === EXITS_MAX) return REFUSAL[server.kind].test(server.logTail()) ? 'stopped' : 'broken';
       await server.restart().catch(() => {});
     }
     try {
       await workload.check(client);
-      if (server.kind === 'etcd') return 'harmless';
+      if (server.kind === 'etcd') {
+        if (exits > 0) return 'harmless';
+        server.signal('SIGTERM');
+        await server.exited();
+        continue;
+      }
       const { passes, startedAt } = await figuresOf(server);
       server.signal('SIGUSR2');
       for (let polls = 0; polls < 100; polls++) {
