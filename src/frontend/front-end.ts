@@ -213,7 +213,8 @@ function ignore(): void {}
 function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMonitor): PrefixQuotas | undefined {
   const { prefixes, resourceType } = config.prefixQuotas;
   const quotas = prefixes.length > 0 || resourceType !== undefined ? new PrefixQuotas(member.server, usage) : undefined;
-  const areKeysProtected = (): boolean => member.server.auth.enabled || config.clientTls?.requiresCertificate === true;
+  const hasNarrowerAccess = config.listenMetricsUrls.length > 0 || config.clientTls?.requiresCertificate === true;
+  const areKeysProtected = (): boolean => hasNarrowerAccess || member.server.auth.enabled;
   collectUsageMetrics(registry, { usage, quotas, areKeysProtected });
   return quotas;
 }

@@ -9,6 +9,8 @@ import { encodingOf, PROTOBUF_MAGIC } from './encoding.ts';
 import { textOf } from './key.ts';
 
 export interface Fields {
+  /** The size of the bytes that the accessors decode; 0 if these fields are decoded already. */
+  readonly encodedBytes: number;
   text(number: number, name: string): string;
   texts(number: number, name: string): string[];
   /** Also reads a boolean, as 0 or 1. */
@@ -74,6 +76,7 @@ function protobufFields(bytes: Uint8Array): Fields {
   const last = (number: number): Uint8Array => chunks(number).at(-1) ?? EMPTY;
   const messages = (number: number): Fields[] => chunks(number).map(protobufFields);
   return {
+    encodedBytes: bytes.length,
     text: (number) => textOf(last(number)),
     texts: (number) => chunks(number).map(textOf),
     integer: (number) => all(number, VARINT, (reader) => reader.int64()).at(-1) ?? 0,
@@ -92,6 +95,7 @@ function documentFields(document: unknown): Fields {
   const record = asRecord(document);
   const list = (name: string): unknown[] => (Array.isArray(record[name]) ? record[name] : []);
   return {
+    encodedBytes: 0,
     text: (_, name) => asText(record[name]),
     texts: (_, name) => list(name).map(asText),
     integer: (_, name) => (typeof record[name] === 'number' ? record[name] : Number(record[name] === true)),

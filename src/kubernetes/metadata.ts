@@ -59,12 +59,16 @@ export function metadataOf(value: Uint8Array): ObjectMetadata | undefined {
   });
 }
 
-/** JSON and CBOR must be parsed in full, and a larger value would block the event loop too long. */
+/** Parsing more would block the event loop too long. JSON and CBOR are parsed in full, and of protobuf only the metadata. */
 const PARSED_BYTES_MAX = 256 * 1024;
 
 /** As metadataOf, for the server's main thread: also returns undefined for a value that is too large to parse there. */
 export function quickMetadataOf(value: Uint8Array): ObjectMetadata | undefined {
-  return value.length > PARSED_BYTES_MAX && encodingOf(value).type !== 'protobuf' ? undefined : metadataOf(value);
+  const isProtobuf = encodingOf(value).type === 'protobuf';
+  const parsed = isProtobuf
+    ? readObject(value, ({ fields }) => fields.message(1, 'metadata').encodedBytes)
+    : value.length;
+  return parsed === undefined || parsed > PARSED_BYTES_MAX ? undefined : metadataOf(value);
 }
 
 /** The manager that changed the object last, as far as `managedFields` shows: its times have a resolution of one second. */

@@ -16,7 +16,7 @@ const OTHER = 'other';
 export interface UsageMetricsDeps {
   readonly usage: Pick<UsageMonitor, 'ledger' | 'quotaUsage'>;
   readonly quotas: Pick<PrefixQuotas, 'rejections'> | undefined;
-  /** /metrics needs no credentials. While reading keys does, only Kubernetes resource types are named. */
+  /** Whether a reader of /metrics may be unable to read keys. Only Kubernetes resource types are named then. */
   readonly areKeysProtected: () => boolean;
 }
 

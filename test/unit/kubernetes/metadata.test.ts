@@ -2,8 +2,8 @@ import { gzipSync, zstdCompressSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodingOf } from '../../../src/kubernetes/encoding.ts';
-import { lastManager, metadataOf } from '../../../src/kubernetes/metadata.ts';
-import { storedObject } from '../../support/kubernetes-values.ts';
+import { lastManager, metadataOf, quickMetadataOf } from '../../../src/kubernetes/metadata.ts';
+import { field, storedObject } from '../../support/kubernetes-values.ts';
 
 const EXPECTED = {
   apiVersion: 'v1',
@@ -104,4 +104,11 @@ describe('other values', () => {
     expect(metadataOf(Buffer.concat([CBOR_MAGIC, Buffer.alloc(1 << 20, 0x81)]))).toBeUndefined();
     expect(metadataOf(Buffer.concat([CBOR_MAGIC, Buffer.from('9bffffffffffffffff00', 'hex')]))).toBeUndefined();
   });
+});
+
+test('the main thread parses the metadata of a large protobuf object, unless the metadata itself is large', () => {
+  const object = { apiVersion: 'v1', kind: 'ConfigMap', name: 'big' };
+  const labels = Object.fromEntries(Array.from({ length: 5000 }, (_, i) => [`label-${i}`, 'v'.repeat(60)]));
+  expect(quickMetadataOf(storedObject({ ...object, rest: field(2, 'x'.repeat(500_000)) }))?.name).toBe('big');
+  expect(quickMetadataOf(storedObject({ ...object, labels }))).toBeUndefined();
 });
