@@ -3,27 +3,40 @@
  * of the first install, so only this record distinguishes a pod that has lost its volume from one that starts for the first time.
  *
  * Invariant: a member that bootstraps is recorded before it sends a message or serves a client. The ConfigMap maps each member's
- * name to its cluster ID.
+ * name to its cluster ID. Each member also records the peers that have served, which may predate the ConfigMap.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { redactUrl } from '../backup/redact-url.ts';
 import { messageOf } from '../base/thrown.ts';
 import type { OpenedLog } from '../bootstrap/open-log.ts';
 import type { ServerConfig } from '../config/server-config.ts';
+import type { Member } from '../membership/member.ts';
 import { ConfigMap } from '../platform/config-map.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
 import { sha1 } from '../platform/sha1.ts';
 import type { Logger } from '../ports/logger.ts';
 import { isBlank } from '../restore/blank-directory.ts';
+import { listWithin } from '../restore/list-within.ts';
 import { BOOTSTRAP_TERM, bootstrap } from '../server/raft/bootstrap.ts';
 import { walExists } from '../storage/wal/open.ts';
 
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 10_000;
+/** A running member records itself again, because `kubectl replace` empties the ConfigMap. */
+const REFRESH_MS = 60_000;
+const LIST_TIMEOUT_MS = 60_000;
+/** What the API server accepts as a key of a ConfigMap. */
+const KEY = /^[\w.-]+$/;
+
+export interface RecordedMember extends Pick<OpenedLog, 'clusterId' | 'hardState'> {
+  readonly cluster: { members(): readonly Member[] };
+}
 
 export class BootstrapRecord {
   readonly #config: ServerConfig;
   readonly #configMap: ConfigMap;
   readonly #logger: Logger;
+  readonly #refreshMs: number;
   readonly #stopping = new AbortController();
 
   static open(config: ServerConfig, name: string, logger: Logger): BootstrapRecord {
@@ -34,37 +47,50 @@ export class BootstrapRecord {
     }
   }
 
-  constructor(config: ServerConfig, configMap: ConfigMap, logger: Logger) {
+  constructor(config: ServerConfig, configMap: ConfigMap, logger: Logger, refreshMs = REFRESH_MS) {
+    this.#refreshMs = refreshMs;
     this.#config = config;
     this.#configMap = configMap;
     this.#logger = logger;
   }
 
-  /** The state with which the member must start. Rejects if a sole member has lost its data. */
+  /** The state with which the member must start. Rejects if it has no data, and no cluster to get it from. */
   async initialClusterState(): Promise<ServerConfig['initialClusterState']> {
     const config = this.#config;
     const { name, walDir, initialCluster, initialClusterToken, initialClusterState } = config;
     const hasData = walExists({ fs: new NodeFileSystem(), dir: walDir }) || !isBlank(config);
     if (initialClusterState === 'existing' || hasData) return initialClusterState;
-    const recorded = await this.#retrying('read', () => this.#configMap.read());
+    const recorded = await this.#retrying('read the ConfigMap', () => this.#configMap.read());
+    if (Object.keys(recorded).length === 0) await this.#refuseUsedBackup();
     const clusterId = bootstrap(sha1, initialCluster, initialClusterToken, name).clusterId.toString(16);
     // After a change of --initial-cluster, the added members could form a second cluster.
     const isOtherCluster = Object.values(recorded).some((id) => id !== clusterId);
     if (!Object.hasOwn(recorded, name) && !isOtherCluster) return 'new';
-    if (initialCluster.length === 1) throw this.#refusal();
-    this.#logger.warn('this member has no data, and its cluster has run before: joining it', {
-      configmap: this.#configMap.name,
-    });
+    const { name: record, namespace } = this.#configMap;
+    const cause = `${config.dataDir} has no data, but ConfigMap ${record} records that this cluster has run before`;
+    const advice = `restore a backup, or start an empty cluster with: kubectl patch -n ${namespace} configmap ${record} -p '{"data":null}'`;
+    if (initialCluster.length === 1) throw new Error(`${cause}: ${advice}`);
+    this.#logger.warn('joining the cluster instead of bootstrapping it', { cause, 'if-all-data-is-lost': advice });
     return 'existing';
   }
 
   /** Call before the member starts. A member that has seen a leader does not wait, so that it can restart without the API server. */
-  async add({ clusterId, hardState }: Pick<OpenedLog, 'clusterId' | 'hardState'>): Promise<void> {
-    const data = { [this.#config.name]: clusterId.toString(16) };
-    const added = this.#retrying('update', () => this.#configMap.merge(data));
-    if (hardState.term <= BOOTSTRAP_TERM) return added;
-    // Only stop() makes it reject.
-    added.catch(() => {});
+  async add({ clusterId, hardState, cluster }: RecordedMember): Promise<void> {
+    const update = (): Promise<void> => {
+      const served = cluster.members().filter(({ name, clientURLs }) => clientURLs.length > 0 && KEY.test(name));
+      const names = [this.#config.name, ...served.map(({ name }) => name)];
+      return this.#configMap.merge(Object.fromEntries(names.map((name) => [name, clusterId.toString(16)])));
+    };
+    const first = this.#retrying('update the ConfigMap', update);
+    const repeat = async (): Promise<void> => {
+      for (;;) {
+        await sleep(this.#refreshMs, undefined, { signal: this.#stopping.signal });
+        await this.#retrying('update the ConfigMap', update);
+      }
+    };
+    // Only stop() makes these reject.
+    first.then(repeat).catch(() => {});
+    if (hardState.term <= BOOTSTRAP_TERM) await first;
   }
 
   stop(): void {
@@ -76,7 +102,7 @@ export class BootstrapRecord {
       try {
         return await call();
       } catch (error) {
-        this.#logger.warn(`cannot ${action} the ConfigMap of --bootstrap-configmap: retrying`, {
+        this.#logger.warn(`--bootstrap-configmap: cannot ${action}; retrying`, {
           configmap: this.#configMap.name,
           error: messageOf(error),
         });
@@ -85,11 +111,14 @@ export class BootstrapRecord {
     }
   }
 
-  #refusal(): Error {
-    const { name, namespace } = this.#configMap;
-    return new Error(
-      `${this.#config.dataDir} has no data, but ConfigMap ${name} records that this cluster has run before. Restore a backup, or ` +
-        `start an empty cluster with: kubectl patch -n ${namespace} configmap ${name} -p '{"data":null}'`,
+  /** The record is lost with its namespace. An empty cluster would then become the backup's newest generation. */
+  async #refuseUsedBackup(): Promise<void> {
+    const { backup, dataDir } = this.#config;
+    if (backup === undefined) return;
+    const generations = await this.#retrying('list the backup', () => listWithin(backup.to, LIST_TIMEOUT_MS));
+    if (generations.length === 0) return;
+    throw new Error(
+      `${dataDir} has no data, but the backup at ${redactUrl(backup.to)} holds an earlier cluster: restore it, or choose another --backup-to`,
     );
   }
 }

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { CertificateFolder } from '../support/certificates.ts';
 import { readSteps } from '../support/migration-guide.ts';
@@ -25,6 +26,7 @@ const CHART = 'deploy/helm/quorate';
 const STEPS = readSteps('helm.md');
 const TLS_SECTION = readFileSync(join(REPO, 'docs/helm.md'), 'utf8').split('### TLS')[1]!;
 const RESTARTS = Number(process.env['RESTARTS'] ?? 10);
+const PODS = ['quorate-0', 'quorate-1', 'quorate-2'];
 const SERVICE_ADDRESSES = '10.96.0.0/16';
 const SMALL = { antiAffinity: false, resources: { requests: { cpu: '10m', memory: '64Mi' } } };
 const BACKUP_VOLUME = {
@@ -79,7 +81,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
 
     beforeAll(async () => {
       const cluster = await KindCluster.start();
-      await cluster.loadImage(cluster.image, 'registry.example/quorate:0.2.0');
+      await cluster.loadImage(cluster.image, 'registry.example/quorate:0.3.0');
       await cluster.addVolumes(24);
       await docker('exec', CONTROL_PLANE, 'install', '-d', '-o', '65532', '/var/backup');
       // The tests have a network namespace of their own.
@@ -114,7 +116,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
       // The test has no cluster DNS, so it adds the Service's address to the certificate. The pods read it without a restart.
       endpoint = await serviceOf('quorate');
       await createSecret([...names, endpoint.split(':')[0]!]);
-      for (const pod of ['quorate-0', 'quorate-1', 'quorate-2']) await inApp('annotate', 'pod', pod, 'sync=secret');
+      for (const pod of PODS) await inApp('annotate', 'pod', pod, 'sync=secret');
       for (let i = 0; i < 10; i++) await eventually(() => secure('put', 'first', 'value'));
       expect((await secure('member', 'list')).split('\n')).toHaveLength(3);
       expect(await inApp('get', 'pdb/quorate', '-o=jsonpath={.status.disruptionsAllowed}')).toBe('1');
@@ -154,13 +156,26 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
     });
 
     test('pods that all lose their volumes bootstrap nothing, and the backup restores them', async () => {
-      const pods = ['quorate-0', 'quorate-1', 'quorate-2'];
       await secure('put', 'last', 'value');
-      await loseVolumes(...pods);
-      for (const pod of pods) await whenLogged(pod, /cannot join the cluster yet/);
+      await loseVolumes(...PODS);
+      for (const pod of PODS) await whenLogged(pod, /cannot join the cluster yet/);
       expect(await inApp('get', 'statefulset/quorate', '-o=jsonpath={.status.availableReplicas}')).toBe('0');
       await follow('restore', '--timeout=10m');
       expect(await secure('get', 'last', '--print-value-only')).toBe('value');
+    });
+
+    test('a new install does not bootstrap over the backup, and restores it', async () => {
+      await secure('put', 'last', 'newer');
+      await sleep(5000);
+      await uninstall('quorate');
+      await inApp('delete', 'jobs,configmaps,pvc', '--selector=app.kubernetes.io/name=quorate');
+      await follow('install', `--values ${folder.dir}/values.json --wait=false`);
+      for (const pod of PODS) await whenLogged(pod, /holds an earlier cluster/);
+      await follow('restore', '--timeout=10m');
+      const member = `--endpoints=${await serviceOf('quorate')}`;
+      // The Service has a new address, which the certificate lacks.
+      const flags = [member, `--cert=${tls.cert}`, `--key=${tls.key}`, '--insecure-skip-tls-verify'];
+      expect(await etcdctl(flags, 'get', 'last', '--print-value-only')).toBe('newer');
       await uninstall('quorate');
     });
 
@@ -194,18 +209,24 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
     });
 
     test.skipIf(noRelease !== undefined)(
-      'the manifests apply over the released ones, and Helm can take them over',
+      'both the manifests and the chart can replace the released manifests',
       async () => {
-        await kubectl('create', 'namespace', 'released');
+        // The API server rejects a changed selector or volume claim. No pod needs to run for that.
+        const applyStopped = (text: string, namespace: string) =>
+          apply(text.replace(/replicas: \d/, 'replicas: 0'), '-n', namespace);
+        for (const namespace of ['by-kubectl', 'by-helm']) await kubectl('create', 'namespace', namespace);
         for (const file of ['statefulset', 'disruption', 'without-volume']) {
           const path = `deploy/kubernetes/${file}.yaml`;
-          // The API server rejects a changed selector or volume claim. No pod needs to run for that.
-          for (const text of [await run('git', ['show', `ab876f6:${path}`]), readFileSync(join(REPO, path), 'utf8')])
-            await apply(text.replace(/replicas: \d/, 'replicas: 0'), '-n', 'released');
+          const released = await run('git', ['show', `ab876f6:${path}`]);
+          for (const namespace of ['by-kubectl', 'by-helm']) await applyStopped(released, namespace);
+          await applyStopped(readFileSync(join(REPO, path), 'utf8'), 'by-kubectl');
         }
-        const args = ['install', 'quorate', CHART, '-n', 'released', '--set=stopped=true', '--take-ownership'];
+        const args = ['install', 'quorate', CHART, '-n', 'by-helm', '--set=stopped=true', '--take-ownership'];
         if (!(await run('helm', ['version', '--short'])).startsWith('v3.')) args.push('--force-conflicts');
-        expect(await run('helm', args)).toContain('STATUS: deployed');
+        await run('helm', args);
+        const mountsToken = '-o=jsonpath={.spec.template.spec.automountServiceAccountToken}';
+        for (const namespace of ['by-kubectl', 'by-helm'])
+          expect(await kubectl('-n', namespace, 'get', 'statefulset/quorate', mountsToken)).toBe('true');
       },
     );
   },

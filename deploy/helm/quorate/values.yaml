@@ -5,7 +5,7 @@ nameOverride: ''
 members: 3
 
 image:
-  # Replace with your image: docker build -t registry.example/quorate:0.2.0 .
+  # Replace with your image: docker build -t registry.example/quorate:0.3.0 .
   repository: registry.example/quorate
   # Default: the chart's appVersion.
   tag: ''

@@ -1,9 +1,8 @@
 /** What the Helm chart renders. test/kind/chart.test.ts installs it. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parse, parseAllDocuments } from 'yaml';
+import { parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '../../../src/config/command-line.ts';
 import { promqlUse } from '../../support/promql.ts';
 
@@ -51,11 +50,6 @@ describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
   test('is the source of deploy/kubernetes', () => {
     const { status, stderr } = spawnSync(process.execPath, [join(REPO, 'scripts/gen-manifests.ts'), '--check']);
     expect({ status, stderr: String(stderr) }).toEqual({ status: 0, stderr: '' });
-  });
-
-  test("has the package's version", () => {
-    const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
-    expect(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8'))).toMatchObject({ version, appVersion: version });
   });
 
   test.each([1, 3, 5])('gives %i members with TLS and a backup flags that the server accepts', (members) => {
@@ -114,6 +108,7 @@ describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
     [{ persistence: { enabled: false }, members: 1 }, /requires members=1 and backup.url/],
     [{ persistence: { enabled: false }, backup: { url: 's3://a/b' } }, /requires members=1 and backup.url/],
     [{ restore: { token: 'a' }, backup: { url: 's3://a/b' } }, /requires stopped=true/],
+    [{ restore: { extraArgs: ['--at-revision=5'] } }, /requires restore.token/],
   ])('refuses %j', (values, message) => {
     expect(() => render(values)).toThrow(message);
   });

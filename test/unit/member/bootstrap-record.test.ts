@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { parseCommandLine } from '../../../src/config/command-line.ts';
 import { BootstrapRecord } from '../../../src/member/bootstrap-record.ts';
 import { ConfigMap } from '../../../src/platform/config-map.ts';
@@ -46,7 +46,7 @@ afterAll(() => {
   account.remove();
 });
 
-function member(ordinal: number, members: number) {
+function member(ordinal: number, members: number, more: readonly string[] = [], refreshMs?: number) {
   const url = (at: number) => `http://pod-${at}:2380`;
   const flags = [
     `--name=pod-${ordinal}`,
@@ -54,15 +54,17 @@ function member(ordinal: number, members: number) {
     `--initial-advertise-peer-urls=${url(ordinal)}`,
     `--initial-cluster=${Array.from({ length: members }, (_, at) => `pod-${at}=${url(at)}`).join()}`,
   ];
-  const command = parseCommandLine(flags, {}, () => '');
+  const command = parseCommandLine([...flags, ...more], {}, () => '');
   if (command.kind !== 'run') throw new Error(JSON.stringify(command));
   const { config } = command;
   const env = {
     KUBERNETES_SERVICE_HOST: '127.0.0.1',
     KUBERNETES_SERVICE_PORT: `${(api.address() as AddressInfo).port}`,
   };
-  const record = new BootstrapRecord(config, new ConfigMap('record', env, account.dir), silentLogger);
-  return { config, record, log: bootstrap(sha1, config.initialCluster, config.initialClusterToken, config.name) };
+  const record = new BootstrapRecord(config, new ConfigMap('record', env, account.dir), silentLogger, refreshMs);
+  onTestFinished(() => record.stop());
+  const first = bootstrap(sha1, config.initialCluster, config.initialClusterToken, config.name);
+  return { config, record, log: { ...first, cluster: { members: () => first.members } } };
 }
 
 async function bootstrapped(ordinal: number, members: number) {
@@ -113,6 +115,14 @@ test('a member with data starts without the API server, and is recorded later', 
   expect(data).toBeUndefined();
   refusals = 0;
   await expect.poll(() => data, { timeout: 15_000 }).toHaveProperty('pod-0');
+});
+
+test('a running member fills an emptied record again, also with the peers that have served', async () => {
+  const { record, log } = member(0, 3, [], 10);
+  const members = log.members.map((each) => ({ ...each, clientURLs: each.name === 'pod-1' ? ['url'] : [] }));
+  await record.add({ ...log, cluster: { members: () => members } });
+  data = undefined;
+  await expect.poll(() => Object.keys(data ?? {}), { timeout: 15_000 }).toEqual(['pod-0', 'pod-1']);
 });
 
 test('outside a pod, the error names the cause', () => {

@@ -26,6 +26,7 @@
 {{/* What the members and the restore Jobs share, up to their containers. */}}
 {{- define "quorate.pod" -}}
 serviceAccountName: {{ include "quorate.name" . }}
+automountServiceAccountToken: true
 securityContext:
   runAsNonRoot: true
   runAsUser: 65532

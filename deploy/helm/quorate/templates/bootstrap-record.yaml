@@ -6,6 +6,8 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}-bootstrap
   labels: {{ $labels }}
+  # It must last as long as the volumes, which Helm does not delete either.
+  annotations: { helm.sh/resource-policy: keep }
 ---
 apiVersion: v1
 kind: ServiceAccount

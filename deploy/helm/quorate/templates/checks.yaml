@@ -7,6 +7,9 @@
 {{- if and .Values.restore.token (not (and .Values.stopped .Values.backup.url .Values.persistence.enabled)) }}
 {{- fail "restore.token requires stopped=true, backup.url and persistence.enabled=true" }}
 {{- end }}
+{{- if and .Values.restore.extraArgs (not .Values.restore.token) }}
+{{- fail "restore.extraArgs requires restore.token: clear both after a restore, or the next one would use these arguments" }}
+{{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $args := (first .spec.template.spec.containers).args | join " " }}

@@ -9,8 +9,12 @@ kind: Job
 metadata:
   name: {{ $member }}-restore-{{ $token }}
   labels: {{ include "quorate.labels" $ }}
+  # A rollback does not run this hook, and so cannot repeat a restore.
+  annotations: { helm.sh/hook: post-upgrade }
 spec:
   backoffLimit: 0
+  # A finished pod keeps its volume claim from being deleted.
+  ttlSecondsAfterFinished: 600
   template:
     # The pod has none of the members' labels, which would add it to their Services.
     spec:
