@@ -28,7 +28,7 @@ const TLS_SECTION = readFileSync(join(REPO, 'docs/helm.md'), 'utf8').split('### 
 const RESTARTS = Number(process.env['RESTARTS'] ?? 10);
 const PODS = ['quorate-0', 'quorate-1', 'quorate-2'];
 const SERVICE_ADDRESSES = '10.96.0.0/16';
-const SMALL = { antiAffinity: false, resources: { requests: { cpu: '10m', memory: '64Mi' } } };
+const SMALL = { antiAffinity: false, resources: { requests: { cpu: '200m', memory: '64Mi' } } };
 const BACKUP_VOLUME = {
   extraVolumes: [{ name: 'backup', hostPath: { path: '/var/backup' } }],
   extraVolumeMounts: [{ name: 'backup', mountPath: '/backup' }],
@@ -132,6 +132,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
         }
         await writes.stopWriting();
         console.log(`${writes.acknowledged.length} acknowledged puts, ${writes.failures.length} failed requests`);
+        for (const failure of writes.failures) console.log(failure);
         expect(writes.acknowledged.length).toBeGreaterThan(10 * RESTARTS);
         expect(await writes.missing('put/')).toEqual([]);
         await expect.poll(() => writes.missing('copy/'), { timeout: 60_000, interval: 1000 }).toEqual([]);
