@@ -9,9 +9,10 @@ import { listSegments, readWal } from '../storage/wal/recovery.ts';
 
 /** Throws if the existing log cannot rebuild a missing database. Changes nothing. */
 export function refuseLostDatabase(files: FileSystem, { dataDir, walDir }: ServerConfig): void {
-  const [oldest] = listSegments(files, walDir);
-  if (oldest === undefined) return;
-  const isWhole = oldest.index === 0 && readWal(files, walDir, 0).start.index === 0;
+  const segments = listSegments(files, walDir);
+  if (segments.length === 0) return;
+  // An interrupted replacement of the WAL leaves older segments before the one that begins the log.
+  const isWhole = segments.some(({ index }) => index === 0) && readWal(files, walDir, 0).start.index === 0;
   if (!isWhole) throw new Error(lostDatabase(dataDir, walDir));
 }
 

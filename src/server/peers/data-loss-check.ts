@@ -39,7 +39,7 @@ const TIMEOUT_MS_MAX = 8000;
 
 export class DataLossCheck {
   readonly #deps: DataLossCheckDeps;
-  /** The most up-to-date log among the responses, fixed when enough peers first responded, for as long as one holds it. */
+  /** The most up-to-date log among the voters' responses, fixed when enough peers first responded, for as long as one holds it. */
   #furthest: MemberProgress | undefined;
   #timeoutMs = TIMEOUT_MS_MIN;
   /** The responses received in the last poll(). */
@@ -96,9 +96,11 @@ export class DataLossCheck {
     this.awaited = [...others.values()].filter(({ id }) => !responses.has(id));
     if (!lists.every((voters) => intersectsEveryQuorum(voters, ({ id }) => responses.has(id))))
       return TOO_FEW_RESPONSES;
+    // Only a leader could bring the voters up to a learner's log, and they may need this member to elect one.
+    const ofVoters = [...others.keys()].flatMap((id) => responses.get(id) ?? []);
     // The holder of that log may have lost it since. Choosing again is safe, because a restart would do the same.
-    if (!all.some((response) => isUpToDate(response, this.#furthest))) this.#furthest = undefined;
-    this.#furthest ??= furthestOf(all);
+    if (!ofVoters.some((response) => isUpToDate(response, this.#furthest))) this.#furthest = undefined;
+    this.#furthest ??= furthestOf(ofVoters);
     const caughtUp = new Set(
       [...responses].filter(([, response]) => isUpToDate(response, this.#furthest)).map(([id]) => id),
     );

@@ -72,7 +72,10 @@ export class Damage {
     if (target === 'index' && others.length === 0) return true;
     const known = new KnownPeers(node.disk.files, '/data/member').read();
     const knowsVoter = known?.members.some(({ id, isLearner }) => id !== known.memberId && !isLearner) === true;
-    if (!knowsVoter || (others.length > 0 && world.plan.knobs.damage?.ignoresNotes === true)) return false;
+    if (!knowsVoter) return false;
+    // Peers that ignore its requests repair it only through a leader, which they must be able to elect by themselves.
+    const needsItsVote = others.length > 0 || known.members.filter(({ isLearner }) => !isLearner).length === 2;
+    if (needsItsVote && world.plan.knobs.damage?.ignoresNotes === true) return false;
     if (target === 'wal') return others.length === 0 && world.survivesLossOf(node);
     const needed = Math.max(
       ...[node, ...others].map((victim) => this.#examine(victim).tail?.continuesFrom ?? Infinity),

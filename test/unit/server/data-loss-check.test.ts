@@ -79,3 +79,12 @@ test('a member does not wait for a log that its only holder has lost', async () 
   lastIndexes.set(1n, 20);
   expect(await poll()).toEqual({ kind: 'undecided', trusted: new Set([2n]) });
 });
+
+test("a member does not wait for the voters to catch up with a learner's log", async () => {
+  const all = listOf([1n, 2n, 3n]);
+  const list = { ...all, members: all.members.map((member) => ({ ...member, isLearner: member.id === 3n })) };
+  const poll = joining(list, (id) =>
+    Promise.resolve({ ...list, progress: { lastIndex: id === 3n ? 40 : 30, logTerm: 2, appliedIndex: 20 } }),
+  );
+  expect(await poll()).toEqual({ kind: 'new' });
+});
