@@ -79,7 +79,10 @@ export class Scrubber {
   #schedule(delayMs: number): void {
     const { intervalMs } = this.#options;
     if (this.#isStopped || intervalMs === 0) return;
-    this.#cancelTimer = this.#deps.clock.after(Math.min(delayMs, intervalMs), () => this.trigger());
+    const { clock, isShortOfSpace } = this.#deps;
+    // Before it is cancelled, a pass could take the space that deletions and a defragmentation need.
+    const begin = (): void => (isShortOfSpace() ? this.#schedule(RETRY_MS) : this.trigger());
+    this.#cancelTimer = clock.after(Math.min(delayMs, intervalMs), begin);
   }
 
   async #pass(bytesPerSecond: number | undefined): Promise<'sound' | 'damaged' | 'busy' | 'failed'> {
