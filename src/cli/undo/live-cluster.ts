@@ -1,6 +1,6 @@
 /** A running quorate or etcd cluster, as undo reads and writes it. Only etcd's KV, Watch and Status calls are used. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Code, EtcdError } from '../../base/etcd-error.ts';
+import { Code, EtcdError, isEtcdError } from '../../base/etcd-error.ts';
 import { decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
 import {
   CompareResult,
@@ -52,7 +52,11 @@ export class LiveCluster implements Cluster {
   }
 
   async changes(query: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan> {
-    const { version } = await this.status();
+    // Only later releases of etcd 3.5 reserve the status for root.
+    const { version } = await this.status().catch((error: unknown) => {
+      if (isEtcdError(error, 'PermissionDenied')) return { version: '' };
+      throw error;
+    });
     if (EARLY_PROGRESS.test(version)) {
       throw new Error(
         `etcd ${version} does not report reliably where its history ends: searching it needs 3.5.13 or later`,
