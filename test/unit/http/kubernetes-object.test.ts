@@ -43,8 +43,15 @@ describe('what Kubernetes stored', () => {
     expect(JSON.stringify(facts)).not.toContain('hunter2');
   });
 
+  test('is only marked if it is encrypted', () => {
+    expect(objectFacts(Buffer.from('k8s:enc:aescbc:v1:key1:x'))).toMatchObject({
+      name: '',
+      opaque: 'Encrypted by the API server (aescbc v1, key1)',
+    });
+  });
+
   test('is nothing where something else was stored, or half of it', () => {
-    for (const text of ['', 'k8s', 'text', '{', '[]', '{}', '{"kind":"Pod"}', 'k8s:enc:aescbc:v1:key1:x']) {
+    for (const text of ['', 'k8s', 'text', '{', '[]', '{}', '{"kind":"Pod"}']) {
       expect(objectFacts(Buffer.from(text))).toBeUndefined();
     }
     const whole = storedObject(POD);
