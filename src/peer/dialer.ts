@@ -163,7 +163,7 @@ export async function readResponse(response: IncomingMessage, bytesMax = RESPONS
   let length = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     length += chunk.length;
-    if (length > bytesMax) throw new Error(`answer of more than ${bytesMax} bytes`);
+    if (length > bytesMax) throw new Error(`response of more than ${bytesMax} bytes`);
     chunks.push(chunk);
   }
   return { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) };

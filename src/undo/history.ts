@@ -20,7 +20,7 @@ export interface Change {
   readonly timeMs: number | undefined;
 }
 
-/** Selects deletions in one range and puts in another, because most of a cluster's history is puts that nobody needs. */
+/** Selects deletions in one range and puts in another, because the search needs few of the puts that make up most of a history. */
 export interface ChangeQuery {
   readonly deletions: KeyRange;
   readonly puts: KeyRange | undefined;

@@ -49,7 +49,7 @@ export class StateRequest {
     this.#ignored.delete(sender);
     if (sender !== this.#asked?.peer) return;
     this.#asked = { peer: sender, untilTick: isAffirmed ? this.#tick + ACCEPTED_TICKS : 0 };
-    // While a quorate member supplies the state, it does not matter that an etcd leader ignores the requests.
+    // A peer has accepted the request, so the requests that an etcd leader ignored no longer count.
     if (isAffirmed) this.#ignored.clear();
   }
 
