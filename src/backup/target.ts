@@ -72,19 +72,22 @@ function findTime(generations: readonly Generation[], timeMs: number): Chain | u
   const isSuperseded = (match: TimeMatch, at: number): boolean =>
     all.slice(at + 1).some((later) => wasRunning(later) && newestOf([match, later]) === later);
   const matches = all.filter((match, at) => isOnClock(match) || !isSuperseded(match, at));
-  const covering = matches.filter(({ kind, isCovered }) => kind === 'ambiguous' || isCovered === true);
-  for (const earlier of covering) {
+  const isCovering = ({ kind, isCovered }: TimeMatch): boolean => kind === 'ambiguous' || isCovered === true;
+  for (const earlier of matches.filter((match) => isCovering(match) || isOnClock(match))) {
+    const endedBefore = isOnClock(earlier) && (lastTimeMs(earlier.timeline) ?? 0) < timeMs;
     const rival = matches.slice(matches.indexOf(earlier) + 1).find((later) => {
       if (earlier.kind === 'ambiguous') return later.isCovered === true;
       const mayHold = wasRunning(later) || (later.kind === 'located' && !isOnClock(earlier));
-      return mayHold && wentBackOver(later.timeline, timeMs);
+      return mayHold && (endedBefore || wentBackOver(later.timeline, timeMs));
     });
     if (rival !== undefined) throw undecided([earlier, rival], 'ambiguous', timeMs);
   }
   // A deposed leader's late stamps extend its generation over times at which its successor had newer entries.
-  const isContinued = ({ generation }: TimeMatch): boolean =>
-    matches.some((later) => wasRunning(later) && continues(later.generation, generation));
-  const match = covering.findLast((each) => !isContinued(each)) ?? newestOf(matches);
+  const isContinued = ({ generation, kind }: TimeMatch): boolean =>
+    kind === 'located' && matches.some((later) => wasRunning(later) && continues(later.generation, generation));
+  // A generation whose clock stopped long before the time yields to one whose clock showed it.
+  const near = matches.some(isOnClock) ? matches.filter((each) => isOnClock(each) || wasRunning(each)) : matches;
+  const match = matches.findLast((each) => isCovering(each) && !isContinued(each)) ?? newestOf(near);
   if (match === undefined || match.kind === 'located') return match?.chain;
   throw undecided([match], match.kind, timeMs);
 }

@@ -30,7 +30,7 @@ export interface Segment {
   readonly toMs: number;
   /** How far the clock jumped before this segment. undefined: only the term changed, with a plausible time. */
   readonly jumpMs: number | undefined;
-  /** Total length of the earlier segments. */
+  /** The verified time from the generation's first stamp to this segment's. */
   readonly elapsedBeforeMs: number;
 }
 
@@ -66,6 +66,7 @@ export function timelineOf(source: TimelineSource): Timeline {
   for (const { stamps, jumpMs } of split(readings)) {
     const fromMs = (stamps[0] as Stamp).timeMs;
     const toMs = stamps.reduce((latest, { timeMs }) => Math.max(latest, timeMs), fromMs);
+    if (jumpMs !== undefined) elapsedMs = elapsedAtSuccession(segments, stamps[0] as Stamp, jumpMs) ?? elapsedMs;
     segments.push({ stamps, fromMs, toMs, jumpMs, elapsedBeforeMs: elapsedMs });
     elapsedMs += toMs - fromMs;
   }
@@ -73,6 +74,20 @@ export function timelineOf(source: TimelineSource): Timeline {
   const originMs = first === undefined ? 0 : first.stamp.timeMs - Math.min(0, first.jumpMs ?? 0);
   const ends = segments.flatMap(({ stamps }) => [stamps[0], stamps.at(-1)] as Stamp[]).map(({ index }) => index);
   return { segments, elapsedMs, originMs, anchors: [...new Set([...ends, ...legacy.anchors])].sort((a, b) => a - b) };
+}
+
+/**
+ * If `first` begins a term: the verified time until the last stamp that its writer found. Later stamps of the previous
+ * term are from a deposed leader, and the new term's segments measure the same time again.
+ */
+function elapsedAtSuccession(segments: readonly Segment[], first: Stamp, jumpMs: number): number | undefined {
+  const previousTerm = segments.at(-1)?.stamps[0]?.term;
+  if (previousTerm === first.term) return undefined;
+  const timeMs = first.timeMs - jumpMs;
+  const segment = segments.find(
+    ({ stamps, fromMs, toMs }) => stamps[0]?.term === previousTerm && fromMs <= timeMs && timeMs <= toMs,
+  );
+  return segment && elapsedWithin(segment, { ...first, timeMs });
 }
 
 /** The time of the last stamp by index, which need not be the highest time. */

@@ -1,10 +1,12 @@
 /** Which generation holds the newest state, when a deposed leader writes after its successor has begun another. */
 import { describe, expect, test } from 'vitest';
 import { expired, readCatalog, type Generation } from '../../../src/backup/catalog.ts';
+import { clockRecordText, type ClockRecord, type Stamp } from '../../../src/backup/clock-records.ts';
 import { objectText } from '../../../src/backup/names.ts';
 import { findTarget, type Target } from '../../../src/backup/target.ts';
+import { timelineOf } from '../../../src/backup/timeline.ts';
 import type { Entry } from '../../../src/gen/raftpb.ts';
-import { ClockRig, SECOND_MS } from './clock-rig.ts';
+import { ClockRig, HOUR_MS, SECOND_MS } from './clock-rig.ts';
 import type { TestMember } from './test-member.ts';
 
 /** A snapshot at `index`, or with `first` a log object. The revision is the index unless it is given. */
@@ -135,4 +137,81 @@ describe('with real writers and correct clocks', () => {
     expect(rig.restore({}).index).toBe(rig.history.last);
     expect(rig.generations).toHaveLength(1);
   });
+});
+
+describe('a clock goes back, and a later generation begins', () => {
+  const AHEAD_MS = 3 * HOUR_MS;
+  const record = (number: number, tag: string, clock: ClockRecord): { name: string; bytes: number } => ({
+    name: clockRecordText({ number, tag, key: 'plain' }, clock),
+    bytes: 0,
+  });
+
+  describe("a time before a gap in the earlier generation's log", () => {
+    const earlier = generation(
+      1,
+      OLD,
+      { index: 21, term: 2, timeMs: AHEAD_MS + 2000 },
+      { first: 22, index: 22, term: 2, timeMs: AHEAD_MS + 3000 },
+      { index: 25, term: 2, timeMs: AHEAD_MS + 4000 },
+    );
+    const catalog = (timeMs: number): Generation[] => {
+      const start = { index: 32, term: 4, revision: 32, timeMs };
+      return readCatalog([
+        ...earlier,
+        record(2, NEW, { ...start, kind: 'start', previousMs: AHEAD_MS + 4000, sequence: 0 }),
+        ...generation(2, NEW, start),
+      ]);
+    };
+
+    test('is restored from that generation if the later clock never came near it', () => {
+      expect(restoredIndex(catalog(5000), { timeMs: AHEAD_MS + 3000 })).toBe(22);
+      expect(restoredIndex(catalog(5000), { timeMs: AHEAD_MS + 4000 })).toBe(25);
+    });
+
+    test('is refused if the later clock may have shown it too', () => {
+      expect(() => restoredIndex(catalog(AHEAD_MS), { timeMs: AHEAD_MS + 3000 })).toThrow('is ambiguous');
+    });
+  });
+
+  test.each([
+    ['5 s', 5000],
+    ['3 h', AHEAD_MS],
+  ])('a time that the earlier generation showed before it went back by %s is refused', (_name, byMs) => {
+    const previousMs = AHEAD_MS + 4000;
+    const jump = { index: 23, term: 2, revision: 23, timeMs: previousMs - byMs };
+    const generations = readCatalog([
+      ...generation(
+        1,
+        OLD,
+        { index: 21, term: 2, timeMs: AHEAD_MS + 2000 },
+        { first: 22, index: 22, term: 2, timeMs: AHEAD_MS + 3000 },
+        { first: 23, index: 24, term: 2, timeMs: jump.timeMs + 100 },
+      ),
+      record(1, OLD, { ...jump, kind: 'jump', previousMs, sinceMs: previousMs, sequence: 0 }),
+      ...generation(2, NEW, { index: 32, term: 4, timeMs: AHEAD_MS + 1000 }),
+    ]);
+    expect(() => restoredIndex(generations, { timeMs: AHEAD_MS + 3000 })).toThrow('is ambiguous');
+  });
+
+  test.each([
+    ['behind', -AHEAD_MS],
+    ['ahead', AHEAD_MS],
+  ])(
+    "the time for which a deposed leader wrote beside its successor counts once, with the successor's clock %s",
+    (_name, byMs) => {
+      const point = (index: number, term: number, timeMs: number): Stamp => ({ index, term, revision: index, timeMs });
+      const [written] = readCatalog([
+        ...generation(1, OLD, point(21, 2, AHEAD_MS), { first: 22, ...point(22, 2, AHEAD_MS + 1000) }),
+        record(1, OLD, { ...point(22, 2, AHEAD_MS + 9000), kind: 'idle', sequence: 0 }),
+        record(1, OLD, {
+          ...point(23, 3, AHEAD_MS + byMs + 1000),
+          kind: 'start',
+          previousMs: AHEAD_MS + 1000,
+          sequence: 0,
+        }),
+        ...generation(1, OLD, { first: 23, ...point(24, 3, AHEAD_MS + byMs + 9000) }),
+      ]) as [Generation];
+      expect(timelineOf(written).elapsedMs).toBe(9000);
+    },
+  );
 });
