@@ -17,6 +17,7 @@ import type { Server } from '../core.ts';
 import { REQUESTED_STATE, noteIn, type ReceivedNote } from '../integrity/notes.ts';
 import { hashKv } from '../state/worker-job.ts';
 import type { PeerAdmission } from './peer-admission.ts';
+import { PeerHashes } from './peer-hashes.ts';
 import type { HistoryGuard } from './history-guard.ts';
 import type { LeaseApi } from '../api/lease-api.ts';
 import type { MemberProgress, PeerHandler, PeerVersions } from './peer-transport.ts';
@@ -77,6 +78,7 @@ export interface PeerServiceDeps {
 
 export class PeerService implements PeerHandler {
   readonly #deps: PeerServiceDeps;
+  readonly #hashes = new PeerHashes((revision) => hashKv(this.#deps.server, revision));
   #isReceiving = false;
 
   constructor(deps: PeerServiceDeps) {
@@ -231,7 +233,7 @@ export class PeerService implements PeerHandler {
   async hashKv(revision: number): Promise<HashKVResponse> {
     const { store, core } = this.#deps.server;
     const currentRev = store.currentRev;
-    const { hash, compactRevision, hashRevision } = await hashKv(this.#deps.server, revision);
+    const { hash, compactRevision, hashRevision } = await this.#hashes.at(revision);
     return { header: core.header(currentRev), hash, compactRevision, hashRevision };
   }
 
