@@ -66,7 +66,8 @@ async function many(first: number, count: number, jobs: number): Promise<void> {
   const result =
     jobs > 1 ? await runInParallel(order, jobs, tell) : await runBatch(order, (seed) => tell(seed - first + 1));
   report(first, result, (Date.now() - began) / 1000);
-  for (const { seed, message } of result.failures.slice(SHRUNK_MAX)) console.log(`seed ${seed}: ${message}`);
+  // Shrinking takes minutes, so the complete list comes first.
+  for (const { seed, message } of result.failures) console.log(`seed ${seed}: ${message}`);
   for (const failure of result.failures.slice(0, SHRUNK_MAX)) {
     await keep(generate(failure.seed), failure, `seed ${failure.seed}`);
   }
