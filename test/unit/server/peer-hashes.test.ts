@@ -6,7 +6,7 @@ function rig(): { hashes: PeerHashes; jobs: { finish: () => void; fail: (error: 
   const jobs: ReturnType<typeof rig>['jobs'] = [];
   const compute = (hashRevision: number): Promise<HashKv> =>
     new Promise((resolve, fail) => {
-      jobs.push({ finish: () => resolve({ hash: 7, hashRevision, compactRevision: -1 }), fail });
+      jobs.push({ finish: () => resolve({ hash: 7, hashRevision, compactRevision: -1, revision: 9 }), fail });
     });
   return { hashes: new PeerHashes(compute), jobs };
 }
