@@ -56,9 +56,10 @@ const DEPRECATED: Readonly<Partial<Record<OptionName, string>>> = {
 /** Throws ConfigError. Writes nothing and reads nothing but what `context` gives. */
 export function buildConfig(values: OptionValues, context: BuildContext): BuiltConfig {
   const log = readLogConfig(values);
+  const featureGates = readFeatureGates(values);
+  const discovery = readDiscoveryConfig(values);
   validate(values, context.fromFile);
   const dirs = directories(values);
-  const featureGates = readFeatureGates(values);
   const config: ServerConfig = {
     ...dirs,
     ...urls(values),
@@ -67,7 +68,7 @@ export function buildConfig(values: OptionValues, context: BuildContext): BuiltC
     ...raft(values),
     name: values.get('name'),
     initialCluster: readInitialCluster(values, context.memberExists(dirs.walDir)),
-    discovery: readDiscoveryConfig(values),
+    discovery,
     initialClusterState: values.get('initial-cluster-state'),
     forceNewCluster: values.get('force-new-cluster'),
     initialClusterToken: values.get('initial-cluster-token'),

@@ -15,10 +15,12 @@ export interface FileResult {
 /** Limits alias expansion, so that a small file cannot expand to a huge document. */
 const ALIASES_MAX = 100;
 
-const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new Map(
+export const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new Map(
   Array.from(optionNames()).flatMap(([name, option]): [string, readonly [string, NamedOption]][] => {
     const key = fileKeyOf(name, option);
-    return key === undefined ? [] : [[key, [name, option]]];
+    // Releases up to 0.2.0 read the discovery options without etcd's `client` level.
+    const keys = key === undefined ? [] : [key, key.replace('discovery-config/client/', 'discovery-config/')];
+    return keys.map((each) => [each, [name, option]]);
   }),
 );
 /** Paths of the objects that contain options, such as client-transport-security, including nested ones. */

@@ -42,7 +42,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'list',
     default: '',
     support: 'supported',
-    fileKey: 'discovery-config/endpoints',
+    fileKey: 'discovery-config/client/endpoints',
     help: 'Endpoints of a discovery service to bootstrap the cluster with.',
   },
   {
@@ -58,7 +58,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'duration',
     default: '2s',
     support: 'supported',
-    fileKey: 'discovery-config/dial-timeout',
+    fileKey: 'discovery-config/client/dial-timeout',
     help: 'Time to connect to the discovery service.',
   },
   {
@@ -66,7 +66,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'duration',
     default: '5s',
     support: 'supported',
-    fileKey: 'discovery-config/request-timeout',
+    fileKey: 'discovery-config/client/request-timeout',
     help: 'Time for one request to the discovery service.',
   },
   {
@@ -74,7 +74,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'duration',
     default: '2s',
     support: 'supported',
-    fileKey: 'discovery-config/keepalive-time',
+    fileKey: 'discovery-config/client/keepalive-time',
     help: 'Time between two pings of the discovery service; at least 10s.',
   },
   {
@@ -82,7 +82,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'duration',
     default: '6s',
     support: 'supported',
-    fileKey: 'discovery-config/keepalive-timeout',
+    fileKey: 'discovery-config/client/keepalive-timeout',
     help: 'Time to wait for the answer to such a ping.',
   },
   {
@@ -90,7 +90,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'bool',
     default: 'true',
     support: 'supported',
-    fileKey: 'discovery-config/secure/insecure-transport',
+    fileKey: 'discovery-config/client/secure/insecure-transport',
     help: 'Talk to the discovery service without TLS, where no scheme or file asks for it.',
   },
   {
@@ -98,7 +98,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'bool',
     default: 'false',
     support: 'supported',
-    fileKey: 'discovery-config/secure/insecure-skip-tls-verify',
+    fileKey: 'discovery-config/client/secure/insecure-skip-tls-verify',
     help: 'Accept any certificate of the discovery service.',
   },
   {
@@ -106,7 +106,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'string',
     default: '',
     support: 'supported',
-    fileKey: 'discovery-config/secure/cert',
+    fileKey: 'discovery-config/client/secure/cert',
     help: 'Certificate file to present to the discovery service.',
   },
   {
@@ -114,7 +114,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'string',
     default: '',
     support: 'supported',
-    fileKey: 'discovery-config/secure/key',
+    fileKey: 'discovery-config/client/secure/key',
     help: 'Key file of that certificate.',
   },
   {
@@ -122,7 +122,7 @@ export const CLUSTERING_OPTIONS = [
     type: 'string',
     default: '',
     support: 'supported',
-    fileKey: 'discovery-config/secure/cacert',
+    fileKey: 'discovery-config/client/secure/cacert',
     help: 'CA file to verify the discovery service with.',
   },
   {
@@ -131,7 +131,7 @@ export const CLUSTERING_OPTIONS = [
     default: '',
     support: 'supported',
     secret: true,
-    fileKey: 'discovery-config/auth/username',
+    fileKey: 'discovery-config/client/auth/username',
     help: 'User at the discovery service.',
   },
   {
@@ -140,7 +140,7 @@ export const CLUSTERING_OPTIONS = [
     default: '',
     support: 'supported',
     secret: true,
-    fileKey: 'discovery-config/auth/password',
+    fileKey: 'discovery-config/client/auth/password',
     help: 'Password of that user.',
   },
   {

@@ -42,6 +42,9 @@ export async function variables(checkout: Checkout): Promise<string[]> {
 
 export async function fileKeys(checkout: Checkout): Promise<string[]> {
   const { optionNames } = await checkout.module<typeof Options>('src/config/options.ts');
-  const { fileKeyOf } = await checkout.module<typeof ConfigFile>('src/config/config-file.ts');
-  return [...optionNames()].flatMap(([name, option]) => fileKeyOf(name, option)?.replaceAll('/', '.') ?? []);
+  const { fileKeyOf, OPTION_BY_KEY } = await checkout.module<typeof ConfigFile>('src/config/config-file.ts');
+  const keys = [...optionNames()].flatMap(([name, option]) => fileKeyOf(name, option) ?? []);
+  // Releases up to 0.2.0 do not export the map, and have one key per option.
+  const accepted = (OPTION_BY_KEY as typeof OPTION_BY_KEY | undefined)?.keys() ?? keys;
+  return Array.from(accepted, (key) => key.replaceAll('/', '.'));
 }

@@ -97,12 +97,19 @@ describe('keys', () => {
     expect(fileFailure('discovery-config: {endpoints: [a]}')).toContain(
       'both --discovery-token and --discovery-endpoints',
     );
-    expect(fromFile('discovery-config: {endpoints: [a], token: t, secure: {cacert: ca.pem}}').discovery).toMatchObject({
-      token: 't',
-      security: { authorities: 'ca.pem' },
-    });
     expect(fromFile('client-transport-security: {cert-file: "", auto-tls: false}').name).toBe('default');
     expect(fromFile('socket-options: {reuse-port: true}').reusePort).toBe(true);
+  });
+
+  test.each([
+    ["etcd's layout", 'discovery-config: {token: t, client: {endpoints: [a], secure: {cacert: ca.pem}}}'],
+    ['the layout of 0.2.0', 'discovery-config: {token: t, endpoints: [a], secure: {cacert: ca.pem}}'],
+  ])('discovery in %s', (_name, file) => {
+    expect(fromFile(file).discovery).toMatchObject({
+      token: 't',
+      endpoints: ['a'],
+      security: { authorities: 'ca.pem' },
+    });
   });
 
   test('names of prototypes are keys like others', () => {

@@ -26,8 +26,8 @@ const TAKEN_HERE = `--heartbeat-interval=${HEARTBEAT_MS}`;
 const LEFT_OUT = new Set(['heartbeat-interval', 'election-timeout', 'config-file', 'version', 'help', 'log-outputs']);
 /** Left over from etcd 3.5, whatever they say: later releases do not know these flags, and only warn of their variables. */
 const LEFT_OVER = new Set(['enable-v2', 'experimental-enable-v2v3', 'proxy']);
-/** In a file etcd takes any text and looks at it too late to be seen here. */
-const STRICTER = new Set(['v2-deprecation']);
+/** In a file, etcd checks the first too late to be seen here, and etcd 3.7 ignores those of v2 discovery. */
+const STRICTER = new Set(['v2-deprecation', 'discovery', 'discovery-proxy', 'discovery-fallback']);
 
 const TEXTS = values(
   '5|-1|+1|1|012|0x10|0o7|1_000|1.5|18446744073709551616|true|true |yes|on|text|a,b| |*|5s',
