@@ -5,14 +5,14 @@ import { etcdSeries } from '../support/real-etcd.ts';
 import { eventually, NO_KIND, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { buildImage, loadImage, NO_ETCD_TOOLS } from './support/images.ts';
 import {
-  createNetwork,
   createStackedCluster,
   type EtcdImage,
   expectHealthy,
   imageName,
-  Machine,
+  type Machine,
   removeNetwork,
   stackedImage,
+  startThreeMachines,
 } from './support/machines.ts';
 import { step, stepWith } from './support/page.ts';
 
@@ -25,8 +25,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('migration from etcd in place', { time
   let quorate: EtcdImage;
 
   beforeAll(async () => {
-    await createNetwork();
-    machines = await Promise.all([Machine.start(1), Machine.start(2), Machine.start(3)]);
+    machines = await startThreeMachines();
     [cp1] = machines;
     const names = machines.map(({ name }) => name);
     // kubeadm chooses etcd's flags by the version in the tag.

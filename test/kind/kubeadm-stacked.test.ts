@@ -3,13 +3,13 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually, NO_KIND, run, STEP_TIMEOUT_MS } from './support/commands.ts';
 import { buildImage, loadImage, NO_ETCD_TOOLS } from './support/images.ts';
 import {
-  createNetwork,
   createStackedCluster,
   expectHealthy,
   imageName,
-  Machine,
+  type Machine,
   removeNetwork,
   stackedImage,
+  startThreeMachines,
 } from './support/machines.ts';
 import { step } from './support/page.ts';
 
@@ -19,8 +19,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIM
   let upgradedImage: string;
 
   beforeAll(async () => {
-    await createNetwork();
-    machines = await Promise.all([Machine.start(1), Machine.start(2), Machine.start(3)]);
+    machines = await startThreeMachines();
     [cp1] = machines;
     const names = machines.map(({ name }) => name);
     const stacked = await stackedImage();

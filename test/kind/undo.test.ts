@@ -203,6 +203,19 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     expect(await undo(...undoOptions.get('plain')!)).toContain('Restart kube-controller-manager first');
   });
 
+  test("the backup has the namespace's history", async () => {
+    const printed = await docker(
+      'exec',
+      member,
+      'quorate',
+      'history',
+      '/registry/namespaces/plain',
+      `--from=${BACKUP}`,
+    );
+    console.info(printed);
+    expect(printed).toMatch(/ created .*Namespace [^]* modified .*deletionTimestamp [^]* deleted/);
+  });
+
   test('kube-controller-manager is restarted', async () => {
     const before = await containerOf('kube-controller-manager');
     await docker('exec', CONTROL_PLANE, 'ctr', '-n', 'k8s.io', 'tasks', 'kill', '--signal=SIGKILL', before);

@@ -131,6 +131,12 @@ export class Machine {
   }
 }
 
+/** Creates the network, and starts cp1 to cp3 in it. */
+export async function startThreeMachines(): Promise<[Machine, Machine, Machine]> {
+  await createNetwork();
+  return Promise.all([Machine.start(1), Machine.start(2), Machine.start(3)]);
+}
+
 /** Waits until the page's check finds a healthy member per machine, all with one hash, and each machine's API server is ready. */
 export async function expectHealthy(machines: readonly Machine[]): Promise<void> {
   for (const machine of machines) await eventually(() => machine.sh('curl -sfk https://127.0.0.1:6443/readyz'));
