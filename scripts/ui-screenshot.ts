@@ -30,20 +30,36 @@ await withBundle(async () => {
   if (values.only !== 'cluster') await shootFlood();
 });
 
+/** `take` resolves to its load, which runs until the pictures are taken. */
+async function withDashboard(
+  cluster: TestCluster,
+  take: (page: Page) => Promise<readonly Promise<void>[]>,
+): Promise<void> {
+  isOver = false;
+  const browser = await launchBrowser();
+  try {
+    const load = await take(await browser.newPage({ viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.5 }));
+    isOver = true;
+    await Promise.all(load);
+  } finally {
+    isOver = true;
+    await browser.close();
+    await cluster.stop();
+  }
+}
+
 async function shootCluster(): Promise<void> {
   const backup = mkdtempSync(join(tmpdir(), 'ui-screenshot-'));
   const cluster = await TestCluster.start(
     ['quorate', 'quorate', 'quorate'],
     ['--enable-ui', `--backup-to=${pathToFileURL(backup).href}`],
   );
-  const browser = await launchBrowser();
-  try {
+  await withDashboard(cluster, async (page) => {
     const leader = await cluster.leader();
     const load = cluster.members.flatMap(({ client }, i) =>
       [1, 2, 3, 4].flatMap(() => [writer(client, i), reader(client, i)]),
     );
     await watcher(leader.client);
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.5 });
     const url = `${leader.server.clientUrl}/ui/`;
     await page.goto(url);
     await sleep(seconds * 1000);
@@ -59,24 +75,15 @@ async function shootCluster(): Promise<void> {
     await page.getByRole('button', { name: '/web-0' }).first().click();
     await page.locator('.history tr').nth(1).waitFor();
     await shoot(page, 'ui-keys.png', 'dark', false);
-    isOver = true;
-    await Promise.all(load);
-  } finally {
-    isOver = true;
-    await browser.close();
-    await cluster.stop();
-    rmSync(backup, { recursive: true, force: true });
-  }
+    return load;
+  }).finally(() => rmSync(backup, { recursive: true, force: true }));
 }
 
 async function shootFlood(): Promise<void> {
-  isOver = false;
   const cluster = await TestCluster.start(['quorate'], ['--enable-ui', '--prefix-quota=/registry/events/=256MiB']);
-  const browser = await launchBrowser();
-  try {
+  await withDashboard(cluster, async (page) => {
     const { client, server } = await cluster.leader();
     const load = [0, 1, 2].map((number) => writer(client, number));
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.5 });
     await page.goto(`${server.clientUrl}/ui/#/usage`);
     await sleep(seconds * 500);
     load.push(flooder(client));
@@ -84,13 +91,8 @@ async function shootFlood(): Promise<void> {
     await page.getByRole('button', { name: 'Prefixes in /registry/example.com/reports/' }).click();
     await page.mouse.move(0, 0);
     await shoot(page, 'ui-usage.png', 'light');
-    isOver = true;
-    await Promise.all(load);
-  } finally {
-    isOver = true;
-    await browser.close();
-    await cluster.stop();
-  }
+    return load;
+  });
 }
 
 /** A controller that creates a report on each reconciliation, and deletes none. */

@@ -22,8 +22,8 @@ import type { Server } from '../server/core.ts';
 import type { MaintenanceApi } from '../server/api/maintenance-api.ts';
 import type { KvApi } from '../server/api/kv-api.ts';
 import type { UsageMonitor } from '../server/usage/usage-monitor.ts';
-import type { StatusView, UsageView } from '../ui/cluster-view.ts';
-import type { UsageQuery } from '../ports/usage-report.ts';
+import type { StatusView } from '../ui/cluster-view.ts';
+import type { UsageQuery, UsageReport } from '../ports/usage-report.ts';
 import { BackupOverview, type ListBackup } from '../member/backup-overview.ts';
 
 /** The parts of the server that the dashboard reads. */
@@ -114,7 +114,7 @@ class MemberSource implements ClusterSource {
     };
   }
 
-  usage(token: string | undefined, query: UsageQuery): Promise<UsageView> {
+  usage(token: string | undefined, query: UsageQuery): Promise<UsageReport> {
     return this.#usage.report({ ...SELF, token }, query);
   }
 

@@ -3,7 +3,8 @@
  * token is held only in this object, so it is discarded with the page.
  */
 import { fromBase64, toBase64 } from './bytes.ts';
-import type { ClusterFailure, ClusterView, ObjectView, UsageView } from './cluster-view.ts';
+import type { ClusterFailure, ClusterView, ObjectView } from './cluster-view.ts';
+import type { UsageReport } from '../ports/usage-report.ts';
 import { jsonLines } from './json-lines.ts';
 import type { KeyValue } from './key-value.ts';
 import { isSecret, isSecretKey } from './kubernetes.ts';
@@ -92,11 +93,11 @@ export class Api {
     throw new ApiError(`${error}; users can log in only where the JSON gateway is served`, 0);
   }
 
-  async usage(query: Readonly<Record<string, string>>): Promise<UsageView> {
+  async usage(query: Readonly<Record<string, string>>): Promise<UsageReport> {
     const response = await this.#fetch(`api/usage?${new URLSearchParams(query).toString()}`, {});
     const body: unknown = await response.json();
     if (!response.ok) throw new ApiError((body as ClusterFailure).error, 0);
-    return body as UsageView;
+    return body as UsageReport;
   }
 
   async metrics(): Promise<Metrics> {

@@ -1,7 +1,7 @@
 /** The usage page: what fills the store, by prefix and by key. */
 import { explain, type Api } from './api.ts';
 import { Chart, WINDOW_SECONDS } from './chart.ts';
-import type { KeyUsageView, QuotaView, UsageView } from './cluster-view.ts';
+import type { KeyUsage, QuotaUsage, UsageReport } from '../ports/usage-report.ts';
 import { el, field, setText } from './dom.ts';
 import { bytes, count, percent, short } from './format.ts';
 import { History } from './history.ts';
@@ -82,7 +82,7 @@ export class UsagePage {
     for (const chart of this.#charts) chart.redraw();
   }
 
-  #record({ prefixes }: UsageView): void {
+  #record({ prefixes }: UsageReport): void {
     const row: Record<string, number | undefined> = {};
     for (const usage of prefixes) {
       // A size that rises because it is being counted would look like growth.
@@ -92,7 +92,7 @@ export class UsagePage {
     this.#history.add(Date.now() / 1000, row);
   }
 
-  #show(view: UsageView | undefined): void {
+  #show(view: UsageReport | undefined): void {
     setText(this.#summary, view === undefined ? '' : summaryOf(view).join('\n'));
     this.#tree.show(view);
     this.#showCharts(view?.prefixes.slice(0, LINES_MAX).map(({ prefix }) => prefix) ?? []);
@@ -123,7 +123,7 @@ export class UsagePage {
   }
 }
 
-function summaryOf({ complete, total, database, fastestGrowing: fastest, prefixes }: UsageView): string[] {
+function summaryOf({ complete, total, database, fastestGrowing: fastest, prefixes }: UsageReport): string[] {
   const lines = complete ? [] : [COUNTING];
   if (fastest !== undefined) {
     const manager = fastest.manager === undefined ? '' : `, last written by ${fastest.manager}`;
@@ -146,11 +146,11 @@ interface Cells {
   readonly texts: readonly [string, ...string[]];
 }
 
-function keyCells({ key, truncated, manager = '' }: KeyUsageView, figure: string): Cells {
+function keyCells({ key, truncated, manager = '' }: KeyUsage, figure: string): Cells {
   return { prefix: truncated === true ? key.slice(0, -1) : key, texts: [key, figure, manager] };
 }
 
-function quotaCells({ prefix, unit, used, limit, complete }: QuotaView): Cells {
+function quotaCells({ prefix, unit, used, limit, complete }: QuotaUsage): Cells {
   const amount = (value: number): string => (unit === 'bytes' ? bytes(value) : `${count(value)} keys`);
   const state =
     used >= limit ? 'rejects new keys' : complete ? `${percent((100 * used) / limit)} used` : 'still counting';

@@ -1,15 +1,15 @@
 /** The table of prefixes: two levels, sorted by the server. Rows are reused, so that a refresh keeps focus and selection. */
-import type { FiguresView, PrefixView, UsageSort, UsageView } from './cluster-view.ts';
+import type { Figures, PrefixUsage, SortOrder, UsageReport } from '../ports/usage-report.ts';
 import { button, el, setText } from './dom.ts';
 import { bytes, count, short } from './format.ts';
 
 interface Column {
-  readonly sort: UsageSort;
+  readonly sort: SortOrder;
   readonly title: string;
-  readonly text: (figures: FiguresView) => string;
+  readonly text: (figures: Figures) => string;
 }
 
-export function sizeOf({ liveBytes, historyBytes }: FiguresView): number {
+export function sizeOf({ liveBytes, historyBytes }: Figures): number {
   return liveBytes + historyBytes;
 }
 
@@ -42,18 +42,18 @@ interface Row {
 /** One row's content. `usage` is undefined for the row that sums up what is not listed. */
 interface Line {
   readonly parent: string | undefined;
-  readonly usage: PrefixView | undefined;
-  readonly figures: FiguresView;
+  readonly usage: PrefixUsage | undefined;
+  readonly figures: Figures;
 }
 
 export class UsageTree {
   readonly element: HTMLElement;
-  #sort: UsageSort = 'size';
-  readonly #heads = new Map<UsageSort, HTMLElement>();
+  #sort: SortOrder = 'size';
+  readonly #heads = new Map<SortOrder, HTMLElement>();
   readonly #body = el('tbody');
   readonly #expanded = new Set<string>();
   #rows = new Map<string, Row>();
-  #view: UsageView | undefined;
+  #view: UsageReport | undefined;
 
   constructor(onSorted: () => void) {
     for (const { sort, title } of [{ sort: 'prefix', title: 'Prefix' } as const, ...COLUMNS]) {
@@ -68,11 +68,11 @@ export class UsageTree {
     this.element = el('section.card.usage-tree.scroll', { 'aria-label': 'Prefixes' }, table);
   }
 
-  get sort(): UsageSort {
+  get sort(): SortOrder {
     return this.#sort;
   }
 
-  show(view: UsageView | undefined): void {
+  show(view: UsageReport | undefined): void {
     this.#view = view;
     const lines = view === undefined ? [] : this.#linesOf(undefined, view.prefixes, view.other);
     const sizeMax = Math.max(1, ...lines.map(({ figures }) => sizeOf(figures)));
@@ -92,13 +92,13 @@ export class UsageTree {
     if (focused instanceof HTMLElement && this.#body.contains(focused)) focused.focus({ preventScroll: true });
   }
 
-  #sortBy(sort: UsageSort): void {
+  #sortBy(sort: SortOrder): void {
     this.#sort = sort;
     const direction = sort === 'prefix' ? 'ascending' : 'descending';
     for (const [column, head] of this.#heads) head.ariaSort = column === sort ? direction : null;
   }
 
-  #linesOf(parent: string | undefined, listed: readonly PrefixView[], other: FiguresView | undefined): Line[] {
+  #linesOf(parent: string | undefined, listed: readonly PrefixUsage[], other: Figures | undefined): Line[] {
     const lines = listed.flatMap((usage) => [
       { parent, usage, figures: usage },
       ...(this.#expanded.has(usage.prefix) ? this.#linesOf(usage.prefix, usage.children, usage.other) : []),

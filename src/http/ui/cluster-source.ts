@@ -1,6 +1,6 @@
 /** The interface through which the dashboard's server side queries its member. */
-import type { AlarmView, BackupsView, MemberView, StatusView, UsageView } from '../../ui/cluster-view.ts';
-import type { UsageQuery } from '../../ports/usage-report.ts';
+import type { AlarmView, BackupsView, MemberView, StatusView } from '../../ui/cluster-view.ts';
+import type { UsageQuery, UsageReport } from '../../ports/usage-report.ts';
 import type { KeySource } from './objects.ts';
 
 /** This member's local view of the cluster. */
@@ -26,7 +26,7 @@ export interface ClusterSource extends KeySource {
   permit(token: string | undefined): Promise<void>;
   own(): OwnView;
   /** Rejects with an EtcdError if `token` may not read the keys in the query's scope. */
-  usage(token: string | undefined, query: UsageQuery): Promise<UsageView>;
+  usage(token: string | undefined, query: UsageQuery): Promise<UsageReport>;
   /** Fetches another member's status. Rejects within `timeoutMs` if the member does not respond. */
   status(clientURLs: readonly string[], token: string | undefined, timeoutMs: number): Promise<StatusView>;
 }

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { EtcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { ClusterFailure, ClusterView, ObjectView, UsageView } from '../../ui/cluster-view.ts';
-import { usageQueryOf } from '../../ports/usage-report.ts';
+import type { ClusterFailure, ClusterView, ObjectView } from '../../ui/cluster-view.ts';
+import { usageQueryOf, type UsageReport } from '../../ports/usage-report.ts';
 import { goJson, methodNotAllowed, movedTo, notFound, type HttpRequest, type HttpResponse } from '../http-message.ts';
 import { loadAssets, type UiAsset } from './assets.ts';
 import { ClusterCollector } from './cluster-collector.ts';
@@ -79,7 +79,7 @@ export class Dashboard {
       name,
       name === 'prefix' || name === 'sort' ? text : Number(text),
     ]);
-    return apiResponse<UsageView>(request, gateway, (token) =>
+    return apiResponse<UsageReport>(request, gateway, (token) =>
       this.#source.usage(token, usageQueryOf(Object.fromEntries(fields))),
     );
   }

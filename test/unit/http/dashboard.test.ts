@@ -7,8 +7,8 @@ import { CACHED_MS } from '../../../src/http/ui/cluster-collector.ts';
 import type { ClusterSource, OwnView } from '../../../src/http/ui/cluster-source.ts';
 import type { FirstKeyRequest } from '../../../src/http/ui/objects.ts';
 import { Dashboard, securityHeaders } from '../../../src/http/ui/dashboard.ts';
-import type { ClusterView, ObjectView, StatusView, UsageView } from '../../../src/ui/cluster-view.ts';
-import type { UsageQuery } from '../../../src/ports/usage-report.ts';
+import type { ClusterView, ObjectView, StatusView } from '../../../src/ui/cluster-view.ts';
+import type { UsageQuery, UsageReport } from '../../../src/ports/usage-report.ts';
 import { storedObject } from '../../support/kubernetes-values.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -54,10 +54,10 @@ class Source implements ClusterSource {
     return OWN;
   }
 
-  async usage(token: string | undefined, query: UsageQuery): Promise<UsageView> {
+  async usage(token: string | undefined, query: UsageQuery): Promise<UsageReport> {
     await this.permit(token);
     this.asked.push(JSON.stringify(query));
-    return { complete: true, prefixes: [], largestKeys: [], busiestKeys: [] };
+    return { revision: 1, complete: true, prefixes: [], largestKeys: [], busiestKeys: [] };
   }
 
   async firstKey(token: string | undefined, { key, rangeEnd }: FirstKeyRequest): Promise<KeyValue | undefined> {
