@@ -332,6 +332,7 @@ export class MvccStore implements RangeSource {
 
   /** Some changes of one revision that is too large for history(). */
   historyPart(revision: number, fromSub: number, rowsMax: number): RevisionPart {
+    if (revision < this.#compactRev) throw etcdError('Compacted');
     const previous = this.#previous?.revision === revision ? this.#previous.versions : undefined;
     const part = readRevisionPart(this.buffer, revision, fromSub, rowsMax, previous);
     if (previous !== undefined && part.nextSub === undefined) this.#previous = undefined;

@@ -62,6 +62,8 @@ export class LargeRound {
 
   /** Returns the units used. */
   step(currentRev: number): number {
+    // A compaction between two steps deletes events that have not been read yet.
+    if (this.#revision < this.#deps.history.compactRev) this.#nextSub = undefined;
     return this.#nextSub === undefined ? this.#serve(currentRev) : this.#read(this.#nextSub);
   }
 
@@ -112,7 +114,11 @@ export class LargeRound {
   #serve(currentRev: number): number {
     const watcher = this.#watchers[this.#at++];
     if (watcher === undefined || watcher.round !== this.#number) return 1;
-    const { registry } = this.#deps;
+    const { history, registry } = this.#deps;
+    if (this.#revision < history.compactRev) {
+      watcher.stream.cancelCompacted(watcher);
+      return 1;
+    }
     const fragments = this.#bodyOf(watcher).finish();
     if (fragments.length > 0 && watcher.stream.full) {
       registry.toStalled(watcher, this.#revision);

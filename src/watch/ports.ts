@@ -35,7 +35,10 @@ export interface WatchHistory {
     revisionEventsMax: number,
     wantsPrev: boolean,
   ): HistoryChunk | undefined;
-  /** Up to `eventsMax` events of one revision, from sub revision `fromSub` on. `nextSub` says where to continue. */
+  /**
+   * Up to `eventsMax` events of one revision (compactRev <= revision), from sub revision `fromSub` on. `nextSub` says
+   * where to continue.
+   */
   readPart(revision: number, fromSub: number, eventsMax: number): RevisionPart;
   /**
    * The encoded mvccpb.KeyValue that the event replaced; undefined if there was none. Also undefined if the revision

@@ -69,6 +69,24 @@ describe('a large revision', () => {
     expect(worlds[0].hub.stats.eventsSent).toBe(worlds[1].hub.stats.eventsSent);
   });
 
+  test.each([1, 2, 3, 4, 5])(
+    'is delivered completely or its watch is cancelled, with a compaction after %i slices',
+    (slices) => {
+      const world = new World({ revisionEventsMax: 2 });
+      const stream = world.open();
+      stream.create({ k: 'k', end: 'l' });
+      world.writeLarge(...Array.from({ length: 7 }, (_, i): Write => [`k${i}`, 'v']));
+      world.put('x');
+      for (let slice = 0; slice < slices; slice++) world.hub.catchUp(1);
+      world.history.compact(world.history.currentRev);
+      world.settle();
+      const events = stream.sink.responses.flatMap((response) => response.events).length;
+      const isCancelled = stream.sink.responses.some(({ compactRevision }) => compactRevision > 0);
+      expect(events).toBe(isCancelled ? 0 : 7);
+      expect(world.hub.owesHistory).toBe(false);
+    },
+  );
+
   test('holds nobody up who watches other keys, and is owed to those who do not', () => {
     const world = new World({ revisionEventsMax: 2 });
     const [own, other] = [world.open(), world.open()];

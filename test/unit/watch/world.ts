@@ -111,6 +111,7 @@ export class MemoryHistory implements WatchHistory {
   }
 
   readPart(revision: number, fromSub: number, eventsMax: number): RevisionPart {
+    if (revision < this.compactRev) throw new Error(`read of ${revision}`);
     const rest = this.events.filter(({ main, sub }) => main === revision && sub >= fromSub);
     return { events: rest.slice(0, eventsMax), nextSub: rest[eventsMax]?.sub };
   }
