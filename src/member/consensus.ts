@@ -43,7 +43,10 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
   const raft = newRaft(config, state, newRandom(deps, state), logger, (term) => rejoining.recordRollback(term));
   const shared = { raft, transport, clock, logger: logger.child('raft') };
   const directory = { files: platform.files, dataDir: config.dataDir };
-  const rejoining = new RejoiningWatch({ ...shared, ...directory, cluster: state.cluster, calls }, state.rejoining);
+  const rejoining = new RejoiningWatch(
+    { ...shared, ...directory, cluster: state.cluster, contacts: state.contacts, calls },
+    state.rejoining,
+  );
   const leaderless = new LeaderlessLog({ ...shared, electionMs: config.electionMs });
   if (comparedBefore({ ...config, files: platform.files }) === 'lacking') {
     raft.neverLead();

@@ -1,5 +1,6 @@
 /** Keeps the file `member/rejoining` in step with Raft, and finds the role of a member whose disk was rolled back. */
 import type { Cluster } from '../membership/cluster.ts';
+import type { Member } from '../membership/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -16,6 +17,8 @@ export interface RejoiningWatchDeps {
   readonly files: FileSystem;
   readonly dataDir: string;
   readonly cluster: Pick<Cluster, 'members'>;
+  /** The only known members while the database is empty. */
+  readonly contacts: readonly Member[];
   readonly transport: Pick<PeerTransport, 'remoteUrls'>;
   readonly calls: Pick<PeerCalls, 'members'>;
   readonly clock: Clock;
@@ -66,9 +69,9 @@ export class RejoiningWatch {
   }
 
   async #requestRole(sender: bigint): Promise<void> {
-    const { raft, cluster, transport, calls, clock } = this.#deps;
+    const { raft, cluster, contacts, transport, calls, clock } = this.#deps;
     this.#nextRequestMs = Infinity;
-    const known = cluster.members().filter(({ id }) => id !== raft.id);
+    const known = [...contacts, ...cluster.members()].filter(({ id }) => id !== raft.id);
     const urls = [...known.map(({ peerURLs }) => peerURLs), transport.remoteUrls(sender) ?? []];
     const outcomes = await Promise.all(urls.map((each) => calls.members(each).catch(() => undefined)));
     this.#nextRequestMs = clock.monotonicMs() + RETRY_MS;
