@@ -13,6 +13,7 @@ import type { File, FileSystem } from '../ports/file-system.ts';
 import type { Server } from '../server/core.ts';
 import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
 import { handOver, type LeadershipDeps } from '../server/api/leadership.ts';
+import { WalCorruptError } from '../storage/wal/errors.ts';
 import { RecordType } from '../storage/wal/format.ts';
 import { listSegments } from '../storage/wal/recovery.ts';
 import { SegmentReader } from '../storage/wal/segment-reader.ts';
@@ -42,7 +43,10 @@ export function forgetComparison(files: FileSystem, dataDir: string): void {
   removeIfThere(files, pathIn(dataDir));
 }
 
-/** Whether the log begins with the bootstrap entries of a cluster in which this member was not an initial member. */
+/**
+ * Whether the log begins with the bootstrap entries of a cluster in which this member was not an initial member. Also
+ * true if those entries are damaged: a needless comparison is harmless, and the scrub reports the damage.
+ */
 export function joinedByLog({ files, walDir }: ComparisonPaths, memberId: bigint): boolean {
   const [oldest, ...later] = listSegments(files, walDir);
   if (oldest?.index !== 0) return false;
@@ -60,6 +64,9 @@ export function joinedByLog({ files, walDir }: ComparisonPaths, memberId: bigint
       initialMembers++;
     }
     return initialMembers > 0;
+  } catch (error) {
+    if (error instanceof WalCorruptError || codeOf(error) === 'EIO') return true;
+    throw error;
   } finally {
     file.close();
   }

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { joinedByLog } from '../../../src/bootstrap/compared-data.ts';
 import { encodeConfChange, EntryType } from '../../../src/gen/raftpb.ts';
 import { BOOTSTRAP_TERM } from '../../../src/server/raft/bootstrap.ts';
+import { readFileBytes, writeFileAtomic } from '../../../src/storage/atomic-files.ts';
 import { DATA_DIR, DataDirectory, WAL_DIR } from './data-directory.ts';
 
 async function founded(founder: bigint): Promise<DataDirectory> {
@@ -27,4 +28,14 @@ test('a first file that is deleted while it is looked for tells nothing, and is 
   for (const name of names) files.remove(`${WAL_DIR}/${name}`);
   files.list = () => names;
   expect(joinedByLog(place, 1n)).toBe(false);
+});
+
+test('a damaged first file does not stop the start, and leads to a comparison', async () => {
+  const { files } = await founded(7n);
+  const path = `${WAL_DIR}/${files.list(WAL_DIR).find((name) => name.endsWith('.wal'))}`;
+  const bytes = readFileBytes(files, path);
+  bytes[24]! ^= 1;
+  writeFileAtomic(files, path, bytes);
+  files.open(`${WAL_DIR}/0000000000000001-0000000000000002.wal`, 'create').close();
+  expect(joinedByLog({ files, dataDir: DATA_DIR, walDir: WAL_DIR }, 7n)).toBe(true);
 });
