@@ -66,7 +66,7 @@ export function timelineOf(source: TimelineSource): Timeline {
   for (const { stamps, jumpMs } of split(readings)) {
     const fromMs = (stamps[0] as Stamp).timeMs;
     const toMs = stamps.reduce((latest, { timeMs }) => Math.max(latest, timeMs), fromMs);
-    if (jumpMs !== undefined) elapsedMs = elapsedAtSuccession(segments, stamps[0] as Stamp, jumpMs) ?? elapsedMs;
+    elapsedMs = elapsedAtSuccession(segments, stamps[0] as Stamp) ?? elapsedMs;
     segments.push({ stamps, fromMs, toMs, jumpMs, elapsedBeforeMs: elapsedMs });
     elapsedMs += toMs - fromMs;
   }
@@ -77,17 +77,17 @@ export function timelineOf(source: TimelineSource): Timeline {
 }
 
 /**
- * If `first` begins a term: the verified time until the last stamp that its writer found. Later stamps of the previous
- * term are from a deposed leader, and the new term's segments measure the same time again.
+ * If `first` begins a term: the verified time until its writer began. Later stamps of the previous term are from a
+ * deposed leader, and the new term's segments measure the same time again.
  */
-function elapsedAtSuccession(segments: readonly Segment[], first: Stamp, jumpMs: number): number | undefined {
+function elapsedAtSuccession(segments: readonly Segment[], first: Stamp | ClockRecord): number | undefined {
   const previousTerm = segments.at(-1)?.stamps[0]?.term;
   if (previousTerm === first.term) return undefined;
-  const timeMs = first.timeMs - jumpMs;
-  const segment = segments.find(
-    ({ stamps, fromMs, toMs }) => stamps[0]?.term === previousTerm && fromMs <= timeMs && timeMs <= toMs,
-  );
-  return segment && elapsedWithin(segment, { ...first, timeMs });
+  // Without a start record, the new writer's clock agreed with the last stamp that it found.
+  const timeMs = 'kind' in first && first.kind === 'start' ? first.previousMs : first.timeMs;
+  const begun = segments.filter(({ stamps, fromMs }) => stamps[0]?.term === previousTerm && fromMs <= timeMs);
+  const segment = begun.find(({ toMs }) => timeMs <= toMs) ?? begun.at(-1);
+  return segment && elapsedWithin(segment, { ...first, timeMs: Math.min(timeMs, segment.toMs) });
 }
 
 /** The time of the last stamp by index, which need not be the highest time. */

@@ -141,6 +141,7 @@ describe('with real writers and correct clocks', () => {
 
 describe('a clock goes back, and a later generation begins', () => {
   const AHEAD_MS = 3 * HOUR_MS;
+  const point = (index: number, term: number, timeMs: number): Stamp => ({ index, term, revision: index, timeMs });
   const record = (number: number, tag: string, clock: ClockRecord): { name: string; bytes: number } => ({
     name: clockRecordText({ number, tag, key: 'plain' }, clock),
     bytes: 0,
@@ -199,7 +200,6 @@ describe('a clock goes back, and a later generation begins', () => {
   ])(
     "the time for which a deposed leader wrote beside its successor counts once, with the successor's clock %s",
     (_name, byMs) => {
-      const point = (index: number, term: number, timeMs: number): Stamp => ({ index, term, revision: index, timeMs });
       const [written] = readCatalog([
         ...generation(1, OLD, point(21, 2, AHEAD_MS), { first: 22, ...point(22, 2, AHEAD_MS + 1000) }),
         record(1, OLD, { ...point(22, 2, AHEAD_MS + 9000), kind: 'idle', sequence: 0 }),
@@ -214,4 +214,21 @@ describe('a clock goes back, and a later generation begins', () => {
       expect(timelineOf(written).elapsedMs).toBe(9000);
     },
   );
+
+  test("it also counts once if only the deposed leader's clock jumps", () => {
+    const jump = {
+      ...point(22, 2, AHEAD_MS + 5000),
+      kind: 'jump',
+      previousMs: 5000,
+      sinceMs: 1000,
+      sequence: 0,
+    } as const;
+    const [written] = readCatalog([
+      ...generation(1, OLD, point(21, 2, 0), { first: 22, ...point(22, 2, 1000) }),
+      record(1, OLD, jump),
+      record(1, OLD, { ...point(22, 2, AHEAD_MS + 9000), kind: 'idle', sequence: 1 }),
+      ...generation(1, OLD, { first: 23, ...point(23, 3, 2000) }, { first: 24, ...point(24, 3, 9000) }),
+    ]) as [Generation];
+    expect(timelineOf(written).elapsedMs).toBe(9000);
+  });
 });
