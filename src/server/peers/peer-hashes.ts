@@ -10,23 +10,21 @@ export const RUNNING_MAX = 8;
 
 export class PeerHashes {
   readonly #compute: (revision: number) => Promise<HashKv>;
-  readonly #running = new Set<{ readonly revision: number; readonly result: Promise<HashKv> }>();
+  /** By the requested revision. A hash of the current state is under the negated revision of that state. */
+  readonly #running = new Map<number, Promise<HashKv>>();
 
   constructor(compute: (revision: number) => Promise<HashKv>) {
     this.#compute = compute;
   }
 
-  /** Revision 0 is the current one, which a running hash may predate. */
-  async at(revision: number): Promise<HashKv> {
-    const same = [...this.#running].find((each) => revision > 0 && each.revision === revision);
-    if (same !== undefined) return same.result;
-    if (this.#running.size >= RUNNING_MAX) throw etcdError('TooManyRequests');
-    const started = { revision, result: this.#compute(revision) };
-    this.#running.add(started);
-    try {
-      return await started.result;
-    } finally {
-      this.#running.delete(started);
-    }
+  /** Revision 0 stands for `currentRev`. */
+  at(revision: number, currentRev: number): Promise<HashKv> {
+    const key = revision > 0 ? revision : -currentRev;
+    let result = this.#running.get(key);
+    if (result !== undefined) return result;
+    if (this.#running.size >= RUNNING_MAX) return Promise.reject(etcdError('TooManyRequests'));
+    result = this.#compute(revision).finally(() => this.#running.delete(key));
+    this.#running.set(key, result);
+    return result;
   }
 }

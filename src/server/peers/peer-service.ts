@@ -233,7 +233,7 @@ export class PeerService implements PeerHandler {
   async hashKv(revision: number): Promise<HashKVResponse> {
     const { store, core } = this.#deps.server;
     const currentRev = store.currentRev;
-    const { hash, compactRevision, hashRevision } = await this.#hashes.at(revision);
+    const { hash, compactRevision, hashRevision } = await this.#hashes.at(revision, currentRev);
     return { header: core.header(currentRev), hash, compactRevision, hashRevision };
   }
 
