@@ -152,7 +152,7 @@ export class Scenario {
 
   async #watchesLevel(): Promise<void> {
     const behind = (): string[] => this.#clients.flatMap(({ watches }) => watches.behind());
-    await this.#until(() => behind().length === 0, WATCHES_LEVEL_WITHIN_MS, 'watches stay behind');
+    await this.#until(() => behind().length === 0, WATCHES_LEVEL_WITHIN_MS + this.#outlastsMs, 'watches stay behind');
   }
 
   /** Every member has applied all that any has. */
@@ -177,14 +177,13 @@ export class Scenario {
   get #withinMs(): number {
     const { largeWrites } = this.#world.plan.knobs;
     const slowMs = (largeWrites?.pauseMs ?? 0) * SLOW_WRITES_FACTOR_MS;
-    const wasVerySlow = this.#world.plan.faults.some(
-      (fault) => fault.kind === 'diskTrouble' && OUTLASTING.has(fault.trouble),
-    );
-    return (
-      slowMs +
-      (wasVerySlow ? OUTLASTS_MS : 0) +
-      (this.#world.nodes.length === 1 ? SERVES_WITHIN_MS : CLUSTER_SERVES_WITHIN_MS)
-    );
+    return slowMs + this.#outlastsMs + (this.#world.nodes.length === 1 ? SERVES_WITHIN_MS : CLUSTER_SERVES_WITHIN_MS);
+  }
+
+  /** For how long a slow disk can still delay a member after the faults have stopped. */
+  get #outlastsMs(): number {
+    const { faults } = this.#world.plan;
+    return faults.some((fault) => fault.kind === 'diskTrouble' && OUTLASTING.has(fault.trouble)) ? OUTLASTS_MS : 0;
   }
 
   /** All that can be asked for and compared, once more. */
