@@ -22,7 +22,7 @@
  * - A member's disk was rolled back to an older copy. It keeps the older log, which is a valid earlier state.
  *
  * A member that discards an intact log, to get a snapshot from an etcd leader, keeps its term and vote. It votes as
- * if it had that log, and follows any leader of a later term.
+ * if it had that log, or for the other of two voters, and follows any leader of a later term.
  */
 import { MessageType, type Message } from '../gen/raftpb.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -74,7 +74,7 @@ export class Rejoining {
 
   setRole({ isLearner, otherOfTwo }: RejoiningRole): void {
     this.#isLearner = isLearner;
-    this.#otherOfTwo = isLearner || this.#discardedEnd !== undefined ? undefined : otherOfTwo;
+    this.#otherOfTwo = isLearner ? undefined : otherOfTwo;
   }
 
   /**
@@ -85,7 +85,7 @@ export class Rejoining {
    */
   mayVoteFor({ from, entries, index, logTerm }: Message): boolean {
     const end = this.#discardedEnd;
-    if (end !== undefined) return isAtOrAfter({ index, term: logTerm }, end);
+    if (end !== undefined && isAtOrAfter({ index, term: logTerm }, end)) return true;
     return from === this.#otherOfTwo && !entries.some(addsVoter);
   }
 
@@ -95,7 +95,7 @@ export class Rejoining {
    * grants its vote from term T + 2 on.
    */
   isTooEarly({ type, from, term }: Message): boolean {
-    if (type !== MessageType.MsgVote || from !== this.#otherOfTwo) return false;
+    if (type !== MessageType.MsgVote || from !== this.#otherOfTwo || this.#discardedEnd !== undefined) return false;
     this.#voteTermMin ??= term + 2;
     return term < this.#voteTermMin;
   }

@@ -67,3 +67,14 @@ test('after a restart, the old vote and the old entries of that term do not coun
   member.raft.step(message(MsgApp, { from: 1n, term: 4, index: 3, logTerm: 2, entries: [entry(4, 4)] }));
   expect([accepted(member), member.raft.isRejoining]).toEqual([[4], false]);
 });
+
+test.each([
+  ['the other of two voters gets', 1n, false],
+  ['one of three voters does not get', undefined, true],
+])('after an intact log was given up, %s the vote with a shorter log', (_, otherOfTwo, reject) => {
+  const discardedEnd = { index: 9, term: 2 };
+  const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo, rollbackTerm: 2, discardedEnd });
+  member.raft.step(message(MsgVote, { from: 1n, term: 3, index: 5, logTerm: 2 }));
+  member.settle();
+  expect(sent(member, MsgVoteResp)).toMatchObject([{ reject }]);
+});
