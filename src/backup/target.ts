@@ -12,6 +12,7 @@ import {
 } from './catalog.ts';
 import { JUMP_TOLERANCE_MS, type Stamp } from './clock-records.ts';
 import { IDLE_MS_MAX, locateTime, type Located, type Undecided } from './locate-time.ts';
+import { haveSameCluster } from './names.ts';
 import { lastTimeMs, timelineOf, type Segment, type Timeline } from './timeline.ts';
 
 /** At most one of `revision` and `timeMs` is set. With neither, the target is the newest state. */
@@ -34,6 +35,8 @@ interface TimeMatch {
   readonly kind: (Located | Undecided)['kind'];
   /** Set if the kind is `located`. */
   readonly chain?: Chain;
+  /** The last stamp at or before the time. Set if the kind is `located`. */
+  readonly known?: Stamp;
   /** The chain holds every entry up to the time, and the generation goes on after it. */
   readonly isCovered?: boolean;
 }
@@ -63,11 +66,12 @@ export function findTarget(generations: readonly Generation[], target: Target): 
 }
 
 function findTime(generations: readonly Generation[], timeMs: number): Chain | undefined {
-  const all = generations.flatMap((generation) => matchTime(generation, timeMs) ?? []);
+  const found = generations.flatMap((generation) => matchTime(generation, timeMs) ?? []);
   const isOnClock = ({ timeline }: TimeMatch): boolean =>
     timeline.segments.some(({ fromMs, toMs }) => fromMs <= timeMs && timeMs <= toMs);
   const wasRunning = ({ kind, timeline }: TimeMatch): boolean =>
     kind === 'located' && timeMs <= (lastTimeMs(timeline) ?? 0) + IDLE_MS_MAX;
+  const all = found.filter((match) => isOnClock(match) || !found.some((other) => hasOvertaken(other, match)));
   // A gap between two of a generation's times says nothing once its successor was running.
   const isSuperseded = (match: TimeMatch, at: number): boolean =>
     all.slice(at + 1).some((later) => wasRunning(later) && newestOf([match, later]) === later);
@@ -90,6 +94,12 @@ function findTime(generations: readonly Generation[], timeMs: number): Chain | u
   const match = matches.findLast((each) => isCovering(each) && !isContinued(each)) ?? newestOf(near);
   if (match === undefined || match.kind === 'located') return match?.chain;
   throw undecided([match], match.kind, timeMs);
+}
+
+/** Whether a later leader of the same cluster had written newer entries into `other` by the time. Leaders can alternate between two generations. */
+function hasOvertaken(other: TimeMatch, { generation, known }: TimeMatch): boolean {
+  if (known === undefined || !haveSameCluster(other.generation.name, generation.name)) return false;
+  return (['term', 'index', 'timeMs'] as const).every((field) => (other.known?.[field] ?? 0) > known[field]);
 }
 
 /** Whether the time had already passed, on some clock, when the generation began. */
@@ -116,6 +126,7 @@ function matchTime(generation: Generation, timeMs: number): TimeMatch | undefine
     generation,
     timeline,
     kind: 'located',
+    known: found.known,
     chain: { ...chain, snapshot: { ...snapshot, end: start }, cut },
     isCovered: !found.isAfterEnd && chain.end.index >= limitIndex,
   };

@@ -103,6 +103,14 @@ test('a cluster that was restored under the same ID replaces the lost one, despi
   expect(restoredIndex(readCatalog([...generation(1, OLD, ...SUCCESSOR), ...restored]))).toBe(3);
 });
 
+test('leaders that alternate between two generations: a time is restored from the one that was written last', () => {
+  const generations = readCatalog([
+    ...generation(1, OLD, ...BEFORE_PAUSE, { first: 23, index: 30, term: 4, timeMs: 5000 }),
+    ...generation(2, NEW, { index: 23, term: 3, timeMs: 4000 }, { index: 40, term: 5, timeMs: 7000 }),
+  ]);
+  expect([4500, 5000, 6000, 7000].map((timeMs) => restoredIndex(generations, { timeMs }))).toEqual([23, 30, 30, 40]);
+});
+
 describe('with real writers and correct clocks', () => {
   /** Elects a member. With `isPurged`, its log does not reach back to the end of the backup. */
   async function elect(rig: ClockRig, { isPurged = false } = {}): Promise<TestMember> {
