@@ -66,6 +66,8 @@ async function lose(): Promise<string[]> {
   const after = Array.from({ length: 10 }, (_, i) => `k${i + 40}`);
   await put(n1, before);
   await guide.kill('n2');
+  // If n2 was the leader, a put that n1 still forwards to it times out.
+  await until('n1 serves without n2', async () => (await keysOf(n1)).length === before.length);
   await put(n1, after);
   // At once: the last write is acknowledged, and no log says yet that it is committed.
   await Promise.all([guide.kill('n1'), guide.kill('n3')]);
