@@ -83,7 +83,7 @@ export const CLUSTERING_OPTIONS = [
     default: '6s',
     support: 'supported',
     fileKey: 'discovery-config/client/keepalive-timeout',
-    help: 'Time to wait for the answer to such a ping.',
+    help: 'Time to wait for the response to such a ping.',
   },
   {
     name: 'discovery-insecure-transport',
