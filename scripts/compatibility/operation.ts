@@ -1,7 +1,7 @@
 /** Differences that an operator notices, beyond individual requests, paths and flags. */
 
-export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbolt, so memory use does not grow with their number. The WAL has etcd's format. On first start, quorate converts
-  a data directory of etcd 3.5 to 3.8 ([backup.md](backup.md#start-quorate-on-what-etcd-left)). etcd and \`etcdutl\` cannot open quorate's directory. To return to etcd, convert it with \`quorate to-etcd\`, restore a snapshot,
+export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbolt, so memory use barely grows with their number. The WAL has etcd's format. On first start, quorate converts
+  a data directory of etcd 3.5 to 3.8 ([migrate-from-etcd.md](migrate-from-etcd.md#migrating-in-place)). etcd and \`etcdutl\` cannot open quorate's directory. To return to etcd, convert it with \`quorate to-etcd\`, restore a snapshot,
   or replace the members one at a time ([operations.md](operations.md#back-to-etcd), [migrate-from-etcd.md](migrate-from-etcd.md#the-way-back)).
 - **Versions**: in a cluster with etcd 3.5 or 3.6 members, quorate acts as a member of that version. The cluster version rises to 3.7 when the last older member has left.
   A cluster that etcd has raised to 3.8 stays at 3.8 ([migrate-from-etcd.md](migrate-from-etcd.md#etcd-38)).
@@ -19,7 +19,7 @@ export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbol
   ([operations.md](operations.md#a-disk-is-stalled)).
 - **Damaged data**: a request that meets a wrong checksum fails with Unavailable, and the member restarts and repairs itself. Members always compare their results, and may raise CORRUPT without
   etcd's corruption checks being on. SIGUSR2 starts a scrub ([damaged-data.md](damaged-data.md)).
-- **A full disk**: quorate refuses writes before the volume is full, and reserves space for the WAL and for deletes ([README](../README.md#limits)).
+- **A full disk**: quorate refuses writes before the volume is full, and reserves space for the WAL and for deletes ([production.md](production.md#sizing)).
 - **Memory limits**: etcd allocates as much memory as its clients' requests need. quorate rejects requests, or closes the connections that hold the most
   memory ([security.md](security.md#who-may-attack-and-with-what-result)).
 - **Logs** have etcd's format, and include the messages that etcd's tools and tests wait for. Other messages are worded differently, and \`caller\` names a component, such as \`raft\`, instead of a file.

@@ -33,9 +33,13 @@ const REMARKS: Readonly<Record<string, Remark>> = {
     status: 'differs',
     note: 'Does not block reads or writes. It is never needed for performance, because free pages are reused.',
   },
+  'etcdserverpb.Maintenance/HashKV': {
+    status: 'differs',
+    note: 'Above 64 MB, a compaction keeps its hash only with `CompactHashCheck`. Otherwise, as after a restart, its revision is hashed afresh, and earlier ones count as compacted.',
+  },
   'etcdserverpb.Maintenance/Snapshot': {
     status: 'works',
-    note: "Returns a bbolt file in etcd's format. The stream starts after quorate has converted its database.",
+    note: "Returns a bbolt file in etcd's format, normally generated while it is sent ([formats.md](formats.md#database-snapshots)).",
   },
   'etcdserverpb.Maintenance/Status': {
     status: 'works',

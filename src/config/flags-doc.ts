@@ -34,8 +34,22 @@ without effect. **not yet**: a non-default value fails startup with an error tha
 flags that etcd 3.7 has removed.
 `;
 
+const VARIABLES = `## Other environment variables
+
+These have no flag, and also apply with a configuration file.
+
+| variable | default | meaning |
+| --- | --- | --- |
+| \`QUORATE_TRANSPORT\` | \`h2\` | The gRPC transport of the client port. \`grpc-js\` is a slower fallback ([ADR 3](adr/0003-transport-and-metrics.md)). |
+| \`QUORATE_MAP_GIB\` | 64, or what fits | The address space reserved for the database, from 1 to 1024 GiB. It does not limit the database. Lower it in an emulator that cannot map the default. |
+| \`UV_THREADPOOL_SIZE\` | 8 | Node's threads for file operations and DNS lookups ([ADR 1](adr/0001-wal-sync.md#consequences)). |
+
+[object-stores.md](object-stores.md#settings) has the \`AWS_\` and proxy variables of the backup, and
+[commands.md](commands.md#connecting) the \`ETCDCTL_\` variables of the commands.
+`;
+
 export function flagsDoc(): string {
-  return [INTRODUCTION, ...OPTION_GROUPS.map(groupDoc), gatesDoc()].join('\n');
+  return [INTRODUCTION, ...OPTION_GROUPS.map(groupDoc), gatesDoc(), VARIABLES].join('\n');
 }
 
 function groupDoc({ title, options }: OptionGroup): string {

@@ -102,7 +102,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     return report;
   }
 
-  /** The last section: what quorate holds, restored into a new etcd. */
+  /** "Through a snapshot": restores the data into a new etcd cluster. */
   async function backFromSnapshot(): Promise<void> {
     const before = await hashOf(guide.endpoint(q3));
     const client = new RawClient(guide.endpoint(q3));

@@ -1,4 +1,4 @@
-/** How much of its volume a restore needs: docs/kubernetes.md says how large that has to be. */
+/** How much of its volume a restore needs: docs/production.md says how large that has to be. */
 import { lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
