@@ -37,14 +37,17 @@ export function faultyDisksUnavailable(): string | undefined {
   return spawnSync('cc', ['--version']).status === 0 ? undefined : 'there is no C compiler (cc)';
 }
 
+export function compileFaultyDisk(library: string): void {
+  const { status, stderr } = spawnSync('cc', ['-shared', '-fPIC', '-o', library, SOURCE, '-ldl'], { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`cannot compile ${SOURCE}: ${stderr}`);
+}
+
 export class FaultyDisks {
   readonly #root = realpathSync(mkdtempSync(join(tmpdir(), 'faulty-disks-')));
   readonly #library = join(this.#root, 'faulty-disk.so');
 
   constructor() {
-    const args = ['-shared', '-fPIC', '-o', this.#library, SOURCE, '-ldl'];
-    const { status, stderr } = spawnSync('cc', args, { encoding: 'utf8' });
-    if (status !== 0) throw new Error(`cannot compile ${SOURCE}: ${stderr}`);
+    compileFaultyDisk(this.#library);
   }
 
   /** Starts quorate with the library. */

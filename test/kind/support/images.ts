@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { etcdImage } from '../../docker/support/etcd-image.ts';
+import { compileFaultyDisk } from '../../support/faulty-disk.ts';
 import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { docker, REPO, run } from './commands.ts';
 
@@ -35,6 +36,22 @@ export async function buildImage(tag = 'quorate:test', target: 'quorate' | 'kube
       tag,
       context,
     ]);
+    return tag;
+  } finally {
+    await rm(context, { recursive: true });
+  }
+}
+
+/** Builds the image with test/support/faulty-disk.c preloaded, for the data directories in `root`. */
+export async function buildFaultyDiskImage(root: string): Promise<string> {
+  const tag = 'quorate:faulty-disk';
+  const context = await mkdtemp(join(tmpdir(), 'quorate-image-'));
+  try {
+    // The image has this machine's libc.
+    compileFaultyDisk(join(context, 'disk.so'));
+    const dockerfile = `FROM ${await buildImage()}\nCOPY disk.so /\nENV LD_PRELOAD=/disk.so FAULTY_DISK=${root}\n`;
+    await writeFile(join(context, 'Dockerfile'), dockerfile);
+    await run('env', ['DOCKER_BUILDKIT=0', 'docker', 'build', '--quiet', '--tag', tag, context]);
     return tag;
   } finally {
     await rm(context, { recursive: true });

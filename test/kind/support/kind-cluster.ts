@@ -11,6 +11,10 @@ import { step, stepWith } from './page.ts';
 export interface KindOptions {
   readonly members?: 1 | 3;
   readonly tls?: boolean;
+  /** The members' image. Default: that of buildImage(). */
+  readonly image?: string;
+  /** Whether kube-controller-manager and kube-scheduler hold leases. Off by default: a busy machine makes them exit. */
+  readonly leaderElection?: boolean;
   /** More flags for every member. Its volume is /var/lib/quorate. */
   readonly flags?: readonly string[];
   /** Nodes besides the control plane. kind taints the control plane if there are any. */
@@ -38,7 +42,7 @@ export class KindCluster {
 
   /** Resolves when the nodes are ready and pods can be created. */
   static async start(options: KindOptions = {}): Promise<KindCluster> {
-    const image = await buildImage();
+    const image = options.image ?? (await buildImage());
     await kindUp(await kindUpArguments(image, options));
     await eventually(() => kubectl('get', 'serviceaccount', 'default'));
     const nodes = (await run('kind', ['get', 'nodes', '--name', 'quorate'])).split('\n').sort();
@@ -108,7 +112,8 @@ interface KindConfig {
 }
 
 /** The repository's Kind configuration with the options; resolves to its path. */
-async function writeConfig({ tls = false, workers = 0, apiServerFlags, apiServerFiles }: KindOptions): Promise<string> {
+async function writeConfig(options: KindOptions): Promise<string> {
+  const { tls = false, workers = 0, leaderElection = false, apiServerFlags, apiServerFiles } = options;
   const config = parse(await readFile(join(REPO, templateFile({ tls })), 'utf8')) as KindConfig;
   for (const [name, content] of Object.entries(apiServerFiles ?? {})) {
     const hostPath = join(SCRATCH, `api-server-${name}`);
@@ -116,12 +121,11 @@ async function writeConfig({ tls = false, workers = 0, apiServerFlags, apiServer
     (config.nodes[0].extraMounts ??= []).push({ hostPath, containerPath: `${API_SERVER_FILES}/${name}` });
   }
   for (let i = 0; i < workers; i++) config.nodes.push({ role: 'worker' });
-  // On a busy machine, these two would miss the renewal of their leases and exit.
-  const withoutElection = { extraArgs: { 'leader-elect': 'false' } };
+  const election = { extraArgs: { 'leader-elect': String(leaderElection) } };
   const components = {
     apiServer: { extraArgs: apiServerFlags ?? {} },
-    controllerManager: withoutElection,
-    scheduler: withoutElection,
+    controllerManager: election,
+    scheduler: election,
   };
   config.kubeadmConfigPatches.push(stringify({ kind: 'ClusterConfiguration', ...components }));
   const path = join(SCRATCH, 'kind-config.yaml');
