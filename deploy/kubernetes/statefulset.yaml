@@ -14,8 +14,12 @@ kind: ConfigMap
 metadata:
   name: quorate-bootstrap
   labels: { app.kubernetes.io/name: quorate }
-  # It must last as long as the volumes, which Helm does not delete either.
-  annotations: { helm.sh/resource-policy: keep }
+  annotations:
+    # It must last as long as the volumes, which Helm does not delete either.
+    helm.sh/resource-policy: keep
+    # The chart checks a new install over those volumes against these.
+    quorate/members: '3'
+    quorate/scheme: http
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

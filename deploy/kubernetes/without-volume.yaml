@@ -14,8 +14,9 @@ kind: ConfigMap
 metadata:
   name: quorate-small-bootstrap
   labels: { app.kubernetes.io/name: quorate-small }
-  # It must last as long as the volumes, which Helm does not delete either.
-  annotations: { helm.sh/resource-policy: keep }
+  annotations:
+    # It must last as long as the volumes, which Helm does not delete either.
+    helm.sh/resource-policy: keep
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

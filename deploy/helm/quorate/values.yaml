@@ -5,7 +5,7 @@ nameOverride: ''
 members: 3
 
 image:
-  # Replace with your image: docker build -t registry.example/quorate:0.3.0 .
+  # Replace with your image: docker build -t registry.example/quorate:<appVersion> .
   repository: registry.example/quorate
   # Default: the chart's appVersion.
   tag: ''
@@ -17,6 +17,10 @@ persistence:
   size: 20Gi
   # Choose a fast class: every write waits for a disk sync. Default: the cluster's default class.
   storageClass: ''
+
+# Only without persistence. Parallel lets a rollback replace a pod that is not ready. `helm install` chooses it by itself;
+# set it for a new install through `helm template` or Argo CD. An upgrade cannot change it.
+podManagementPolicy: ''
 
 # Keep this well below the volume's size: the WAL and snapshots use the same volume. 0 selects the server's default.
 quotaBytes: 8589934592

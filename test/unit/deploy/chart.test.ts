@@ -1,7 +1,9 @@
 /** What the Helm chart renders. test/kind/chart.test.ts installs it. */
 import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { parseCommandLine } from '../../../src/config/command-line.ts';
 import { promqlUse } from '../../support/promql.ts';
@@ -13,6 +15,7 @@ if (!hasHelm) console.warn('skipped: the tests of the chart need helm on the PAT
 
 interface Pod {
   readonly containers: readonly { args: string[]; volumeMounts: { name: string; mountPath: string }[] }[];
+  readonly initContainers?: readonly { command: string[] }[];
   readonly volumes?: readonly { name: string }[];
 }
 
@@ -82,6 +85,33 @@ describe.skipIf(!hasHelm)('the chart', { timeout: 60_000 }, () => {
     expect(ofKind(resources, 'PodDisruptionBudget')).toHaveLength(members === 1 ? 0 : 1);
     const mounts = pod?.containers[0]?.volumeMounts.map(({ name }) => name);
     expect(mounts).toEqual(['data', ...(pod?.volumes ?? []).map(({ name }) => name)]);
+  });
+
+  const restoring = (token: string): Resource[] =>
+    render({ stopped: true, backup: { url: 's3://a/b' }, restore: { token } });
+
+  test('shows a restore token outside of the hooks, which Argo CD does not compare', () => {
+    const sets = ['', 'a', 'b'].map((token) => JSON.stringify(ofKind(restoring(token), 'StatefulSet')));
+    expect(new Set(sets).size).toBe(3);
+  });
+
+  test.each([true, false])('restores once per token (the volume had data: %s)', (hadData) => {
+    const cwd = mkdtempSync(join(tmpdir(), 'quorate-volume-'));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    const args = ofKind(restoring('a'), 'Job')[0]!.spec.template.spec.initContainers![0]!.command.slice(1);
+    const keepOldData = () => spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
+    if (hadData) mkdirSync(join(cwd, 'data/old'), { recursive: true });
+    expect(keepOldData().status).toBe(0);
+    mkdirSync(join(cwd, 'data/restored'), { recursive: true });
+    expect(keepOldData()).toMatchObject({ status: 1, stderr: expect.stringContaining('already used') });
+    expect(readdirSync(join(cwd, 'data'))).toEqual(['restored']);
+    expect(readdirSync(join(cwd, 'data.before-a'))).toEqual(hadData ? ['old'] : []);
+  });
+
+  test('takes the pod management policy of a member without a volume from the values', () => {
+    const values = { members: 1, persistence: { enabled: false }, backup: { url: 's3://a/b' } };
+    const [set] = ofKind(render({ ...values, podManagementPolicy: 'Parallel' }), 'StatefulSet');
+    expect(set?.spec).toHaveProperty('podManagementPolicy', 'Parallel');
   });
 
   test('can serve TLS to clients without certificates', () => {

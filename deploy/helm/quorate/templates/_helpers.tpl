@@ -23,6 +23,18 @@
 {{- end }}
 {{- end }}
 
+{{/*
+The policy of a member without a volume. The field is immutable, so Parallel is chosen only for a StatefulSet that is
+known to be new. Under `helm template`, even the lookup of a list returns nothing.
+*/}}
+{{- define "quorate.podManagementPolicy" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) }}
+{{- if .Values.podManagementPolicy }}{{ .Values.podManagementPolicy }}
+{{- else if $installed }}{{ $installed.spec.podManagementPolicy }}
+{{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}Parallel
+{{- end }}
+{{- end }}
+
 {{/* What the members and the restore Jobs share, up to their containers. */}}
 {{- define "quorate.pod" -}}
 serviceAccountName: {{ include "quorate.name" . }}

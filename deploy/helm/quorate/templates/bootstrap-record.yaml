@@ -6,8 +6,14 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}-bootstrap
   labels: {{ $labels }}
-  # It must last as long as the volumes, which Helm does not delete either.
-  annotations: { helm.sh/resource-policy: keep }
+  annotations:
+    # It must last as long as the volumes, which Helm does not delete either.
+    helm.sh/resource-policy: keep
+    {{- if .Values.persistence.enabled }}
+    # The chart checks a new install over those volumes against these.
+    quorate/members: {{ quote .Values.members }}
+    quorate/scheme: {{ include "quorate.scheme" . }}
+    {{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -21,12 +21,16 @@ spec:
       restartPolicy: Never
       {{- include "quorate.pod" $ | nindent 6 }}
       initContainers:
-        # Keeps whatever the volume holds. The image has no shell.
+        # Keeps whatever the volume holds, and refuses a used token: Argo CD repeats hooks at every sync. The image has no shell.
         - name: keep-old-data
           command:
             - node
             - --eval
-            - if (fs.existsSync('data')) fs.renameSync('data', 'data.before-{{ $token }}')
+            - |
+              const kept = 'data.before-{{ $token }}';
+              if (fs.existsSync(kept)) throw 'restore.token={{ $token }} was already used on this volume: clear it, or choose another';
+              if (fs.existsSync('data')) fs.renameSync('data', kept);
+              else fs.mkdirSync(kept);
           workingDir: /var/lib/quorate
           {{- include "quorate.container" $ | nindent 10 }}
       containers:

@@ -8,12 +8,19 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{ $labels }}
+  {{- with .Values.restore.token }}
+  # Argo CD leaves hooks out of its diff. Without this change, it would not sync and would skip the restore Jobs.
+  annotations: { quorate/restore-token: {{ quote . }} }
+  {{- end }}
 spec:
   serviceName: {{ $name }}{{ if $hasVolume }}-peers{{ end }}
   # Changing this does not change the cluster's membership; see docs/helm.md.
   replicas: {{ .Values.stopped | ternary 0 .Values.members }}
   {{- if $hasVolume }}
   # A member becomes ready only with a quorum, so the pods must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  {{- else if eq (include "quorate.podManagementPolicy" .) "Parallel" }}
+  # The default policy never replaces a pod that is not ready, even in a rollback.
   podManagementPolicy: Parallel
   {{- end }}
   updateStrategy: { type: RollingUpdate }

@@ -31,6 +31,8 @@ const PATIENT_ELECTION = [
 
 export class ControlPlane {
   readonly access: Access;
+  /** The path of the administrator's kubeconfig. */
+  readonly kubeconfig: string;
   readonly store: Store;
   readonly client: KubeClient;
   readonly #folder: CertificateFolder;
@@ -49,7 +51,8 @@ export class ControlPlane {
       token: TOKEN,
     };
     const accounts = await authority.issue('service-accounts');
-    const plane = new ControlPlane(folder, store, access, accounts);
+    const kubeconfig = folder.write('kubeconfig', kubeconfigFor(access.server, authority.caFile));
+    const plane = new ControlPlane(folder, store, access, accounts, kubeconfig);
     try {
       await plane.#startApiServer(port, authority, options);
       plane.#startControllers(options.binaries, authority.caFile);
@@ -62,11 +65,12 @@ export class ControlPlane {
     }
   }
 
-  private constructor(folder: CertificateFolder, store: Store, access: Access, accounts: Issued) {
+  private constructor(folder: CertificateFolder, store: Store, access: Access, accounts: Issued, kubeconfig: string) {
     this.#folder = folder;
     this.#accounts = accounts;
     this.store = store;
     this.access = access;
+    this.kubeconfig = kubeconfig;
     this.client = new KubeClient(access);
   }
 
@@ -120,8 +124,7 @@ export class ControlPlane {
   }
 
   #startControllers({ controllerManager, scheduler }: Binaries, caFile: string): void {
-    const kubeconfig = this.#folder.write('kubeconfig', kubeconfigFor(this.access.server, caFile));
-    const common = [`--kubeconfig=${kubeconfig}`, '--secure-port=0', '--profiling=false', ...PATIENT_ELECTION];
+    const common = [`--kubeconfig=${this.kubeconfig}`, '--secure-port=0', '--profiling=false', ...PATIENT_ELECTION];
     if (controllerManager !== undefined) {
       this.#start('kube-controller-manager', controllerManager, [
         ...common,

@@ -1,0 +1,69 @@
+/** What the chart does with the objects of an installed release: Helm on a real control plane with simulated nodes. */
+import { execFile, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { findBinaries, missingIn } from './compliance/control-plane/binaries.ts';
+import { ControlPlane } from './compliance/control-plane/control-plane.ts';
+
+const CHART = join(import.meta.dirname, '../../deploy/helm/quorate');
+const WITHOUT_VOLUME = '--set=members=1,persistence.enabled=false,backup.url=file:///backup';
+const POLL = { timeout: 30_000, interval: 1000 };
+
+const binaries = findBinaries();
+const hasHelm = spawnSync('helm', ['version']).status === 0;
+const canRun = hasHelm && binaries !== undefined && missingIn(binaries) === undefined;
+if (!canRun) console.warn('skipped: the installed chart needs helm, and a control plane in KUBEBUILDER_ASSETS');
+
+describe.skipIf(!canRun)('the installed chart', () => {
+  let plane: ControlPlane;
+
+  async function run(program: string, args: readonly string[], input = ''): Promise<string> {
+    const running = promisify(execFile)(program, [`--kubeconfig=${plane.kubeconfig}`, ...args]);
+    running.child.stdin?.on('error', () => {}).end(input);
+    return (await running).stdout;
+  }
+  const kubectlPath = join(process.env['KUBEBUILDER_ASSETS'] ?? '', 'kubectl');
+  const kubectl = (...args: string[]): Promise<string> => run(kubectlPath, args);
+  const helm = (...args: string[]): Promise<string> => run('helm', args);
+
+  beforeAll(async () => {
+    const intervals = { eventTtlSeconds: 3600, compactionSeconds: 300 };
+    plane = await ControlPlane.start({ store: 'quorate', members: 1, binaries: binaries!, ...intervals });
+  });
+
+  afterAll(() => plane?.stop());
+
+  test('checks a new install against the cluster on the kept volumes', async () => {
+    const install = (values: string): Promise<string> => helm('install', 'kept', CHART, `--set=${values}`);
+    await install('members=5');
+    await helm('uninstall', 'kept');
+    // No member has run, so the values may still change.
+    await install('members=3');
+    await kubectl('patch', 'configmap/kept-bootstrap', '-p', '{"data":{"kept-0":"a","kept-1":"a","kept-2":"a"}}');
+    await helm('uninstall', 'kept');
+    await expect(install('members=1')).rejects.toThrow('members=1: kept has 3');
+    await expect(install('tls.secretName=tls')).rejects.toThrow('cannot turn TLS on or off');
+    // An earlier chart left no annotations.
+    await kubectl('annotate', 'configmap/kept-bootstrap', 'quorate/members-', 'quorate/scheme-');
+    await expect(install('members=5')).rejects.toThrow('members=5: kept has 3');
+    await install('members=3');
+  });
+
+  test('without a volume, replaces a pod that never became ready in a rollback', async () => {
+    const pod = (): Promise<string> => kubectl('get', 'pod/small-0', '-o=jsonpath={.status.phase}{.spec.nodeSelector}');
+    await helm('install', 'small', CHART, WITHOUT_VOLUME);
+    await expect.poll(pod, POLL).toBe('Running');
+    await helm('upgrade', 'small', CHART, '--reuse-values', '--set=nodeSelector.disk=none');
+    await expect.poll(pod, POLL).toBe('Pending{"disk":"none"}');
+    await helm('rollback', 'small');
+    await expect.poll(pod, POLL).toBe('Running');
+  });
+
+  test('keeps the immutable pod management policy of an existing StatefulSet', async () => {
+    const manifests = await helm('template', 'old', CHART, WITHOUT_VOLUME, '--kube-version=1.34.0');
+    await run(kubectlPath, ['apply', '--server-side', '--field-manager=helm', '-f', '-'], manifests);
+    await helm('install', 'old', CHART, WITHOUT_VOLUME, '--take-ownership');
+    expect(await kubectl('get', 'statefulset/old', '-o=jsonpath={.spec.podManagementPolicy}')).toBe('OrderedReady');
+  });
+});
