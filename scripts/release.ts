@@ -16,6 +16,7 @@ const wanted = process.argv.slice(2);
 const unknown = wanted.find((arch) => !PROCESSORS.includes(arch));
 if (unknown !== undefined) throw new Error(`${unknown}: there are ${PROCESSORS.join(' and ')}`);
 
+run(process.execPath, [join(REPO, 'scripts/gen-version.ts'), '--check'], REPO);
 run(process.execPath, [join(REPO, 'scripts/build.ts')], REPO);
 const work = mkdtempSync(join(tmpdir(), 'quorate-release-'));
 try {

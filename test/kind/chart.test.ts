@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { QUORATE_VERSION } from '../../src/config/version.ts';
 import { CertificateFolder } from '../support/certificates.ts';
 import { readSteps } from '../support/migration-guide.ts';
 import { etcdBinDir, etcdToolPath, NO_ETCD } from '../support/real-etcd.ts';
@@ -81,7 +82,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
 
     beforeAll(async () => {
       const cluster = await KindCluster.start();
-      await cluster.loadImage(cluster.image, 'registry.example/quorate:0.3.0');
+      await cluster.loadImage(cluster.image, `registry.example/quorate:${QUORATE_VERSION}`);
       await cluster.addVolumes(24);
       await docker('exec', CONTROL_PLANE, 'install', '-d', '-o', '65532', '/var/backup');
       // The tests have a network namespace of their own.

@@ -1,11 +1,14 @@
-import { readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ETCD_COMPAT_VERSION, QUORATE_VERSION, versionText } from '../../../src/config/version.ts';
 
-test("quorate's version is the package's", () => {
-  const text = readFileSync(join(import.meta.dirname, '../../../package.json'), 'utf8');
-  expect((JSON.parse(text) as { version: string }).version).toBe(QUORATE_VERSION);
+test("the program and the chart have the package's version", () => {
+  const script = join(import.meta.dirname, '../../../scripts/gen-version.ts');
+  expect(spawnSync(process.execPath, [script, '--check'], { encoding: 'utf8' })).toMatchObject({
+    status: 0,
+    stderr: '',
+  });
 });
 
 test('the first line of --version is where tools look for the version', () => {
