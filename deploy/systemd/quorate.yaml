@@ -24,5 +24,8 @@ peer-transport-security:
   trusted-ca-file: /etc/quorate/pki/ca.crt
 
 quota-backend-bytes: 8589934592
+# Without compaction, history fills the quota. kube-apiserver compacts by itself, and does not need these two.
+auto-compaction-mode: periodic
+auto-compaction-retention: 8h
 # 5 s, in nanoseconds. kubeadm uses the same value.
 watch-progress-notify-interval: 5000000000

@@ -5,8 +5,8 @@ import { basename, dirname, join } from 'node:path';
 
 export const REPO = join(import.meta.dirname, '../..');
 
-/** What an archive holds beside the program. The systemd unit refers to the README, and the README to docs/. */
-export const ARCHIVE_DOCUMENTS: readonly string[] = ['LICENSE', 'CHANGELOG.md', 'README.md', 'docs'];
+/** What an archive holds beside the program. The systemd unit refers to the README, and the tutorial to deploy/. */
+export const ARCHIVE_DOCUMENTS: readonly string[] = ['LICENSE', 'CHANGELOG.md', 'README.md', 'docs', 'deploy'];
 
 /** Of a package's files, what nobody loads. */
 const NOT_LOADED = /\.(map|md|ts|cts|mts|gyp|c|h|cpp)$|\/(src|dependencies|bin)$|musl\.node$|abi\d+\.glibc\.node$/;

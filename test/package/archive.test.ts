@@ -11,6 +11,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import { freePort } from '../support/free-port.ts';
 import { etcdToolPath } from '../support/real-etcd.ts';
+import { canSimulateMachines } from './tutorial-machine.ts';
+import { followTutorial } from './tutorial.ts';
 
 const REPO = join(import.meta.dirname, '../..');
 const ARM_LIBRARIES = '/usr/aarch64-linux-gnu';
@@ -24,6 +26,8 @@ const canEmulate = emulator.every((path) => path === '-L' || existsSync(path)) |
 if (isWanted && !canEmulate) {
   console.warn('skipped: arm64: needs qemu-user, libc6-arm64-cross and libstdc++6-arm64-cross of Debian');
 }
+const hasMachines = canSimulateMachines();
+if (isWanted && !hasMachines) console.warn('skipped: the tutorial: needs root and mount namespaces');
 
 const run = promisify(execFile);
 const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
@@ -44,6 +48,12 @@ describe.skipIf(!isWanted)('the archive', { timeout: TIMEOUT_MS }, () => {
   test('holds the README that the systemd unit refers to', () => {
     const readme = readFileSync(join(work, `quorate-${version}-linux-${process.arch}/README.md`), 'utf8');
     expect(readme).toBe(readFileSync(join(REPO, 'README.md'), 'utf8'));
+  });
+
+  test.skipIf(!hasMachines)('has a tutorial that leads from empty machines to a restored cluster', async () => {
+    await expect(
+      followTutorial(join(REPO, `dist/quorate-${version}-linux-${process.arch}.tar.gz`)),
+    ).resolves.toBeUndefined();
   });
 
   test('runs where there is no Node, and keeps what it acknowledged when it is killed', async () => {

@@ -24,7 +24,11 @@ export interface GuideMember {
 
 /** The code blocks of a page that are marked as steps, by name. */
 export function readSteps(page: string): ReadonlyMap<string, string> {
-  const found = [...readFileSync(join(DOCS, page), 'utf8').matchAll(STEP)];
+  return parseSteps(readFileSync(join(DOCS, page), 'utf8'));
+}
+
+export function parseSteps(markdown: string): ReadonlyMap<string, string> {
+  const found = [...markdown.matchAll(STEP)];
   const steps = new Map(found.map(([, name, code]) => [name ?? '', code ?? '']));
   if (steps.size !== found.length || found.length === 0) throw new Error('steps of the guide: none, or one twice');
   return steps;

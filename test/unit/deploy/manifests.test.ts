@@ -277,7 +277,7 @@ describe('the systemd unit', () => {
     const { unit, command, config } = systemd();
     expect(command).toEqual(['/opt/quorate/quorate', '--config-file=/etc/quorate/quorate.yaml']);
     expect(config.initialCluster.map(({ name }) => name)).toContain(config.name);
-    // The only place that ProtectSystem=strict leaves it.
+    // ProtectSystem=strict leaves this directory writable.
     expect(unit).toContain('\nStateDirectory=quorate\n');
     expect(config.dataDir.startsWith('/var/lib/quorate/')).toBe(true);
     expect(config.clientTls?.requiresCertificate).toBe(true);

@@ -1,0 +1,72 @@
+/** Follows the tutorial in a release archive, with nothing but that archive. */
+import { execFileSync } from 'node:child_process';
+import { chmodSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { expect, onTestFinished, vi } from 'vitest';
+import { parseSteps } from '../support/migration-guide.ts';
+import { SUBSTITUTIONS, TutorialMachine } from './tutorial-machine.ts';
+
+const VALUE = `"value":"${btoa('hello')}"`;
+const A_FEW_SECONDS = { timeout: 30_000, interval: 1000 };
+
+/** Call within a test. */
+export async function followTutorial(archive: string): Promise<void> {
+  console.info(`The tutorial runs with these substitutions:\n- ${SUBSTITUTIONS.join('\n- ')}`);
+  const page = execFileSync('tar', ['-xzOf', archive, '--wildcards', '*/docs/tutorial.md'], { encoding: 'utf8' });
+  const steps = parseSteps(page);
+  const followed = new Set<string>();
+  const step = (name: string): string => {
+    followed.add(name);
+    return steps.get(name) ?? expect.fail(`the tutorial has no step ${name}`);
+  };
+  const { workstation, machines } = createMachines(archive);
+  // In sequence, as the reader works, so a step that waits for a later machine times out.
+  const onEach = async (name: string): Promise<string[]> => {
+    const outputs: string[] = [];
+    for (const machine of machines) outputs.push(await machine.run(step(name)));
+    return outputs;
+  };
+
+  await workstation.run(step('addresses'));
+  await onEach('addresses');
+  await workstation.run(step('certificates'));
+  await onEach('install');
+  for (const [index, machine] of machines.entries()) {
+    machine.adaptExamples();
+    await machine.run(step('name').replaceAll('1', String(index + 1)));
+  }
+  await onEach('start');
+  await onEach('connect');
+
+  const leader = machines[(await onEach('find-leader')).indexOf('etcd_server_is_leader 1\n')]!;
+  const other = machines.find((machine) => machine !== leader)!;
+  await leader.run(step('stop'));
+  await other.run(step('put'));
+  expect(await leader.run(step('rejoin'))).toContain(VALUE);
+
+  await onEach('backup');
+  await vi.waitFor(() => other.run(step('list-backups')), A_FEW_SECONDS);
+
+  await onEach('lose-data');
+  const revisions = (await onEach('restore')).map((output) => /Revision (\d+)/.exec(output)?.[1]);
+  expect(revisions).toEqual(['2', '2', '2']);
+  await onEach('start-restored');
+  for (const output of await onEach('verify')) expect(output).toContain(VALUE);
+
+  expect([...followed]).toEqual([...steps.keys()]);
+  expect(page.match(/^```sh$/gm)).toHaveLength(steps.size);
+}
+
+function createMachines(archive: string): { workstation: TutorialMachine; machines: TutorialMachine[] } {
+  const work = mkdtempSync(join(tmpdir(), 'quorate-tutorial-'));
+  chmodSync(work, 0o755);
+  const workstation = new TutorialMachine(work, 10);
+  const machines = [11, 12, 13].map((host) => new TutorialMachine(work, host));
+  onTestFinished(async () => {
+    await Promise.all(machines.map((machine) => machine.run('systemctl stop quorate')));
+    rmSync(work, { recursive: true });
+  });
+  copyFileSync(archive, join(workstation.home, basename(archive)));
+  return { workstation, machines };
+}
