@@ -23,11 +23,11 @@ export function removedAtExit(path: string): TemporaryPath {
   return { path, remove: () => remove(path) };
 }
 
-/** Creates a directory that only this user can read. `purpose` becomes part of its name. */
-export function temporaryDirectory(purpose: string): TemporaryPath {
+/** Creates a directory that only this user can read. `purpose` becomes part of its name. `workDir` replaces TMPDIR. */
+export function temporaryDirectory(purpose: string, workDir?: string): TemporaryPath {
   listen();
   const failures: string[] = [];
-  for (const parent of new Set([tmpdir(), ...FALLBACK_PARENTS])) {
+  for (const parent of workDir === undefined ? new Set([tmpdir(), ...FALLBACK_PARENTS]) : [workDir]) {
     try {
       const directory = removedAtExit(mkdtempSync(join(parent, `quorate-${purpose}-`)));
       if (failures.length > 0) {
@@ -38,29 +38,40 @@ export function temporaryDirectory(purpose: string): TemporaryPath {
       failures.push(`${parent} (${String(codeOf(error))})`);
     }
   }
-  throw new Error(`cannot create temporary files in ${failures.join(', ')}: set TMPDIR to a writable directory`);
+  throw new Error(
+    `cannot create temporary files in ${failures.join(', ')}: set ${settingOf(workDir)} to a writable directory`,
+  );
 }
 
-export async function withTemporaryDirectory<T>(purpose: string, body: (dir: string) => Promise<T>): Promise<T> {
-  const directory = temporaryDirectory(purpose);
+export async function withTemporaryDirectory<T>(
+  purpose: string,
+  body: (dir: string) => Promise<T>,
+  workDir?: string,
+): Promise<T> {
+  const directory = temporaryDirectory(purpose, workDir);
   try {
     return await body(directory.path);
   } catch (error) {
     if (!/no space left/i.test(messageOf(error))) throw error;
-    const advice = 'set TMPDIR to a directory with space for a copy of the database';
+    const advice = `set ${settingOf(workDir)} to a directory with space for a copy of the database`;
     throw new Error(`no space left for the temporary files in ${directory.path}: ${advice}`, { cause: error });
   } finally {
     directory.remove();
   }
 }
 
+function settingOf(workDir: string | undefined): string {
+  return workDir === undefined ? 'TMPDIR' : '--work-dir';
+}
+
 /** Makes a signal run the `exit` listeners, in which a restore removes its files, before it ends the process. */
 export function exitOnSignal(): void {
-  const exit = (signal: NodeJS.Signals): void => {
-    process.once('exit', () => process.off(signal, exit).kill(process.pid, signal));
-    process.exit(128 + constants.signals[signal]);
-  };
-  for (const signal of SIGNALS) process.on(signal, exit);
+  for (const signal of SIGNALS) if (process.listenerCount(signal, exitBy) === 0) process.on(signal, exitBy);
+}
+
+function exitBy(signal: NodeJS.Signals): void {
+  process.once('exit', () => process.off(signal, exitBy).kill(process.pid, signal));
+  process.exit(128 + constants.signals[signal]);
 }
 
 /** The listeners stay, because removing them would drop a signal that arrived during synchronous work. */
