@@ -30,6 +30,7 @@ export const LONG: readonly string[] = [
   'integration/client-connection',
   'integration/corruption',
   'integration/discovery',
+  'integration/doctor',
   'integration/documented-commands',
   'integration/downgrade',
   'integration/emptied-member',

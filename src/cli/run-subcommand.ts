@@ -11,7 +11,7 @@ import type { DirectoryAccess } from '../ports/directory-access.ts';
 import { CLIENT_FLAGS, splitCommandLine, type ClientFlagName, type CommandLine } from './client/flags.ts';
 import { DATA_COMMANDS, isSubcommand, SUBCOMMANDS, type Output, type Subcommand } from './subcommands.ts';
 
-const CLIENT_COMMAND = /^(?:usage|undo|history|snapshot save)$/;
+const CLIENT_COMMAND = /^(?:doctor|drill|usage|undo|history|snapshot save)$/;
 const TEXT_ONLY_COMMAND = /^(?:verify|to-etcd|restore)$/;
 
 /** Runs the subcommand in `words` (see isSubcommand) and resolves to the exit code. */
@@ -37,13 +37,8 @@ export async function runSubcommand(
   const parser = yargs().scriptName('quorate').version(false).help().exitProcess(false).fail(false);
   for (const module of modules) parser.command(module);
   if (DATA_COMMANDS.includes(argv[0] ?? '')) {
-    const { dataCommands } = await import('./data/commands.ts');
-    const { backupCommands } = await import('./data/backup-commands.ts');
-    const { undoCommands } = await import('./undo/commands.ts');
     const ended = (code: number): void => void (exitCode = code);
-    for (const module of dataCommands(output, access, ended)) parser.command(module);
-    for (const module of backupCommands(output, access, ended)) parser.command(module);
-    for (const module of undoCommands(output, access, ended)) parser.command(module);
+    for (const module of await dataCommandModules(output, access, ended)) parser.command(module);
   }
   try {
     // With a callback, yargs hands over what it would print, --help for instance.
@@ -56,6 +51,21 @@ export async function runSubcommand(
     return 1;
   }
   return exitCode;
+}
+
+/** The definitions of DATA_COMMANDS. `ended` receives the exit code. */
+export async function dataCommandModules(
+  output: Output,
+  access: () => Promise<DirectoryAccess>,
+  ended: (exitCode: number) => void,
+): Promise<CommandModule[]> {
+  const { dataCommands } = await import('./data/commands.ts');
+  const { backupCommands } = await import('./data/backup-commands.ts');
+  const { undoCommands } = await import('./undo/commands.ts');
+  const { doctorCommands } = await import('./doctor/commands.ts');
+  return [dataCommands, backupCommands, undoCommands, doctorCommands].flatMap((define) =>
+    define(output, access, ended),
+  );
 }
 
 /** Puts the global flags after the command. Those that it does not use get a warning, so that one alias fits all commands. */

@@ -82,13 +82,15 @@ export const SUBCOMMANDS: readonly Subcommand[] = [
   })),
 ];
 
-/** The commands in data/, whose modules are loaded only when one of them runs. */
+/** The commands whose modules are loaded only when one of them runs. */
 export const DATA_COMMANDS: readonly string[] = [
   'snapshot',
   'hashkv',
   'inspect',
   'backups',
   'restore',
+  'doctor',
+  'drill',
   'undo',
   'history',
   'to-etcd',

@@ -8,6 +8,7 @@ interface Command {
 
 export const COMMANDS = {
   health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
+  doctor: { usage: '[--deep]', description: 'examine a running quorate or etcd cluster, and say what to fix' },
   usage: { usage: '[--watch] [<file> | <data-dir>]', description: 'show which prefixes and keys fill the store' },
   snapshot: { usage: 'save | status | restore <file>', description: 'save, examine or restore a snapshot file' },
   hashkv: {
@@ -19,6 +20,7 @@ export const COMMANDS = {
     usage: '--from <url>',
     description: 'create a data directory from a point in time of a continuous backup',
   },
+  drill: { usage: '<url>', description: 'test a continuous backup: restore a copy, and compare it with the cluster' },
   undo: {
     usage: '[--namespace <name> | --prefix <prefix>]',
     description: 'list recent deletions, or bring keys back in the running cluster',

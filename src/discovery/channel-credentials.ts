@@ -1,6 +1,6 @@
 /** TLS credentials for quorate's own gRPC clients. */
 import { isIP } from 'node:net';
-import { createSecureContext, DEFAULT_CIPHERS, type ConnectionOptions } from 'node:tls';
+import { createSecureContext, DEFAULT_CIPHERS, type ConnectionOptions, type SecureContext } from 'node:tls';
 import { credentials, type ChannelCredentials } from '@grpc/grpc-js';
 import { allowingWeakKeys } from '../base/tls-ciphers.ts';
 
@@ -12,13 +12,16 @@ export interface ClientFiles {
   readonly skipVerify: boolean;
 }
 
+export function channelCredentials(files: ClientFiles): ChannelCredentials {
+  const verify = { rejectUnauthorized: !files.skipVerify };
+  return withoutAddressInSni(credentials.createFromSecureContext(clientContext(files), verify));
+}
+
 /** As in Go, every certificate in `roots` is a trust anchor, even if it is an intermediate CA. */
-export function channelCredentials({ roots, key, cert, skipVerify }: ClientFiles): ChannelCredentials {
-  const verify = { rejectUnauthorized: !skipVerify };
+export function clientContext({ roots, key, cert }: ClientFiles): SecureContext {
   const trusted = roots === null ? {} : { ca: roots, allowPartialTrustChain: true };
   const own = { ...(key !== null && { key }), ...(cert !== null && { cert }) };
-  const context = createSecureContext({ ...trusted, ...own, ciphers: allowingWeakKeys(DEFAULT_CIPHERS) });
-  return withoutAddressInSni(credentials.createFromSecureContext(context, verify));
+  return createSecureContext({ ...trusted, ...own, ciphers: allowingWeakKeys(DEFAULT_CIPHERS) });
 }
 
 /**

@@ -46,6 +46,8 @@ export interface RestoreBackupOptions extends Omit<
   readonly keyFor?: (generation: Generation) => BackupKey | undefined;
   /** For which causes an older state than the requested one is restored, with a warning. Default: `missing` only. */
   readonly tolerated?: readonly Shortfall['cause'][];
+  /** Sees the objects of each attempt before they are read. Rejects to refuse. */
+  readonly beforeDownload?: (chain: Chain) => Promise<void>;
   /** Sees the voters of the restored state before the data directory changes. Throws to refuse. */
   readonly checkVoters?: (voters: readonly Member[]) => void;
   /** As in RestoreOptions, from the listing that the restore used. */
@@ -140,6 +142,7 @@ async function restoreOnce(
     throw new IncompleteBackup(shortfall?.text ?? '', chain && stateOf(chain, target));
   }
   const key = keyOfGeneration(chain.generation, options);
+  await options.beforeDownload?.(chain);
   const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);
   options.checkVoters?.(voters);
   const bumpRevision = exact ? 0 : Math.max(0, highestRevision(generations) - revision) + REVISIONS_AHEAD;

@@ -8,7 +8,7 @@ import type { UsageReport } from '../ports/usage-report.ts';
 import { jsonLines } from './json-lines.ts';
 import type { KeyValue } from './key-value.ts';
 import { isSecret, isSecretKey } from './kubernetes.ts';
-import { parseMetrics, type Metrics } from './metrics-text.ts';
+import { parseMetrics, type Metrics } from '../base/metrics-text.ts';
 
 const CODE_UNAUTHENTICATED = 16;
 const TIMEOUT_MS = 10_000;

@@ -18,6 +18,7 @@ const LEVELS: Record<string, number> = {
   apply: 4,
   server: 5,
   undo: 5,
+  doctor: 5,
   backup: 6,
   storage: 6,
   peer: 6,
@@ -40,11 +41,11 @@ const LEVELS: Record<string, number> = {
 /** The entry points: the files at the top of src, and those in src/entry that load them. */
 const TOP_LEVEL = 14;
 const PURE_LEVEL_MAX = 4;
-/** Runs in a browser: it shares with the server only the types of what they exchange. */
+/** Runs in a browser: it shares with the server only the formats of what they exchange. */
 const BROWSER = 'ui';
 const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
 const EXCHANGED = 'ui/cluster-view.ts';
-const USAGE_REPORT = 'ports/usage-report.ts';
+const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set(['ports/usage-report.ts', 'base/metrics-text.ts']);
 /** Speak to LMDB itself. */
 const NATIVE_LMDB: ReadonlySet<string> = new Set(['storage/lmdb/native/addon.ts', 'storage/lmdb/native/native.ts']);
 /** import/export … from '…', import '…' and import('…'); statements start a line, as the formatter leaves them. */
@@ -129,7 +130,7 @@ function violation(found: Import): string | undefined {
 function browserViolation({ file, target }: Import): string | undefined {
   if (BROWSER_PACKAGES.has(target)) return undefined;
   const resolved = target.startsWith('.') ? relative(SRC, join(SRC, dirname(file), target)) : '';
-  if (resolved === USAGE_REPORT) return undefined;
+  if (SHARED_WITH_BROWSER.has(resolved)) return undefined;
   return folderOf(resolved) === BROWSER ? undefined : `src/${file} imports ${target}: it runs in a browser`;
 }
 

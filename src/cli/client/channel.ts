@@ -12,7 +12,7 @@ import {
 } from '@grpc/grpc-js';
 import { Code, EtcdError, receivedError } from '../../base/etcd-error.ts';
 import { asError, messageOf } from '../../base/thrown.ts';
-import { channelCredentials } from '../../discovery/channel-credentials.ts';
+import { channelCredentials, type ClientFiles } from '../../discovery/channel-credentials.ts';
 import { encodeRangeRequest } from '../../gen/rpc.ts';
 import { BadArguments } from '../data/command-parts.ts';
 import { failureCause } from './failure-cause.ts';
@@ -107,7 +107,7 @@ function channelOptions({ target, serverName, proxy }: Route, settings: Connecti
   };
 }
 
-function tlsCredentials(settings: ConnectionSettings): ChannelCredentials {
+export function tlsFiles(settings: ConnectionSettings): ClientFiles {
   if ((settings.cert === '') !== (settings.key === ''))
     throw new BadArguments('--cert and --key must be given together');
   const read = (flag: 'cacert' | 'cert' | 'key'): Buffer | null => {
@@ -119,7 +119,11 @@ function tlsCredentials(settings: ConnectionSettings): ChannelCredentials {
   };
   // Unlike Go, Node does not trust the system's CAs by default.
   const roots = read('cacert') ?? Buffer.from([...getCACertificates(), ...getCACertificates('system')].join('\n'));
-  const files = { roots, key: read('key'), cert: read('cert'), skipVerify: settings.skipVerify };
+  return { roots, key: read('key'), cert: read('cert'), skipVerify: settings.skipVerify };
+}
+
+function tlsCredentials(settings: ConnectionSettings): ChannelCredentials {
+  const files = tlsFiles(settings);
   try {
     return channelCredentials(files);
   } catch (error) {

@@ -1,6 +1,8 @@
 /** Explains why a connection failed. grpc-js reports only the text of the socket's last error. */
 import type { Route } from './routes.ts';
 
+export const CERTIFICATE_REQUIRED = 'the server requires a client certificate: add --cert and --key';
+
 const CLOSED = /ECONNRESET|EPIPE|closed|Failed to connect|Protocol error|alert/i;
 
 const CAUSES: readonly (readonly [RegExp, string])[] = [
@@ -41,5 +43,5 @@ export function failureCause(details: string, { isTls, proxy }: Route, hasCertif
   }
   return hasCertificate
     ? "the server rejected the client certificate: check that --cert is valid for clients and issued by the server's --trusted-ca-file"
-    : 'the server requires a client certificate: add --cert and --key';
+    : CERTIFICATE_REQUIRED;
 }

@@ -19,6 +19,16 @@ export const KEY_OPTION: Options = {
   default: '',
   describe: 'the file with the key; repeat it for generations with different keys, with "none" for unencrypted ones',
 };
+export const GENERATION_OPTION: Options = {
+  type: 'string',
+  default: '',
+  describe: 'a generation listed by quorate backups; by default, the one with the newest state',
+};
+export const URL_ARGUMENT = {
+  type: 'string',
+  demandOption: true,
+  describe: 'the backup URL, as in --backup-to',
+} as const;
 /** As in --restore-key-files. */
 const NO_KEY = 'none';
 
@@ -36,7 +46,7 @@ function listing(output: Output, ended: (exitCode: number) => void): CommandModu
     describe: COMMANDS.backups.description,
     builder: (yargs) =>
       yargs
-        .positional('url', { type: 'string', demandOption: true })
+        .positional('url', URL_ARGUMENT)
         .options({
           'key-file': KEY_OPTION,
           check: { type: 'boolean', default: false, describe: 'read every object and report damage' },
@@ -70,15 +80,11 @@ async function checkEmpty(store: ObjectStore, url: string, check: boolean): Prom
 }
 
 const RESTORE_OPTIONS: Record<string, Options> = {
-  from: { type: 'string', demandOption: true, describe: 'the backup URL, as in --backup-to' },
+  from: URL_ARGUMENT,
   'key-file': KEY_OPTION,
   'at-revision': { type: 'number', describe: 'the state at this revision' },
   'at-time': { type: 'string', describe: 'the state at a time, as 2026-12-17T17:45:00Z' },
-  generation: {
-    type: 'string',
-    default: '',
-    describe: 'a generation listed by quorate backups; by default, the one with the newest state',
-  },
+  generation: GENERATION_OPTION,
   exact: {
     type: 'boolean',
     default: false,

@@ -11,28 +11,32 @@ import { startProgress } from '../../platform/progress.ts';
 import { withTemporaryDirectory } from '../temporary-files.ts';
 import { withDatabase } from '../../restore/snapshot-file.ts';
 
-/** `activity` labels the progress bar. */
+/** `activity` labels the progress bar. `workDir` replaces TMPDIR. */
 export async function withSnapshotStore<T>(
   path: string,
   activity: string,
   read: (store: MvccStore) => T | Promise<T>,
+  workDir?: string,
 ): Promise<T> {
   const progress = await startProgress(activity);
   try {
-    return await withTemporaryDirectory('snapshot', (dir) =>
-      withDatabase(path, async (reader) => {
-        const copy = openDatabase({ path: join(dir, 'copy.mdb'), noSync: true, noJournal: true });
-        let buffer: WriteBuffer | undefined;
-        try {
-          await fillDatabase(reader, copy, (share) => progress.update(share));
-          progress.stop();
-          buffer = new WriteBuffer(copy);
-          return await read(new MvccStore(buffer));
-        } finally {
-          buffer?.close();
-          copy.close();
-        }
-      }),
+    return await withTemporaryDirectory(
+      'snapshot',
+      (dir) =>
+        withDatabase(path, async (reader) => {
+          const copy = openDatabase({ path: join(dir, 'copy.mdb'), noSync: true, noJournal: true });
+          let buffer: WriteBuffer | undefined;
+          try {
+            await fillDatabase(reader, copy, (share) => progress.update(share));
+            progress.stop();
+            buffer = new WriteBuffer(copy);
+            return await read(new MvccStore(buffer));
+          } finally {
+            buffer?.close();
+            copy.close();
+          }
+        }),
+      workDir,
     );
   } finally {
     progress.stop();

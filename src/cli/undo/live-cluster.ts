@@ -1,4 +1,4 @@
-/** A running quorate or etcd cluster, as undo reads and writes it. All calls but `usage` are etcd's. */
+/** A running quorate or etcd cluster, as undo and the drill use it. All calls but `usage` are etcd's. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Code, EtcdError } from '../../base/etcd-error.ts';
 import { decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
@@ -6,11 +6,15 @@ import {
   CompareResult,
   CompareTarget,
   decodeAlarmResponse,
+  decodeHashKVResponse,
+  decodeMemberListResponse,
   decodeRangeResponse,
   decodeStatusResponse,
   decodeTxnResponse,
+  encodeHashKVRequest,
   encodeRangeRequest,
   encodeTxnRequest,
+  type HashKVResponse,
   type StatusResponse,
 } from '../../gen/rpc.ts';
 import { EMPTY } from '../../base/bytes.ts';
@@ -51,6 +55,14 @@ export class LiveCluster implements Cluster {
 
   async status(): Promise<StatusResponse> {
     return decodeStatusResponse(await this.#call('Maintenance/Status', EMPTY));
+  }
+
+  async memberIds(): Promise<bigint[]> {
+    return decodeMemberListResponse(await this.#call('Cluster/MemberList', EMPTY)).members.map(({ ID }) => ID);
+  }
+
+  async hashKv(revision: number): Promise<HashKVResponse> {
+    return decodeHashKVResponse(await this.#call('Maintenance/HashKV', encodeHashKVRequest({ revision })));
   }
 
   /** The types of the active alarms. */

@@ -1,0 +1,66 @@
+/** The table of checks, and the report that they yield. */
+import { checkFaultTolerance, checkLag, checkMembers, checkQuorum } from './availability.ts';
+import { checkBackup } from './backup.ts';
+import { checkClocks, checkVersions } from './environment.ts';
+import type { ClusterFacts } from './facts.ts';
+import { STATUSES, type Finding, type Findings, type Status } from './finding.ts';
+import { checkData, checkRepair, checkScrub } from './integrity.ts';
+import { checkAuthentication, checkCertificates, checkPeerCertificates } from './security.ts';
+import { checkAlarms, checkCompaction, checkDisk, checkQuota } from './storage.ts';
+
+const CHECKS = {
+  members: checkMembers,
+  quorum: checkQuorum,
+  'fault-tolerance': checkFaultTolerance,
+  lag: checkLag,
+  disk: checkDisk,
+  alarms: checkAlarms,
+  quota: checkQuota,
+  compaction: checkCompaction,
+  certificates: checkCertificates,
+  'peer-certificates': checkPeerCertificates,
+  authentication: checkAuthentication,
+  versions: checkVersions,
+  clocks: checkClocks,
+  data: checkData,
+  repair: checkRepair,
+  scrub: checkScrub,
+  backup: checkBackup,
+} satisfies Record<string, (facts: ClusterFacts) => Findings>;
+
+export type CheckName = keyof typeof CHECKS;
+export const CHECK_NAMES = Object.keys(CHECKS) as readonly CheckName[];
+
+export interface CheckResult {
+  readonly name: CheckName;
+  readonly status: Status;
+  /** The most severe first. */
+  readonly findings: readonly Finding[];
+}
+
+export interface Report {
+  readonly status: Status;
+  readonly checks: readonly CheckResult[];
+  readonly skipped: readonly CheckName[];
+}
+
+export function runChecks(facts: ClusterFacts, skipped: readonly CheckName[]): Report {
+  const checks = CHECK_NAMES.filter((name) => !skipped.includes(name)).map((name): CheckResult => {
+    const findings = merged([CHECKS[name](facts)].flat());
+    return { name, status: worstOf(findings), findings };
+  });
+  return { status: worstOf(checks), checks, skipped };
+}
+
+/** Joins equal findings of several members. */
+function merged(findings: readonly Finding[]): Finding[] {
+  const groups = Map.groupBy(findings, ({ status, evidence, next }) => JSON.stringify([status, evidence, next]));
+  return Array.from(groups.values(), (group) => ({
+    ...(group[0] as Finding),
+    members: [...new Set(group.flatMap(({ members }) => members))],
+  })).sort((a, b) => STATUSES.indexOf(b.status) - STATUSES.indexOf(a.status));
+}
+
+function worstOf(results: readonly { readonly status: Status }[]): Status {
+  return STATUSES.findLast((status) => results.some((result) => result.status === status)) ?? 'unknown';
+}

@@ -1,0 +1,149 @@
+/** `quorate doctor` on clusters of several members. */
+import { rmSync } from 'node:fs';
+import { describe, expect, test, vi, type TestContext } from 'vitest';
+import { alterDatabase } from '../../support/altered-database.ts';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { databasePath } from '../../support/file-damage.ts';
+import { startFilled, THREE, terminate } from '../../support/filled-cluster.ts';
+import { freePort } from '../../support/free-port.ts';
+import { quorateCommand } from '../../support/quorate-process.ts';
+import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import type { ServerKind } from '../../support/server-process.ts';
+import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
+import { BackupPlace } from '../backup/backup-place.ts';
+import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
+
+vi.setConfig({ testTimeout: 90_000, maxConcurrency: 3 });
+withBundleForFile();
+
+type Three = [ClusterMember, ClusterMember, ClusterMember];
+
+/** The first member leads. */
+async function start({ skip, onTestFinished }: TestContext, kinds: ServerKind[]) {
+  if (kinds.includes('etcd') && etcdBinDir() === undefined) skip(NO_ETCD);
+  const backup = await BackupPlace.make();
+  onTestFinished(() => backup.remove());
+  const cluster = await TestCluster.start(kinds, ['--strict-reconfig-check=false'], {
+    flagsOf: (kind) => (kind === 'quorate' ? [`--backup-to=${backup.url}`, '--backup-interval=100ms'] : []),
+  });
+  onTestFinished(() => cluster.stop());
+  const members = cluster.members as Three;
+  await (await cluster.leader()).client.moveLeader(members[0].id);
+  await cluster.leader();
+  await members[0].client.put({ key: 'key', value: 'the right value' });
+  return { cluster, members };
+}
+
+describe('doctor', { concurrent: true }, () => {
+  test('passes healthy quorate members, and then reports a hanging one and the lost quorum', async (context) => {
+    const {
+      members: [m1, m2, m3],
+    } = await start(context, THREE);
+    const writer = new Writer('load/', () => [m1.client]).start();
+    const busy = await examine(m2.server, '--deep').finally(() => writer.stop());
+    expect([busy.problems, busy.exitCode]).toEqual([[], 0]);
+    expect(busy.data).toMatch(/^ok \[m1,m2,m3\] hash \d+/);
+    expect(busy['fault-tolerance']).toMatch(/^ok .*1 may fail/);
+
+    await m1.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'root', password: 'secret' });
+    await m1.client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
+    await m1.client.unary('etcdserverpb.Auth', 'AuthEnable', {});
+    m3.server.signal('SIGSTOP');
+    const hanging = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
+    expect(hanging.quorum).toMatch(/^ok/);
+    expect(hanging.members).toMatch(/^(?:unknown|failure) \[m3\].*no response/);
+    expect(hanging.repair).toBe('unknown [m3] not reached\nok [m1,m2] none pending');
+
+    await m3.server.kill();
+    const down = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
+    expect(down.members).toMatch(/^failure \[m3\] is down/);
+    expect(down['fault-tolerance']).toMatch(/^warning .*2 of 3 voters serve.*none may fail/);
+
+    // No login succeeds without a quorum.
+    await m2.server.kill();
+    const lost = await examine(m1.server, '--user=root:secret', ...SHORT_TIMEOUTS);
+    expect([lost.exitCode, lost.quorum]).toEqual([1, expect.stringMatching(/^failure/)]);
+    expect(lost.quota).toMatch(/^unknown.*\nok .*% of/);
+  });
+
+  test('passes healthy etcd members, and then finds differing data', async (context) => {
+    const { members } = await start(context, ['etcd', 'etcd', 'etcd']);
+    const [m1, , m3] = members;
+    await m1.client.compact({ revision: 2, physical: true });
+    const healthy = await examine(m1.server, '--deep');
+    expect([healthy.problems, healthy.exitCode]).toEqual([[], 0]);
+    for (const check of ['repair', 'scrub', 'backup'] as const) expect(healthy[check]).toMatch(/^not-applicable/);
+
+    await terminate(m3.server);
+    await alterDatabase(m3.server.dataDir, 'the right value', 'the wrong value');
+    await m3.server.restart();
+    expect((await examine(m1.server)).data).toMatch(/^note .*not compared/);
+    expect((await examine(m1.server, '--deep')).data).toMatch(/^failure \[m1,m2\] hash.*\nfailure \[m3\] hash/);
+
+    await Promise.all(members.map(({ server }) => server.kill()));
+    await Promise.all(members.map(({ server }) => server.replaceWith(quorateCommand())));
+    await expectSoon(m1.server, 'data', /^failure .*its data differs/);
+  });
+
+  test('passes a mixed cluster, and reports an etcd leader and an unreachable advertised URL', async (context) => {
+    const {
+      members: [m1, m2, m3],
+    } = await start(context, ['quorate', 'quorate', 'etcd']);
+    const { version } = await m3.client.status();
+    const isTooOld = /^3\.(?:5\.(?:[12]?\d|3[0-5])|6\.(?:\d|1[0-3])|7\.0)$/.test(version);
+    const healthy = await examine(m3.server, '--deep');
+    const tooOld = `versions: warning [m3] etcd ${version} applies some writes that quorate rejects`;
+    expect(healthy.problems).toEqual(isTooOld ? [tooOld] : []);
+    expect(healthy.versions).toMatch(/^note \[m1,m2\] quorate/m);
+    await m1.client.moveLeader(m3.id);
+    expect((await examine(m1.server)).backup).toMatch(/^warning \[m3\] etcd leads/);
+
+    await terminate(m2.server);
+    await m2.server.restart([`--advertise-client-urls=http://127.0.0.1:${await freePort()}`]);
+    const flags = ['--dial-timeout=700ms', '--skip=backup,versions'];
+    const [hidden, named] = await Promise.all([examine(m1.server, ...flags), examine(m2.server, ...flags)]);
+    expect([hidden.exitCode, hidden.members]).toEqual([3, expect.stringMatching(/^unknown \[m2\] cannot be reached/)]);
+    expect([named.problems, named.members]).toEqual([[], expect.stringMatching(/^note \[m2\] serving, but not at/)]);
+  });
+
+  test('reports a learner that has not started, that runs, and that lags', async (context) => {
+    const {
+      cluster,
+      members: [m1],
+    } = await start(context, ['quorate']);
+    const peerUrl = await cluster.newPeerUrl();
+    await m1.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl], isLearner: true });
+    expect((await examine(m1.server)).problems).toEqual([expect.stringMatching(/^members: warning .*has not started/)]);
+    const learner = await cluster.join('quorate', peerUrl);
+    const running = await examine(m1.server, '--deep');
+    expect([running.problems, running.members]).toEqual([[], 'note [m2] is a learner\nok [m1] serving']);
+    expect(await examine(learner.server)).toMatchObject({ exitCode: 3, quorum: 'unknown [] no voter was reached' });
+
+    // Neither member listens where the other looks for it.
+    await m1.client.unary('etcdserverpb.Cluster', 'MemberUpdate', {
+      ID: learner.id,
+      peerURLs: [await cluster.newPeerUrl()],
+    });
+    await terminate(m1.server);
+    await m1.server.restart([`--listen-peer-urls=${await cluster.newPeerUrl()}`]);
+    expect((await examine(m1.server)).lag).toMatch(/^warning \[m2\] has not applied/);
+  });
+});
+
+test('doctor sees a pending repair on the metrics port', async () => {
+  const [m1, , m3] = (await startFilled(THREE, true)).members as Three;
+  await terminate(m3.server);
+  rmSync(databasePath(m3.server.dataDir));
+  const metrics = `http://127.0.0.1:${await freePort()}`;
+  // No peer can deliver a database to this port, so the member never becomes ready.
+  const flags = [`--listen-metrics-urls=${metrics}`, `--listen-peer-urls=http://127.0.0.1:${await freePort()}`];
+  m3.server.restart(flags).catch(() => {});
+  await expectSoon(
+    m1.server,
+    'repair',
+    /^failure \[m3\] damaged data awaits/,
+    `--metrics-urls=${metrics}`,
+    '--skip=lag',
+    ...SHORT_TIMEOUTS,
+  );
+});

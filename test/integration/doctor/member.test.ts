@@ -1,0 +1,197 @@
+/** The findings of `quorate doctor` that a single member can provoke. */
+import { execFile } from 'node:child_process';
+import { renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, describe, expect, test, vi, type TestContext } from 'vitest';
+import { DAY_MS } from '../../../src/base/human-duration.ts';
+import { WallClock } from '../../faults/machine/wall-clock.ts';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { CertificateFolder } from '../../support/certificates.ts';
+import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
+import { terminate } from '../../support/filled-cluster.ts';
+import { freePort } from '../../support/free-port.ts';
+import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
+import { RawClient } from '../../support/raw-client.ts';
+import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { runQuorate } from '../../support/run-subcommand.ts';
+import type { Command, ServerKind, ServerOptions } from '../../support/server-process.ts';
+import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
+
+vi.setConfig({ testTimeout: 60_000, maxConcurrency: 4 });
+withBundleForFile();
+
+const KINDS: ServerKind[] = ['quorate', 'etcd'];
+const folder = new CertificateFolder();
+afterAll(() => folder.remove());
+
+async function start(
+  { skip, onTestFinished }: TestContext,
+  kind: ServerKind,
+  options: ServerOptions = {},
+  command?: Command,
+) {
+  if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
+  const server = await (kind === 'etcd' ? startEtcd(options) : startQuorate(options, command));
+  const client = new RawClient(server.endpoint);
+  onTestFinished(() => server.stop());
+  onTestFinished(() => client.close());
+  return { server, client };
+}
+
+describe('doctor', { concurrent: true }, () => {
+  test('reports unreadable files, failed scrubs, and a slow and a stalled disk', async (context) => {
+    const unavailable = faultyDisksUnavailable();
+    if (unavailable !== undefined) context.skip(unavailable);
+    const disks = new FaultyDisks();
+    context.onTestFinished(() => disks.remove());
+    const { server, client } = await start(context, 'quorate', { dataDir: disks.dataDir('n1') }, disks.command);
+    const endFailures = disks.failReads('n1', { files: 'wal' });
+    server.signal('SIGUSR2');
+    await expectSoon(server, 'repair', /^failure .*cannot read its files/);
+    await expectSoon(server, 'scrub', /^warning .*failed/);
+    endFailures();
+    disks.inject('n1', 'slow');
+    for (let i = 0; i < 5; i++) await client.put({ key: 'k', value: '' });
+    expect((await examine(server)).disk).toMatch(/^warning .*WAL syncs .* took over/);
+    disks.inject('n1', 'wal');
+    client.put({ key: 'k', value: '' }).catch(() => {});
+    await expectSoon(server, 'disk', /^failure .*no writes/, ...SHORT_TIMEOUTS);
+  });
+
+  test.for(KINDS)("passes kubeadm's layout on %s, and reports expiring certificates", async (kind, context) => {
+    const ca = await folder.authority(kind);
+    const [own, peer, user] = await Promise.all([
+      ca.issue(`${kind}-server`),
+      ca.issue(`${kind}-peer`),
+      ca.issue(`${kind}-user`),
+    ]);
+    const { server } = await start(context, kind, {
+      isSecure: true,
+      member: { peerUrl: `https://127.0.0.1:${await freePort()}` },
+      flags: [
+        `--cert-file=${own.certFile}`,
+        `--key-file=${own.keyFile}`,
+        `--trusted-ca-file=${ca.caFile}`,
+        '--client-cert-auth',
+        `--listen-metrics-urls=http://127.0.0.1:${await freePort()}`,
+        ...ca.peerFlags(peer),
+      ],
+    });
+    const flags = [`--cacert=${ca.caFile}`, `--cert=${user.certFile}`, `--key=${user.keyFile}`, '--skip=backup'];
+    const healthy = await examine(server, ...flags);
+    expect([healthy.problems, healthy.authentication]).toEqual([[], 'ok [n1] clients need a client certificate']);
+    expect(healthy.certificates).toContain(`"CN=${kind}" expires`);
+
+    for (const name of ['server', 'peer', 'user']) await ca.issue(`${kind}-${name}`, { days: 0.5 });
+    await expectSoon(server, 'certificates', /^warning .*-server" expires in 12 h\nwarning .* in --cert/, ...flags);
+    await expectSoon(server, 'peer-certificates', /^warning .*-peer" expires in 12 h/, ...flags);
+    await ca.issue(`${kind}-server`, { days: -1 });
+    await expectSoon(server, 'certificates', /^failure .*expired 24 h ago/, ...flags, ...SHORT_TIMEOUTS);
+  });
+
+  test.for(KINDS)('changes nothing on %s, and reports the quota, its alarm and logins', async (kind, context) => {
+    const { server, client } = await start(context, kind, { flags: ['--quota-backend-bytes=4000000'] });
+    // A new member appends entries of its own.
+    await vi.waitFor(async () => {
+      const { raftIndex } = await client.status();
+      expect((await examine(server, '--deep', '--skip=backup')).problems).toEqual([]);
+      expect((await client.status()).raftIndex).toBe(raftIndex);
+    }, 15_000);
+
+    const fill = (bytes: number): Promise<unknown> => client.put({ key: 'k', value: 'v'.repeat(bytes) });
+    // etcd's file grows in uneven steps, so it may reject the last of these.
+    for (let i = 0; i < 33; i++) await fill(100_000).catch(() => {});
+    await expectSoon(server, 'quota', /^(?:warning|failure) .*% of 4.0 MB/);
+    await expect(fill(1_400_000)).rejects.toThrow('space exceeded');
+    await expectSoon(server, 'alarms', /^failure .*NOSPACE/);
+
+    for (const name of ['root', 'app'])
+      await client.unary('etcdserverpb.Auth', 'UserAdd', { name, password: 'secret' });
+    await client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
+    await client.unary('etcdserverpb.Auth', 'AuthEnable', {});
+    const limited = await examine(server, '--user=app:secret');
+    expect(limited).toMatchObject({
+      members: 'ok [n1] serving',
+      authentication: 'note [n1] clients log in without TLS',
+    });
+    expect(limited.alarms).toMatch(/^(?:failure|unknown)/);
+    expect((await examine(server)).quota).toMatch(/^(?:warning|failure)/);
+    const wrong = await runQuorate('doctor', `--endpoints=${server.endpoint}`, '--user=app:wrong');
+    expect([wrong.exitCode, wrong.error]).toEqual([1, expect.stringContaining('authentication failed')]);
+  });
+
+  test('reports missing compaction, an overdue scrub and a wrong clock', async (context) => {
+    const clock = new WallClock(join(folder.dir, 'clock'));
+    const { server, client } = await start(context, 'quorate', { env: clock.env });
+    expect((await examine(server)).problems).toEqual(['backup: warning [n1] no continuous backup']);
+    for (let i = 0; i < 101; i++)
+      await Promise.all(Array.from({ length: 100 }, () => client.put({ key: 'k', value: '' })));
+    // The member now dates its compaction and its scrub three days back. Node's Date header is not affected.
+    clock.set(-3 * DAY_MS);
+    expect((await examine(server)).compaction).toMatch(/^warning .*never compacted/);
+    server.signal('SIGUSR2');
+    await expectSoon(server, 'scrub', /^warning .*overdue: none for 3 days/);
+    await client.compact({ revision: 2, physical: true });
+    expect((await examine(server)).compaction).toMatch(/^warning .*no compaction for 3 days/);
+    clock.reset();
+    await client.compact({ revision: 10_000, physical: true });
+    server.signal('SIGUSR2');
+    await expectSoon(server, 'scrub', /^ok/);
+
+    const ownClock = new WallClock(join(folder.dir, 'own-clock'));
+    ownClock.set(30 * DAY_MS);
+    const { file, args } = quorateCommand();
+    const words = [...args, `--endpoints=${server.endpoint}`, 'doctor', '--skip=backup'];
+    const [code, text] = await new Promise<[unknown, string]>((resolve) => {
+      execFile(file, words, { env: { ...process.env, ...ownClock.env } }, (error, out) => resolve([error?.code, out]));
+    });
+    expect(text).toMatch(/^WARNING +clocks +n1: 30 days behind this machine\n +next: check NTP/m);
+    expect(text).toMatch(/^warning: 1, note.*skipped: backup$/m);
+    expect(code).toBe(2);
+  });
+
+  test('reports a backup that fails, a full prefix and scrubs that are off', async (context) => {
+    const dir = join(folder.dir, 'backup');
+    const flags = [
+      `--backup-to=file://${dir}`,
+      '--backup-interval=100ms',
+      '--scrub-interval=0',
+      '--prefix-quota=/jobs/=1keys',
+    ];
+    const { server, client } = await start(context, 'quorate', { flags });
+    await expectSoon(server, 'backup', /^ok .*every committed write/);
+    renameSync(dir, `${dir}.moved`);
+    writeFileSync(dir, '');
+    await client.put({ key: '/jobs/1', value: '' });
+    await expectSoon(server, 'backup', /^failure .*behind.*failed attempts/);
+    await expectSoon(server, 'quota', /^warning .*\/jobs\/ has used 100%/);
+    await expectSoon(server, 'scrub', /^warning .*off/);
+  });
+
+  test('reports an open port, missing metrics, endpoints of two clusters, and no cluster', async (context) => {
+    const member = { peerUrl: `http://127.0.0.1:${await freePort()}` };
+    const http = `http://127.0.0.1:${await freePort()}`;
+    const [{ server }, twin, other] = await Promise.all([
+      start(context, 'quorate', { member }),
+      start(context, 'quorate', { member: { ...member, listenPeerUrl: `http://127.0.0.1:${await freePort()}` } }),
+      start(context, 'quorate', { flags: [`--listen-client-http-urls=${http}`] }),
+    ]);
+    for (const { clientUrl } of [twin.server, other.server]) {
+      const { members } = await examine(server, `--endpoints=${clientUrl}`, '--command-timeout=1s');
+      expect(members).toContain(`failure [] ${clientUrl} leads to another cluster`);
+    }
+    // Without the command line, nothing shows that the port is bound to loopback.
+    const blind = await examine(other.server, '--command-timeout=1s');
+    expect(blind.authentication).toMatch(/^warning .*without any credentials/);
+    expect(blind.backup).toMatch(/^unknown .*cannot read the metrics/);
+    expect(
+      (await examine(other.server, `--metrics-urls=${http}`, '--skip=backup', '--command-timeout=1s')).problems,
+    ).toEqual([]);
+
+    await terminate(server);
+    const { exitCode, members, problems: _, ...rest } = await examine(server, '--dial-timeout=200ms');
+    expect([exitCode, members]).toEqual([1, expect.stringMatching(/^failure .*connection refused/)]);
+    expect(Object.values(rest).filter((lines) => !lines.startsWith('unknown'))).toEqual([]);
+    expect((await runQuorate('doctor', `--endpoints=${server.endpoint}`, '--skip=bakup')).exitCode).toBe(128);
+  });
+});

@@ -1,0 +1,39 @@
+import { expect, vi } from 'vitest';
+import type { CheckName, Report } from '../../../src/doctor/checks.ts';
+import { runQuorate } from '../../support/run-subcommand.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+
+/** For runs that wait for a member that will not respond. */
+export const SHORT_TIMEOUTS = ['--dial-timeout=700ms', '--command-timeout=700ms'];
+
+/** The findings of each check, as lines of `status [members] evidence`. */
+export type Examination = Record<CheckName, string> & {
+  readonly exitCode: number;
+  /** The warnings, failures and unknown results of all checks. */
+  readonly problems: readonly string[];
+};
+
+export async function examine(server: Pick<ServerProcess, 'clientUrl'>, ...flags: string[]): Promise<Examination> {
+  const { exitCode, out, error } = await runQuorate('doctor', `--endpoints=${server.clientUrl}`, '-wjson', ...flags);
+  expect(out, error).not.toBe('');
+  const checks = (JSON.parse(out) as Report).checks.map(({ name, findings }) => ({
+    name,
+    lines: findings.map(({ status, members, evidence }) => `${status} [${members.join()}] ${evidence}`),
+  }));
+  const problems = checks.flatMap(({ name, lines }) =>
+    lines.filter((line) => /^(?:warning|failure|unknown)/.test(line)).map((line) => `${name}: ${line}`),
+  );
+  const texts = Object.fromEntries(checks.map(({ name, lines }) => [name, lines.join('\n')]));
+  return { ...(texts as Record<CheckName, string>), exitCode, problems };
+}
+
+/** For a finding that takes a moment to appear. */
+export async function expectSoon(
+  server: ServerProcess,
+  check: CheckName,
+  finding: RegExp,
+  ...flags: string[]
+): Promise<void> {
+  const attempt = async (): Promise<void> => expect((await examine(server, ...flags))[check]).toMatch(finding);
+  await vi.waitFor(attempt, { timeout: 15_000, interval: 300 });
+}
