@@ -1,6 +1,6 @@
 /**
- * Generates docs/flags.md from the option table, and docs/compatibility.md, which lists the flags too. With --check it writes nothing
- * and fails when a file is not what it would write.
+ * Generates docs/flags.md from the option table, docs/compatibility.md and docs/command-reference.md. With --check it
+ * writes nothing and fails when a file is not what it would write.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,3 +19,4 @@ if (!process.argv.includes('--check')) {
   process.exitCode = 1;
 }
 await import('./gen-compatibility-doc.ts');
+await import('./gen-command-reference.ts');
