@@ -83,7 +83,8 @@ export class Prober {
 
   async #probe(routes: readonly Route[]): Promise<Probe> {
     const channel = await observe(chooseChannel(routes, this.#settings));
-    const route = known(channel)?.route ?? (routes[0] as Route);
+    const first = routes[0] as Route;
+    const route = known(channel)?.route ?? first;
     const certificates = await readCertificates(route, this.#settings);
     if (channel instanceof Missing) return { route, certificates, scrape: channel, rpc: channel };
     this.#channels.push(channel);

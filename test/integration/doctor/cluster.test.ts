@@ -40,7 +40,7 @@ describe('doctor', { concurrent: true }, () => {
       members: [m1, m2, m3],
     } = await start(context, THREE);
     const writer = new Writer('load/', () => [m1.client]).start();
-    const busy = await examine(m2.server, '--deep').finally(() => writer.stop());
+    const busy = await examine(m2.server, '--deep').finally(() => void writer.stop());
     expect([busy.problems, busy.exitCode]).toEqual([[], 0]);
     expect(busy.data).toMatch(/^ok \[m1,m2,m3\] hash \d+/);
     expect(busy['fault-tolerance']).toMatch(/^ok .*1 may fail/);

@@ -141,7 +141,7 @@ test('compares across compactions and under writes, and tells a lagging backup f
   const endpoint = `127.0.0.1:${await freePort()}`;
   expect(await drill({ endpoint }, '--dial-timeout=100ms')).toMatch(/^3 unknown: the backup restores.*refused/);
   const writer = new Writer('load/', () => [client]).start();
-  expect(await drill().finally(() => writer.stop())).toMatch(/^0 ok/);
+  expect(await drill().finally(() => void writer.stop())).toMatch(/^0 ok/);
 });
 
 test('removes its copy when it is interrupted', async () => {
