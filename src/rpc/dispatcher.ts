@@ -3,6 +3,7 @@
  * admission checks, enforces deadlines, and ends calls when the server stops.
  */
 
+import { LimitedLogger } from '../server/limited-logger.ts';
 import { Code, diskStalled, EtcdError, etcdError } from '../base/etcd-error.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -63,6 +64,7 @@ export class Dispatcher implements CallOpener {
       metrics,
       tracer: options.tracer,
       logger: options.logger,
+      slowCallLogger: new LimitedLogger(options.logger, () => clock.monotonicMs()),
       deadlines: new DeadlineWheel(clock),
       leaderMonitor: new LeaderMonitor(clock, options.electionTimeoutMs, () => member.hasLeader()),
       warnUnaryMs: options.warnUnaryMs ?? Number.POSITIVE_INFINITY,

@@ -101,13 +101,13 @@ export class UnaryCall extends CallBase implements CallReceiver {
   }
 
   #logSlow(tookMs: number, responseBytes: number): void {
-    this.env.logger.warn('request stats', {
+    this.env.slowCallLogger.warn('request stats', () => ({
       'time spent': goDuration(tookMs),
       remote: this.peer.address,
       'response type': this.path,
       'request size': this.#request?.length ?? 0,
       'response size': responseBytes,
       'request content': requestContent(this.path, this.#request ?? EMPTY),
-    });
+    }));
   }
 }

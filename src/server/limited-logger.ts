@@ -17,8 +17,8 @@ export class LimitedLogger {
     this.#filledMs = nowMs();
   }
 
-  /** Adds the field `left-out`: the number of lines suppressed before this one. */
-  warn(message: string, fields: LogFields = {}): void {
+  /** Adds the field `left-out`: the number of lines suppressed before this one. Pass costly fields as a function. */
+  warn(message: string, given: LogFields | (() => LogFields) = {}): void {
     const nowMs = this.#nowMs();
     this.#left = Math.min(BURST_LINES, this.#left + ((nowMs - this.#filledMs) / 1000) * LINES_PER_SECOND);
     this.#filledMs = nowMs;
@@ -27,6 +27,7 @@ export class LimitedLogger {
       return;
     }
     this.#left--;
+    const fields = typeof given === 'function' ? given() : given;
     this.#logger.warn(message, this.#leftOut === 0 ? fields : { ...fields, 'left-out': this.#leftOut });
     this.#leftOut = 0;
   }
