@@ -1,10 +1,11 @@
 /** Finds the blocks of a table in the file, and verifies that each is the block that was asked for. */
+import { ROWS } from '../../mvcc/row-bytes.ts';
 import { isReadFailure } from '../../base/read-failure.ts';
 import { EMPTY, equalBytes } from '../../base/bytes.ts';
 import { DamagedDataError } from '../../base/damage.ts';
 import { messageOf } from '../../base/thrown.ts';
 import type { Cursor, Reader, Table, ValueVisitor } from '../../mvcc/backend.ts';
-import { Block, emptyBlock } from './block.ts';
+import { Block, EMPTY_BLOCK_BYTES, type LoadRange, emptyBlock, headBytesAt } from './block.ts';
 import type { TableSums } from './table-sums.ts';
 
 /** The first byte of a block's key in the file. The last block has no upper bound, and sorts after all others. */
@@ -17,21 +18,32 @@ export function blockKey(upper: Uint8Array): Uint8Array {
 }
 
 function boundedKey(key: Uint8Array, padding: number): Uint8Array {
-  const out = new Uint8Array(1 + key.length + padding);
+  const out = ROWS.take(1 + key.length + padding);
   out[0] = BOUNDED;
   out.set(key, 1);
   return out;
 }
 
-/** Copies each visited value into the same buffer. */
+/** Copies a stored block, or parts of it, into a buffer that it reuses. */
 class ReusedCopy implements ValueVisitor {
   bytes: Uint8Array = EMPTY;
+  /** The size of the stored block. */
   length = 0;
+  #from = 0;
+  #to: number | 'head' = 0;
+
+  read(stored: Cursor, from: number, to: number | 'head'): void {
+    this.#from = from;
+    this.#to = to;
+    stored.visitValue(this);
+  }
 
   take(bytes: Uint8Array, start: number, end: number): void {
     this.length = end - start;
     if (this.length > this.bytes.length) this.bytes = new Uint8Array(this.length + (this.length >>> 1));
-    this.bytes.set(bytes.subarray(start, end));
+    // The header is always replaced, so that a damaged size cannot leave the previous block's head in place.
+    const to = this.#to === 'head' ? Math.max(headBytesAt(bytes, start, end), EMPTY_BLOCK_BYTES) : this.#to;
+    this.bytes.set(bytes.subarray(start + this.#from, Math.min(start + to, end)), this.#from);
   }
 }
 
@@ -86,16 +98,27 @@ export class BlockSource {
       if (!(key === undefined ? stored.next() : stored.seek(key))) {
         return key === undefined || stored.seek(EMPTY) ? undefined : emptyBlock(this.#table);
       }
-      if (copy !== undefined) stored.visitValue(copy);
+      // A search usually wants one of the block's values, and a scan wants all.
+      copy?.read(stored, 0, key === undefined ? Infinity : 'head');
       bytes = copy?.bytes ?? stored.value;
     } catch (error) {
-      if (isReadFailure(error)) throw error;
-      // The file's own pages have no checksums, so their damage surfaces as any kind of error.
-      throw new DamagedDataError(this.#table, `the pages of a block are invalid: ${messageOf(error)}`, {
-        cause: error,
-      });
+      throw this.#classified(error);
     }
-    return new Block(this.#table, bytes, copy?.length);
+    return new Block(this.#table, bytes, copy?.length, key && copy && this.#load);
+  }
+
+  readonly #load: LoadRange = (start, end) => {
+    try {
+      this.#copy?.read(this.#stored, start, end);
+    } catch (error) {
+      throw this.#classified(error);
+    }
+  };
+
+  /** The file's own pages have no checksums, so their damage surfaces as any kind of error. */
+  #classified(error: unknown): unknown {
+    if (isReadFailure(error)) return error;
+    return new DamagedDataError(this.#table, `the pages of a block are invalid: ${messageOf(error)}`, { cause: error });
   }
 
   #summed(block: Block): Block {

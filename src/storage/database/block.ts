@@ -123,21 +123,33 @@ export function summandOf(block: Uint8Array): number {
   return block[SUMMED_AT] === 1 ? getUint32LE(block, 0) : 0;
 }
 
+/** The size that the block at `start` claims for its head. It is not verified yet. */
+export function headBytesAt(bytes: Uint8Array, start: number, end: number): number {
+  return end - start < EMPTY_BLOCK_BYTES ? 0 : getUint32LE(bytes, start + HEAD_BYTES_AT);
+}
+
+/** Fills a range of a block's bytes from the file. */
+export type LoadRange = (start: number, end: number) => void;
+
 /** Reads a stored block. Visitors and row() get its bytes without a copy. */
 export class Block {
   readonly count: number;
   readonly sizeBytes: number;
   readonly #table: Table;
   readonly #bytes: Uint8Array;
+  readonly #load: LoadRange | undefined;
   /** The long value of row #longRow, or else of the next row that has one, starts at #longStart. */
   #longRow = 0;
   #longStart: number;
   /** The row whose long value was verified last. Scans often visit a value more than once. */
   #verifiedRow = -1;
 
-  /** Verifies the head of the block in the first `sizeBytes` of `bytes`. Throws DamagedDataError. */
-  constructor(table: Table, bytes: Uint8Array, sizeBytes = bytes.length) {
-    const headBytes = sizeBytes < EMPTY_BLOCK_BYTES ? 0 : getUint32LE(bytes, HEAD_BYTES_AT);
+  /**
+   * Verifies the head of the block in the first `sizeBytes` of `bytes`. With `load`, only the head is there yet. Throws
+   * DamagedDataError.
+   */
+  constructor(table: Table, bytes: Uint8Array, sizeBytes = bytes.length, load?: LoadRange) {
+    const headBytes = headBytesAt(bytes, 0, sizeBytes);
     const isIntact =
       headBytes >= EMPTY_BLOCK_BYTES &&
       headBytes <= sizeBytes &&
@@ -150,6 +162,7 @@ export class Block {
     this.sizeBytes = sizeBytes;
     this.#table = table;
     this.#bytes = bytes;
+    this.#load = load;
     this.#longStart = headBytes;
   }
 
@@ -250,6 +263,7 @@ export class Block {
     while (this.#longRow < row) this.#longStart += this.#longBytes(this.#longRow++);
     const end = this.#longStart + length;
     if (end > this.sizeBytes) throw new DamagedDataError(this.#table, 'a block is truncated');
+    if (row !== this.#verifiedRow) this.#load?.(this.#longStart, end);
     return this.#bytes.subarray(this.#longStart, end);
   }
 
