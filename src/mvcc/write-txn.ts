@@ -62,6 +62,8 @@ export class WriteTxn implements RangeSource {
   readonly #events: MvccEvent[] | undefined;
   #changes = 0;
   #ended = false;
+  /** The last lookup, until the next change. A guarded update looks its key up for the comparison and for the put. */
+  #found: { readonly key: Uint8Array; readonly version: KeyVersion | undefined } | undefined;
   readonly #tally: Writable<OperationTally> = { ranges: 0, puts: 0, deletes: 0, putBytes: 0, versionSum: 0 };
 
   constructor(host: TxnHost, makesEvents = true) {
@@ -104,7 +106,10 @@ export class WriteTxn implements RangeSource {
 
   /** Everything but the value of a live key, at less cost than get. */
   getVersion(key: Uint8Array): KeyVersion | undefined {
-    return POINTERS.find(this.#host.buffer, key);
+    if (this.#found === undefined || !equalBytes(this.#found.key, key)) {
+      this.#found = { key, version: POINTERS.find(this.#host.buffer, key) };
+    }
+    return this.#found.version;
   }
 
   /** As getVersion, but counted as a range in the metrics. */
@@ -129,7 +134,7 @@ export class WriteTxn implements RangeSource {
     const ownKey = ROWS.copyOf(key);
     const previous = this.getVersion(ownKey);
     const main = this.#begin + 1;
-    const sub = this.#changes++;
+    const sub = this.#beginChange();
     const createRevision = previous?.createRevision ?? main;
     const version = {
       main,
@@ -255,10 +260,16 @@ export class WriteTxn implements RangeSource {
     this.#host.totals.add(this.#tally);
   }
 
+  /** Returns the change's sub revision. */
+  #beginChange(): number {
+    this.#found = undefined;
+    return this.#changes++;
+  }
+
   #delete(key: Uint8Array, previous: KeyVersion): void {
     const { buffer } = this.#host;
     const main = this.#begin + 1;
-    const sub = this.#changes++;
+    const sub = this.#beginChange();
     const row = encodeTombstone(key);
     const ownKey = keyOf(row);
     buffer.put('rev', encodeRevision(main, sub, true), row);
