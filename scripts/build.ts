@@ -28,6 +28,7 @@ const WORKERS = [
   'platform/bcrypt-worker.ts',
   'migrate/import-worker.ts',
   'workers/reader-worker.ts',
+  'workers/storage-worker.ts',
   'workers/archive-worker.ts',
   'workers/verify-worker.ts',
 ];

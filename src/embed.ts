@@ -8,6 +8,7 @@ import { findInitialCluster } from './bootstrap/initial-members.ts';
 import { FrontEnd } from './frontend/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
+import { openStorageThread } from './workers/storage-thread.ts';
 import { threadVerifier } from './workers/verify-thread.ts';
 import type { BackupSource } from './bootstrap/repair/repair.ts';
 import { collectIntegrityMetrics } from './member/metrics/integrity-metrics.ts';
@@ -235,6 +236,7 @@ function nodePlatform(): Platform {
     openBackend: (path, noSync) => openDatabase({ path, noSync }),
     warmIndex,
     openReaders: openReaderThreads,
+    openStorageWorker: openStorageThread,
     verifier: threadVerifier,
     importDatabase: importInThread,
     volume: volumeSpace,

@@ -71,6 +71,7 @@ export const LONG: readonly string[] = [
   'integration/reading-commands',
   'integration/refused-data',
   'integration/slow-disk',
+  'integration/storage-thread',
   'integration/tracing',
   'unit/backup/clock-jumps',
   'unit/migrate/etcd-data',

@@ -42,6 +42,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate. Describes the Node.js runtime: heap, external memory and event-loop lag.',
   },
   {
+    names: ['quorate_writes_queued', 'quorate_writes_refused_total'],
+    kind: 'additional',
+    reason: 'Only in quorate, which queues the writes of each connection under overload.',
+  },
+  {
     names: ['quorate_disk_stalled', 'quorate_disk_stalls_total', 'quorate_disk_slower_than_peers'],
     kind: 'additional',
     reason:

@@ -20,6 +20,7 @@ import type { FileSystem } from '../ports/file-system.ts';
 import type { Logger } from '../ports/logger.ts';
 import { WriteProgress } from '../server/disk/write-progress.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
+import type { StorageWorker } from '../server/state/storage-worker.ts';
 import type { Readers } from '../server/state/readers.ts';
 import type { StatVolume } from '../ports/volume.ts';
 import type { WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
@@ -107,6 +108,10 @@ export interface Platform extends LockPlatform {
   /** Opens worker threads for large range reads. Default: ranges are read on the main thread. */
   readonly openReaders?:
     ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
+  /** Default: the main thread does all storage work. */
+  readonly openStorageWorker?: ((backend: StoredBackend, logger: Logger) => StorageWorker | undefined) | undefined;
+  /** For tests with few clients: see WriteAdmissionDeps. */
+  readonly writeWindowBytes?: number | undefined;
   /** Default: the files are neither scrubbed nor repaired. */
   readonly verifier?: Verifier | undefined;
   /** Converts a database on a worker thread. Default: it is converted on the main thread. */

@@ -73,6 +73,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
       slowDisk.observe();
     },
     waitingBytesMax: logMemoryBytes(platform),
+    windowBytes: platform.writeWindowBytes,
   });
   const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites }, applied.index, applied.term);
   const membership = makeMembership(deps, state, transport, node);

@@ -40,7 +40,10 @@ export function makeDatabase(made: IntegrityDeps, integrity: Integrity): Databas
       jobs,
       logger: logger.child('compactor'),
       nextJob: () =>
-        store.compactionJob(config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX),
+        store.compactionJob(
+          config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX,
+          (scan, onResult) => services.server.storage?.scanCompaction(scan)?.then(onResult) !== undefined,
+        ),
       flusher,
       pendingBytes: () => buffer.bytes,
       isShortOfSpace: () => services.volumes?.isNearlyFull === true,

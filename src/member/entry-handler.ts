@@ -3,6 +3,7 @@ import { Applier } from '../apply/applier.ts';
 import { EntryType, decodeConfChange, type Entry } from '../gen/raftpb.ts';
 import type { ConfChangeOutcome, EntryHandler } from '../server/state/apply-loop.ts';
 import { ApplyThrottle } from '../server/state/apply-throttle.ts';
+import { Prefetcher } from '../server/state/prefetcher.ts';
 import { ApplyObserver } from './metrics/apply-observer.ts';
 import { PENDING_BYTES_MAX } from './database.ts';
 import type { Membership } from '../server/raft/membership.ts';
@@ -19,7 +20,7 @@ export interface EntryHandlerDeps extends PeerExchangeDeps {
 export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
   const { deps, state, consensus, services, database } = made;
   const { node, membership, rejoining } = consensus;
-  const { core } = services.server;
+  const { core, storage } = services.server;
   const { flusher } = database;
   const logger = deps.logger.child('apply');
   const observer = new ApplyObserver(deps.metrics, logger, deps.config.warningApplyMs);
@@ -43,6 +44,8 @@ export function makeEntryHandler(made: EntryHandlerDeps): EntryHandler {
     },
     isBlocked: () => flusher.isFull,
     takePauseMs: () => throttle.takePauseMs(),
+    isWatchStarving: (nowMs) => services.hub.backlogged.isStarving(nowMs),
+    prefetcher: storage && new Prefetcher(storage, deps.clock, () => consensus.applyLoop.wake()),
     raiseNoSpace: () => core.raiseNoSpace(),
     applySeconds: (command, seconds, success) => observer.applied(command, seconds, success),
     onFailure: () => flusher.abandonBuffer(),

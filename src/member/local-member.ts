@@ -251,6 +251,7 @@ export class LocalMember {
     node.stop();
     applyLoop.stop();
     await this.server.readers?.stop();
+    await this.server.storage?.stop();
     await verified;
     await installer.stop();
     calls.close();

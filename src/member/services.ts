@@ -79,6 +79,8 @@ export function makeServices(deps: MemberDeps, auth: AuthPlatform, state: Member
     disk: makeStallDetector(deps, state, commitProgress),
     volumes,
     readers: platform.openReaders?.(state.backend, config.readerThreads, logger.child('readers')),
+    storage:
+      config.readerThreads === 0 ? undefined : platform.openStorageWorker?.(state.backend, logger.child('backend')),
   };
   const server: Server = { ...coreDeps, core: new ServerCore(coreDeps) };
   const watchDriver = new WatchDriver(clock, areOthersWaiting, newRandom(deps, state), config.watchProgressNotifyMs);

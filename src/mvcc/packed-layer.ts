@@ -6,6 +6,7 @@ import { AppendLayer, type Layer, rowsOf } from './layer.ts';
 import { CursorPool, LayeredReader } from './overlay.ts';
 import { DELETED } from './row-bytes.ts';
 import { Snapshot } from './snapshot.ts';
+import type { RowSequence } from './sorted-rows.ts';
 
 /** A list of segments. A row never spans two. Its layout: table, key length, value length, key, value. */
 export type PackedLayer = readonly Uint8Array[];
@@ -25,7 +26,7 @@ export class RowPacker {
   #segment: Uint8Array = EMPTY;
   #used = 0;
 
-  constructor(segmentBytes: number) {
+  constructor(segmentBytes = SEGMENT_BYTES) {
     this.#segmentBytes = segmentBytes;
   }
 
@@ -49,6 +50,44 @@ export class RowPacker {
     this.#segment = EMPTY;
     this.#used = 0;
   }
+
+  finish(): PackedLayer {
+    this.endSegment();
+    return this.segments;
+  }
+}
+
+/** Reads packed rows in the order in which they were added, as views into their segments. */
+export class PackedSequence implements RowSequence {
+  live = true;
+  table: Table = 'meta';
+  key: Uint8Array = EMPTY;
+  value: Uint8Array = EMPTY;
+  readonly #segments: PackedLayer;
+  /** The segment and the offset of the next row. */
+  #index = 0;
+  #at = 0;
+
+  constructor(segments: PackedLayer) {
+    this.#segments = segments;
+    this.next();
+  }
+
+  next(): boolean {
+    let segment = this.#segments[this.#index];
+    for (; segment !== undefined && this.#at >= segment.length; this.#at = 0) segment = this.#segments[++this.#index];
+    if (segment === undefined) return (this.live = false);
+    const at = this.#at;
+    const keyStart = at + ROW_HEADER_BYTES;
+    const valueStart = keyStart + getUint32LE(segment, at + 1);
+    const length = getUint32LE(segment, at + 5);
+    const isDeleted = length === DELETED_LENGTH;
+    this.#at = valueStart + (isDeleted ? 0 : length);
+    this.table = ALL_TABLES[segment[at] as number] as Table;
+    this.key = segment.subarray(keyStart, valueStart);
+    this.value = isDeleted ? DELETED : segment.subarray(valueStart, this.#at);
+    return true;
+  }
 }
 
 /** Calls `take` for each row of a segment, with views into it. */
@@ -56,19 +95,11 @@ export function unpackSegment(
   segment: Uint8Array,
   take: (table: Table, key: Uint8Array, value: Uint8Array) => void,
 ): void {
-  for (let at = 0; at < segment.length;) {
-    const table = ALL_TABLES[segment[at] as number] as Table;
-    const keyStart = at + ROW_HEADER_BYTES;
-    const valueStart = keyStart + getUint32LE(segment, at + 1);
-    const length = getUint32LE(segment, at + 5);
-    const isDeleted = length === DELETED_LENGTH;
-    at = valueStart + (isDeleted ? 0 : length);
-    take(table, segment.subarray(keyStart, valueStart), isDeleted ? DELETED : segment.subarray(valueStart, at));
-  }
+  for (const rows = new PackedSequence([segment]); rows.live; rows.next()) take(rows.table, rows.key, rows.value);
 }
 
 export function* packLayer(layer: Layer): Work<PackedLayer> {
-  const packer = new RowPacker(SEGMENT_BYTES);
+  const packer = new RowPacker();
   let count = 0;
   for (const table of layer.tables.keys()) {
     for (const rows = rowsOf([layer], table); rows.live; rows.next()) {
@@ -76,8 +107,7 @@ export function* packLayer(layer: Layer): Work<PackedLayer> {
       if (++count % ROWS_PER_STEP === 0) yield ROWS_PER_STEP;
     }
   }
-  packer.endSegment();
-  return packer.segments;
+  return packer.finish();
 }
 
 /** A snapshot of `layers` (newest first) over `base`. It pins nothing, so it need not be released. */

@@ -5,7 +5,7 @@
 import { assert, unreachable } from '../base/assert.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import { type Job, WorkJob } from '../ports/job.ts';
-import { CompactionJob } from './compaction.ts';
+import { type BackgroundScanner, CompactionJob } from './compaction.ts';
 import { CountIndex, type Tail } from './count-index.ts';
 import type { MvccEvent } from './event.ts';
 import type { ValueVisitor } from './backend.ts';
@@ -282,7 +282,7 @@ export class MvccStore implements RangeSource {
    * because a compaction may have been accepted meanwhile or left unfinished. The deletes accumulate in the write
    * buffer, so flush as the job runs. With `wantsHash`, the job first reads the entire store for compactionHashes.
    */
-  compactionJob(wantsHash = true): Job<number> | undefined {
+  compactionJob(wantsHash = true, scanner?: BackgroundScanner): CompactionJob | undefined {
     if (this.#compacting || this.#finishedCompactRev === this.#compactRev) return undefined;
     this.#compacting = true;
     const hashes = wantsHash && this.#hashesNextCompaction;
@@ -291,6 +291,7 @@ export class MvccStore implements RangeSource {
       from: this.#finishedCompactRev,
       to: this.#compactRev,
       hashes,
+      scanner,
       onDeleted: (histRow, valueBytes) => this.observer?.compacted(histRow, valueBytes),
       onFinished: (revision, hash, deletedRows) => {
         this.totals.compactedRows += deletedRows;

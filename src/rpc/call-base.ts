@@ -57,6 +57,12 @@ export abstract class CallBase implements RpcContext {
     return this.transport.peer.address;
   }
 
+  /** See Caller. */
+  get connection(): unknown {
+    const { connection, address } = this.transport.peer;
+    return connection ?? address;
+  }
+
   get metadata(): RpcMetadata {
     return this.transport.metadata;
   }

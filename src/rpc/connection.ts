@@ -29,7 +29,7 @@ export function peerOf(socket: Socket): Peer {
   const commonName = isTls && socket.authorized ? (last(socket.getPeerCertificate().subject?.CN) ?? '') : undefined;
   const { localAddress: address, localPort: port } = socket;
   const server = address === undefined || port === undefined ? undefined : { address: plainAddress(address), port };
-  return { address: remoteOf(socket), isTls, server, commonName };
+  return { address: remoteOf(socket), connection: Symbol(), isTls, server, commonName };
 }
 
 function last(value: string | string[] | undefined): string | undefined {

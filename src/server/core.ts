@@ -1,4 +1,5 @@
 /** What all API services share: proposing requests to Raft, linearizable reads, response headers and the quota. */
+import { isCompactionMark, txnCost } from '../apply/quota-cost.ts';
 import type { Alarms } from '../apply/alarms.ts';
 import type { AnyResponse, Responses } from '../apply/applier.ts';
 import type { Command } from '../apply/command.ts';
@@ -25,13 +26,17 @@ import type { Proposals } from './raft/proposals.ts';
 import type { RaftNode } from './raft/raft-node.ts';
 import type { RequestIds } from './raft/request-ids.ts';
 import type { Readers } from './state/readers.ts';
+import type { StorageWorker } from './state/storage-worker.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
 
-/** Committed entries that may wait to be applied before new requests are refused. */
-const APPLY_BACKLOG_MAX = 5000;
-/** Limits on this member's pending proposals, by count and by bytes. Further proposals are rejected. */
+/** Limits on this member's pending proposals, by count and by bytes. Beyond them, connections with a queue are refused. */
 const PROPOSALS_MAX = 65_536;
 const PROPOSAL_BYTES_MAX = 512 * 1024 ** 2;
+/** The limits are higher by these factors for other connections, and for requests that bypass the queues. */
+const UNQUEUED_FACTOR = 1.125;
+const URGENT_FACTOR = 1.25;
+/** Shared, because a stack trace would be most of the cost of a refusal. */
+const TOO_MANY_REQUESTS = etcdError('TooManyRequests');
 
 /**
  * How much larger an empty database is than etcd's, because it has more tables. The quota excludes this overhead, which
@@ -54,7 +59,7 @@ export interface CoreLimits {
   readonly electionMs: number;
   readonly strictReconfigCheck: boolean;
   readonly learnersMax: number;
-  /** Lease revocations are still admitted when the apply backlog is over its limit (feature gate PriorityRequest). */
+  /** Clients' lease revocations bypass the write queues (feature gate PriorityRequest). */
   readonly hasPriorities: boolean;
   /** Lease renewals do not wait for the apply backlog (feature gate FastLeaseKeepAlive). */
   readonly hasFastKeepAlive: boolean;
@@ -88,6 +93,8 @@ export interface CoreDeps {
   readonly volumes: VolumeGuard | undefined;
   /** undefined: all ranges are read on the main thread. */
   readonly readers?: Readers | undefined;
+  /** undefined: the main thread does all storage work. */
+  readonly storage?: StorageWorker | undefined;
 }
 
 /**
@@ -104,6 +111,8 @@ export class ServerCore {
    * IDs of members whose NOSPACE alarm counts as raised automatically, not by an operator who wants to block writes.
    */
   readonly raisedNoSpace = new Set<bigint>();
+  /** Writes that were refused with TooManyRequests before they were proposed. */
+  refusedWrites = 0;
 
   constructor(deps: CoreDeps) {
     this.#deps = deps;
@@ -160,7 +169,7 @@ export class ServerCore {
   /** Proposes a membership change. Resolves once it is applied; rejects with the reason if it is refused. */
   async proposeConfChange(change: Omit<ConfChange, 'id'>): Promise<void> {
     const { node, proposals, clock } = this.#deps;
-    const id = this.#admit('none');
+    const id = this.#admit();
     const outcome = proposals.add(id, { kind: 'none' }, clock.monotonicMs(), EMPTY);
     node.proposeConfChange({ ...change, id });
     await outcome;
@@ -234,25 +243,38 @@ export class ServerCore {
     this.#deps.proposals.failAll(etcdError('Stopped'));
   }
 
-  #admit(kind: Kind): bigint {
-    const { node, applyLoop, proposals, requestIds, limits } = this.#deps;
+  /** Returns the new proposal's ID. `client` is undefined for a request that bypasses the queues. */
+  #admit(client?: Caller): bigint {
+    const { node, proposals, requestIds } = this.#deps;
+    const { admission } = node;
     if (this.#stopping) throw etcdError('Stopped');
-    // Revoking leases takes load off the cluster.
-    const backlogMax = limits.hasPriorities && kind === 'leaseRevoke' ? 2 * APPLY_BACKLOG_MAX : APPLY_BACKLOG_MAX;
-    if (node.commitIndex - applyLoop.appliedIndex > backlogMax) throw etcdError('TooManyRequests');
-    if (proposals.size >= PROPOSALS_MAX) throw etcdError('TooManyRequests');
-    return requestIds.next();
+    const used = Math.max(proposals.size / PROPOSALS_MAX, proposals.bytes / PROPOSAL_BYTES_MAX);
+    const isRefused =
+      client === undefined
+        ? used >= URGENT_FACTOR
+        : used >= (admission.hasQueue(client) ? 1 : UNQUEUED_FACTOR) || admission.isOverloading(client);
+    if (!isRefused) return requestIds.next();
+    this.refusedWrites++;
+    throw TOO_MANY_REQUESTS;
+  }
+
+  /** Whether a client's request keeps the cluster working, so that it must not wait behind other writes. */
+  #isUrgent(command: Command): boolean {
+    if (command.kind === 'txn') return isCompactionMark(command.request) && txnCost(command.request) > 0;
+    if (command.kind === 'leaseRevoke') return this.#deps.limits.hasPriorities;
+    return command.kind === 'compaction' || command.kind === 'alarm';
   }
 
   #submit(who: AuthInfo, proposal: Proposal, caller?: Caller, ownTerm?: number): Promise<AnyResponse | undefined> {
     const { limits, node, proposals, clock } = this.#deps;
-    const id = this.#admit(proposal.kind);
+    const client = this.#isUrgent(proposal as Command) ? undefined : caller;
+    const id = this.#admit(client);
     const header = { ID: id, username: who.username, authRevision: who.revision };
     const data = encodeProposal(proposal, header);
     if (data.length > limits.requestBytesMax) throw etcdError('RequestTooLarge');
-    if (proposals.bytes + data.length > PROPOSAL_BYTES_MAX) throw etcdError('TooManyRequests');
     const outcome = proposals.add(id, proposal as Command, clock.monotonicMs(), data, header, caller);
-    node.propose(id, data, ownTerm);
+    if (client === undefined) node.propose(id, data, ownTerm);
+    else node.proposeFairly(id, data, client);
     return outcome;
   }
 }

@@ -22,6 +22,7 @@
  *
  * Behaviour: etcd, section Watch.
  */
+import { BackloggedStreams } from './backlogged-streams.ts';
 import { assert } from '../base/assert.ts';
 import type { MvccEvent } from '../mvcc/event.ts';
 import { CatchUp } from './catch-up.ts';
@@ -79,6 +80,7 @@ export interface WatchHubStats {
 export class WatchHub {
   /** Called when owesHistory has become false. Must not call back into the hub synchronously. */
   onDelivered: (() => void) | undefined;
+  readonly backlogged = new BackloggedStreams();
   readonly #history: WatchHistory;
   readonly #options: WatchHubOptions;
   readonly #wake: () => void;
@@ -279,6 +281,7 @@ export class WatchHub {
       history: this.#history,
       encoder: this.#encoder,
       registry: this.#registry,
+      backlogged: this.backlogged,
       watchersMax: this.#options.watchersMax,
       keyBytesMax: this.#options.keyBytesMax,
       run: (operation) => this.#run(operation),

@@ -1,3 +1,4 @@
+import { BACKLOG_BYTES_MIN, type BackloggedStreams, type SendingStream } from './backlogged-streams.ts';
 import { compareBytes, copyBytes, EMPTY } from '../base/bytes.ts';
 import type { WatchCreateRequest, WatchRequest } from '../gen/rpc.ts';
 import type { WatchAuthorizer, WatchHistory, WatchSink } from './ports.ts';
@@ -12,6 +13,7 @@ export interface StreamHost {
   readonly history: WatchHistory;
   readonly encoder: WatchResponseEncoder;
   readonly registry: WatcherRegistry;
+  readonly backlogged: BackloggedStreams;
   readonly watchersMax: number;
   readonly keyBytesMax: number;
   /** A stream with a larger backlog is full. The limit may change at any time. */
@@ -32,7 +34,7 @@ const ZERO_KEY = new Uint8Array(1);
  * One Watch RPC and its watchers. A response is put into the sink immediately or not at all, so responses leave in the
  * order of their creation. Events for a full sink are not queued; they are read from history later.
  */
-export class WatchStream implements WatcherStream {
+export class WatchStream implements WatcherStream, SendingStream {
   /** Watchers in state `stalled`. Changed by WatcherRegistry only. */
   readonly stalled = new Set<Watcher>();
 
@@ -48,6 +50,8 @@ export class WatchStream implements WatcherStream {
   #backlogBytes = 0;
   /** Events sent since the backlog was last seen empty. */
   #pendingEvents = 0;
+  /** All bytes given to the sink. */
+  #sentBytes = 0;
 
   constructor(host: StreamHost, sink: WatchSink, authorize: WatchAuthorizer | undefined) {
     this.#host = host;
@@ -66,6 +70,14 @@ export class WatchStream implements WatcherStream {
    */
   get full(): boolean {
     return this.#full;
+  }
+
+  get backlogBytes(): number {
+    return this.#sink.backlogBytes;
+  }
+
+  get deliveredBytes(): number {
+    return this.#sentBytes - this.#sink.backlogBytes;
   }
 
   /** Handles one message of the client. One without any known request in it is ignored. */
@@ -91,6 +103,7 @@ export class WatchStream implements WatcherStream {
       for (const watcher of this.#watchers.values()) this.#host.registry.close(watcher);
       this.#watchers.clear();
       this.#host.backlogChanged(-this.#backlogBytes, -this.#pendingEvents);
+      this.#host.backlogged.delete(this);
       this.#host.forget(this);
     });
   }
@@ -108,6 +121,7 @@ export class WatchStream implements WatcherStream {
     if (this.#closed) return;
     this.#pendingEvents += events;
     this.#host.backlogChanged(0, events);
+    for (const { length } of segments) this.#sentBytes += length;
     this.#sink.sendSegments(segments);
     this.#sent();
   }
@@ -202,12 +216,14 @@ export class WatchStream implements WatcherStream {
 
   #send(response: Uint8Array): void {
     if (this.#closed) return;
+    this.#sentBytes += response.length;
     this.#sink.send(response);
     this.#sent();
   }
 
   #sent(): void {
     this.#account();
+    if (this.#backlogBytes > BACKLOG_BYTES_MIN) this.#host.backlogged.add(this);
     if (this.#backlogBytes > this.#host.streamBacklogBytesMax()) this.#full = true;
   }
 

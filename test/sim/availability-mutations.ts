@@ -1,4 +1,4 @@
-/** Planted bugs in the mechanisms that hide one bad member from clients. */
+/** Planted bugs in the mechanisms that hide one bad member, and storage work, from clients. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
@@ -25,6 +25,12 @@ export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
     'src/server/state/flusher.ts',
     'if (log.isDurable(flush.appliedIndex)) return',
     'return',
+  ),
+  mutation(
+    'the storage thread scans a commit that lacks the compacted revisions',
+    'src/mvcc/compaction.ts',
+    'buffer.flushes + (buffer.flushing ? 2 : 1)',
+    '0',
   ),
 ];
 

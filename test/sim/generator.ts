@@ -1,4 +1,5 @@
 /** Makes a plan from a seed. */
+import { backgroundWorkOf } from './background-work.ts';
 import { amidDamage, amidReadErrors } from './damage-plans.ts';
 import { amidHungDisks, amidUnsyncedApplies, withDiskFaultAlone } from './disk-faults.ts';
 import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
@@ -107,6 +108,7 @@ class Generator {
       strictReconfig: this.#chance(0.3),
       leaseCheckpointMs: this.#seed % 3 === 0 ? 600 : 0,
       ...largeWritesOf(this.#seed),
+      ...backgroundWorkOf(this.#seed),
       ...(this.#seed % 4 === 1 && { logBytes: 2500 }),
     };
   }

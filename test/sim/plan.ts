@@ -57,6 +57,10 @@ export interface Knobs {
   readonly logBytes?: number;
   /** Writes of more keys take several slices, of so many units, and so long between two of them; by default none does. */
   readonly largeWrites?: { readonly keysMax: number; readonly units: number; readonly pauseMs: number };
+  /** Compactions then pause after every few rows, so that they last long enough to use it. */
+  readonly hasStorageThread?: boolean;
+  /** See WriteAdmissionDeps. */
+  readonly writeWindowBytes?: number;
 }
 
 export interface ClientPlan {

@@ -1,13 +1,17 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { BACKGROUND_SEED_MIN } from './background-work.ts';
 import { runBatch } from './batch.ts';
 import { generate } from './generator.ts';
 import { readPlan, REGRESSIONS, regressions } from './plan-file.ts';
 import { runPlan } from './run.ts';
 import { type Mark, missingMarks } from './world/marks.ts';
 
-const SEEDS_FROM = 1;
-const SEEDS = 120;
+/** The first seed and the number of seeds. */
+const BATCHES = [
+  [1, 120],
+  [BACKGROUND_SEED_MIN, 25],
+] as const;
 /** Too rare to come up in so few runs: a batch of 5000 has to have them. */
 const RARE: readonly Mark[] = [
   'tornTail',
@@ -27,15 +31,19 @@ const RARE: readonly Mark[] = [
 ];
 
 describe('simulator', () => {
-  test(`${SEEDS} seeds without a violation, and every fault among them`, { timeout: 600_000 }, async () => {
-    const { failures, marks, runs } = await runBatch({ from: SEEDS_FROM, count: SEEDS, failuresMax: 1 });
-    expect(failures.map(({ seed, message }) => `seed ${seed}: ${message}`)).toEqual([]);
-    expect(runs).toBe(SEEDS);
-    expect(missingMarks(new Map(marks)).filter((mark) => !RARE.includes(mark))).toEqual([]);
+  test('seeds without a violation, and every fault among them', { timeout: 600_000 }, async () => {
+    const seen = new Map<Mark, number>();
+    for (const [from, count] of BATCHES) {
+      const { failures, marks, runs } = await runBatch({ from, count, failuresMax: 1 });
+      expect(failures.map(({ seed, message }) => `seed ${seed}: ${message}`)).toEqual([]);
+      expect(runs).toBe(count);
+      for (const [mark, times] of marks) seen.set(mark, times);
+    }
+    expect(missingMarks(seen).filter((mark) => !RARE.includes(mark))).toEqual([]);
   });
 
   test('the same seed gives the same trace', async () => {
-    for (const seed of [3, 11, 42, 77, 130]) {
+    for (const seed of [3, 11, 42, 77, 130, BACKGROUND_SEED_MIN]) {
       const first = await runPlan(generate(seed), { withText: true });
       const second = await runPlan(generate(seed), { withText: true });
       expect(second.trace).toEqual(first.trace);

@@ -46,6 +46,7 @@ export function collectServerMetrics(
   collectStore(metrics, member);
   collectWatches(metrics, hub);
   collectDiskHealth(registry, member, slowDisk);
+  collectAdmission(registry, member);
   observeRequests(metrics, member, clusterApi);
 }
 
@@ -120,6 +121,15 @@ function collectDiskHealth(registry: MetricRegistry, { disk }: Server, slowDisk:
   registry
     .gauge('quorate_disk_slower_than_peers', 'Whether WAL syncs take much longer here than on the quorum.')
     .collect(() => Number(slowDisk.isSlow));
+}
+
+function collectAdmission(registry: MetricRegistry, { core, node }: Server): void {
+  registry
+    .gauge('quorate_writes_queued', 'Writes that wait in the queue of their connection to be proposed.')
+    .collect(() => node.admission.queued);
+  registry
+    .counter('quorate_writes_refused_total', 'Writes that were refused because of overload.')
+    .collect(() => core.refusedWrites);
 }
 
 function observeRequests({ server }: EtcdMetrics, { proposals, clock }: Server, clusterApi: ClusterApi): void {

@@ -34,7 +34,17 @@ const MARK_ATTEMPTS = 5;
 
 export type KvApiDeps = Pick<
   Server,
-  'core' | 'alarms' | 'auth' | 'authenticator' | 'clock' | 'jobs' | 'limits' | 'logger' | 'readers' | 'store'
+  | 'core'
+  | 'alarms'
+  | 'auth'
+  | 'authenticator'
+  | 'clock'
+  | 'jobs'
+  | 'limits'
+  | 'logger'
+  | 'readers'
+  | 'storage'
+  | 'store'
 > & {
   /** undefined if no prefix has a quota. */
   readonly quotas?: PrefixQuotas | undefined;

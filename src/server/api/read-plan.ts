@@ -30,7 +30,7 @@ export interface TxnPlan {
 export type ReadPlan = RangePlan | TxnPlan;
 
 export function planRange(
-  server: Pick<Server, 'readers' | 'store'>,
+  server: Pick<Server, 'readers' | 'storage' | 'store'>,
   request: RangeRequest,
   permitted?: readonly KeyInterval[],
 ): RangePlan {

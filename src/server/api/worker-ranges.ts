@@ -9,12 +9,18 @@ import type { Server } from '../core.ts';
 import { LONG_RANGE_KEYS, type WorkerResponse } from '../state/readers.ts';
 import type { LargeReads } from './large-reads.ts';
 
+/** Replaces LONG_RANGE_KEYS while each key may cost a disk read. */
+const COLD_RANGE_KEYS = 16;
+
 export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'store'>;
 
 /** Whether the range is slow to read. A count at the current revision is not; a count at a past revision is. */
-export function isLong({ store, readers }: Pick<Server, 'readers' | 'store'>, request: RangeRequest): boolean {
+export function isLong(
+  { store, readers, storage }: Pick<Server, 'readers' | 'storage' | 'store'>,
+  request: RangeRequest,
+): boolean {
   const { key, rangeEnd, limit, countOnly, revision } = request;
-  const keysMin = readers?.keysMin ?? LONG_RANGE_KEYS;
+  const keysMin = Math.min(readers?.keysMin ?? LONG_RANGE_KEYS, storage?.isCold === true ? COLD_RANGE_KEYS : Infinity);
   if (limit > 0 && limit < keysMin) return false;
   if (countOnly && (revision <= 0 || revision === store.currentRev)) return false;
   return store.isAbove(key, scanEnd(key, rangeEnd), keysMin);

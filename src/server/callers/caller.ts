@@ -7,6 +7,8 @@ export interface Caller {
   readonly cancelled: boolean;
   /** The address from which the connection came. */
   readonly peerAddress?: string;
+  /** Identical for the calls that share a write queue. */
+  readonly connection?: unknown;
 }
 
 /** The caller of the server's own requests. It has all permissions. */

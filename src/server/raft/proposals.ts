@@ -36,17 +36,20 @@ interface Slot {
   waiting: Waiting | undefined;
   /** The only term in which the current attempt can commit. Set only while that attempt is known to be unapplied. */
   sentTerm: number | undefined;
+  /** Its end in the sequence of admitted writes (write-admission.ts). 0 if it was not admitted. */
+  offset: number;
 }
 
 export class Proposals {
   readonly #slots = new Map<bigint, Slot>();
   /**
-   * In proposal order. This is also deadline order, because all proposals have the same timeout, and nearly always log
-   * order.
+   * In proposal order. This is also deadline order, because all proposals have the same timeout, and log order
+   * unless the member is overloaded.
    */
   readonly #queue = new Queue<Slot>();
   #bytes = 0;
   #failures = 0;
+  #endedOffset = 0;
   readonly #timeoutMs: number;
 
   /**
@@ -79,6 +82,11 @@ export class Proposals {
     return this.#bytes;
   }
 
+  /** The highest offset of a proposal that is no longer pending. */
+  get endedOffset(): number {
+    return this.#endedOffset;
+  }
+
   /** The promise settles when the entry with this ID is applied or times out. `header` is the one encoded in `data`. */
   add(
     id: bigint,
@@ -89,7 +97,7 @@ export class Proposals {
     caller?: Caller,
   ): Promise<AnyResponse | undefined> {
     const before = this.#slots.size;
-    const slot: Slot = { id, startMs: nowMs, waiting: undefined, sentTerm: undefined };
+    const slot: Slot = { id, startMs: nowMs, waiting: undefined, sentTerm: undefined, offset: 0 };
     this.#slots.set(id, slot);
     assert(this.#slots.size > before, 'proposal id used twice', { id });
     this.#queue.push(slot);
@@ -101,6 +109,10 @@ export class Proposals {
 
   has(id: bigint): boolean {
     return this.#slots.has(id);
+  }
+
+  markAdmitted(id: bigint, offset: number): void {
+    must(this.#slots.get(id), 'admitted proposal').offset = offset;
   }
 
   /** Records that Raft has bound a repeatable proposal to `term`. */
@@ -197,6 +209,7 @@ export class Proposals {
     this.#slots.delete(id);
     slot.waiting = undefined;
     this.#bytes -= waiting.data.length;
+    this.#endedOffset = Math.max(this.#endedOffset, slot.offset);
     return waiting;
   }
 }

@@ -2,6 +2,7 @@
  * Drives the Raft core: feeds it proposals, messages and ticks, and processes each Ready. Log writes are asynchronous,
  * so the entries that arrive during one sync share the next (group commit).
  */
+import { WriteAdmission } from './write-admission.ts';
 import { assert, must } from '../../base/assert.ts';
 import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
 import {
@@ -16,6 +17,7 @@ import type { Clock } from '../../ports/clock.ts';
 import { isSoleVoter } from '../../raft/configuration.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { NONE, type RaftStatus, type Ready, type SoftState } from '../../raft/types.ts';
+import type { Caller } from '../callers/caller.ts';
 import type { ApplyLoop } from '../state/apply-loop.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
@@ -43,6 +45,8 @@ export interface RaftNodeDeps {
   readonly onLogProgress?: (() => void) | undefined;
   /** Limit on the in-memory log while a snapshot is being installed. Entries beyond it are later replayed from disk. */
   readonly waitingBytesMax: number;
+  /** See WriteAdmissionDeps. */
+  readonly windowBytes?: number | undefined;
 }
 
 /** Collaborators that depend on the node. They are constructed after it, and passed to start() or replay(). */
@@ -58,6 +62,7 @@ export interface RaftNodePartners {
 }
 
 export class RaftNode {
+  readonly admission: WriteAdmission;
   readonly #deps: RaftNodeDeps;
   readonly #outbox: Outbox;
   readonly #queue: ProposalQueue;
@@ -86,6 +91,7 @@ export class RaftNode {
     this.#deps = deps;
     this.#outbox = new Outbox((messages) => this.#send(messages));
     this.#queue = new ProposalQueue(deps.raft, deps.proposals);
+    this.admission = new WriteAdmission({ ...deps, propose: (write) => this.#queue.add(write) });
     this.#fastFailover = new FastFailover({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
     this.#commitCoalescer = new CommitCoalescer({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
     this.#reads = new ReadIndexBatcher({
@@ -282,6 +288,12 @@ export class RaftNode {
     this.#schedule();
   }
 
+  /** As propose(), for a write that shares the capacity with those of other connections. */
+  proposeFairly(id: bigint, data: Uint8Array, caller: Caller): void {
+    this.admission.add(id, data, caller);
+    this.#schedule();
+  }
+
   /** Queues a configuration change. `change.id` is the proposal's ID. */
   proposeConfChange(change: ConfChange): void {
     this.#queue.add({ id: change.id, change });
@@ -298,7 +310,8 @@ export class RaftNode {
     if (raft.awaitsSnapshot) raft.snapshotInstalled(index);
     else raft.applied(index);
     const hasRetries = this.#queue.retryLost(this.#running().applyLoop.appliedTerm);
-    if (hasRetries || !this.#pumping) this.#schedule();
+    this.admission.noteProgress();
+    if (hasRetries || this.admission.queued > 0 || !this.#pumping) this.#schedule();
   }
 
   /**
@@ -360,6 +373,7 @@ export class RaftNode {
       this.#lastTickMs = nowMs;
       proposals.expire(nowMs, this.#running().timeoutError);
       this.#queue.dropExpired();
+      this.admission.tick();
       this.#reads.tick(nowMs);
       this.#armTick();
       this.#pump();
@@ -381,6 +395,7 @@ export class RaftNode {
     this.#pumping = true;
     try {
       this.#reads.begin();
+      this.admission.fillWindow(this.#partners.applyLoop.backlog > 0);
       this.#queue.submit();
       while (this.#deps.raft.hasReady()) this.#process(this.#deps.raft.ready());
     } finally {

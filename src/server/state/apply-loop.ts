@@ -2,18 +2,19 @@
 import { assert } from '../../base/assert.ts';
 import type { EtcdError } from '../../base/etcd-error.ts';
 import { Queue } from '../../base/queue.ts';
-import { WireError } from '../../base/wire.ts';
 import type { AnyResponse, ApplyResult, EntryJob } from '../../apply/applier.ts';
 import type { EntryOrigin } from '../../apply/auth-command.ts';
-import { commandOf, entryId, type Command } from '../../apply/command.ts';
-import { legacyCommandOf } from '../../apply/legacy-command.ts';
-import { decodeInternalRaftRequest } from '../../gen/raft-internal.ts';
+import type { Command } from '../../apply/command.ts';
 import { EntryType, type Entry } from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Proposals, ReadEntry } from '../raft/proposals.ts';
+import type { Proposals } from '../raft/proposals.ts';
+import type { Prefetcher } from './prefetcher.ts';
+import { readEntry } from './read-entry.ts';
 
 /** How long applying may block the event loop before it yields. */
 const SLICE_MS = 5;
+/** The slice while a watch stream starves. Its events fit into the smallest flow-control window. */
+const SHORT_SLICE_MS = 0.25;
 /** Entries applied between two checks for a full write buffer. */
 const ENTRIES_PER_CHECK = 32;
 /** How long one slice of a large write may block the event loop. */
@@ -51,6 +52,9 @@ export interface EntryHandler {
    * Backpressure: how long to pause after the entries just applied, because the write buffer is filling. 0: no pause.
    */
   readonly takePauseMs?: (() => number) | undefined;
+  /** Whether a watch stream needs shorter event-loop iterations to keep up (watch/backlogged-streams.ts). */
+  readonly isWatchStarving?: ((nowMs: number) => boolean) | undefined;
+  readonly prefetcher?: Prefetcher | undefined;
   /** Resolves once the NOSPACE alarm is raised, or the attempt has failed. */
   readonly raiseNoSpace: () => Promise<void>;
   readonly applySeconds: (command: Command, seconds: number, success: boolean) => void;
@@ -139,6 +143,7 @@ export class ApplyLoop {
   /** Queues committed entries, which must follow those pushed before, and applies as many as fit in one slice. */
   push(entries: readonly Entry[]): void {
     for (const entry of entries) this.#entries.push(entry);
+    this.#handler?.prefetcher?.add(entries);
     if (!this.#scheduled) this.#slice();
   }
 
@@ -149,6 +154,11 @@ export class ApplyLoop {
       this.#cancelPause = undefined;
       this.#scheduled = false;
     }
+    this.wake();
+  }
+
+  /** As resume(), but a throttle pause continues. */
+  wake(): void {
     if (!this.#scheduled) this.#slice();
   }
 
@@ -201,16 +211,17 @@ export class ApplyLoop {
   #applySlice(): void {
     if (this.#isStopped || this.#handler === undefined) return;
     const { clock } = this.#deps;
-    const { isBlocked, onApplied } = this.#handler;
+    const { isBlocked, isWatchStarving, onApplied } = this.#handler;
     if (!this.#canContinue(isBlocked)) return;
     const startMs = clock.monotonicMs();
+    const sliceMs = isWatchStarving?.(startMs) === true ? SHORT_SLICE_MS : SLICE_MS;
     const before = this.#appliedIndex;
     this.#nowMs = startMs;
-    for (let done = 1; !this.#isStopped && (this.#large !== undefined || this.#entries.size > 0); done++) {
+    for (let done = 1; !this.#isStopped && (this.#large !== undefined || this.#hasReadyEntry()); done++) {
       if (this.#large === undefined) this.#applyEntry(this.#entries.shift() as Entry);
       const isLarge = this.#large !== undefined;
       if (this.#large !== undefined && (!this.#canContinue(isBlocked) || !this.#sliceLarge(this.#large))) break;
-      if (this.#nowMs - startMs >= SLICE_MS) break;
+      if (this.#nowMs - startMs >= sliceMs) break;
       // One large write may fill the buffer by itself.
       if ((isLarge || done % ENTRIES_PER_CHECK === 0) && isBlocked()) break;
     }
@@ -241,7 +252,12 @@ export class ApplyLoop {
   /** A large entry in progress does not wait for the write buffer, which holds none of its changes yet. */
   #canContinue(isBlocked: () => boolean): boolean {
     if (this.#large !== undefined) return this.#large.job.isBlocked?.() !== true;
-    return this.#entries.size > 0 && !isBlocked();
+    return this.#hasReadyEntry() && !isBlocked();
+  }
+
+  #hasReadyEntry(): boolean {
+    const next = this.#entries.peek();
+    return next !== undefined && this.#handler?.prefetcher?.mustWait(next) !== true;
   }
 
   /** Runs one slice of a large write. Returns true once the entry is applied. */
@@ -319,22 +335,6 @@ export class ApplyLoop {
     void this.#running()
       .raiseNoSpace()
       .finally(() => proposals.settle(id, response, error));
-  }
-}
-
-function readEntry(data: Uint8Array): ReadEntry {
-  const entry = decodeRequest(data);
-  if (entry === undefined) return { id: 0n, command: legacyCommandOf(data), header: undefined };
-  return { id: entryId(entry), command: commandOf(entry), header: entry.header };
-}
-
-/** Returns undefined for etcd v2 requests, which etcd members up to 3.5 still append to the log. */
-function decodeRequest(data: Uint8Array): ReturnType<typeof decodeInternalRaftRequest> | undefined {
-  try {
-    return decodeInternalRaftRequest(data);
-  } catch (error) {
-    if (error instanceof WireError) return undefined;
-    throw error;
   }
 }
 

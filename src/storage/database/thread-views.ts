@@ -1,4 +1,4 @@
-/** Opens views on a reader thread, which reads the file's pages without LMDB. */
+/** Opens views on a worker thread, which reads the file's pages without LMDB. */
 import type { BackendView } from '../../mvcc/backend.ts';
 import { PageCache } from '../lmdb/reader/page-cache.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
@@ -11,8 +11,13 @@ export class ThreadViews {
   /** The journal of the last view. The next view reads only the segments that were added since. */
   #last: { readonly file: number; readonly journal: Journal } | undefined;
 
+  /** The stored blocks and segments, for a caller that needs no journal. */
+  openFile(pages: StoredPages): BackendView {
+    return new PageView(pages, this.#pages);
+  }
+
   open(pages: StoredPages): BackendView {
-    const file = new PageView(pages, this.#pages);
+    const file = this.openFile(pages);
     const known = this.#last?.file === pages.file ? this.#last.journal : undefined;
     this.#last = undefined;
     try {

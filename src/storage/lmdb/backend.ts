@@ -15,7 +15,7 @@ import type { Environment } from './environment.ts';
 import { commitFailure } from './failures.ts';
 import { FORMAT_VERSION, readCheckedCommit } from './meta-pages.ts';
 import { LmdbImage } from './image.ts';
-import { sharePages, type SharedPages } from './shared-pages.ts';
+import { sharePages, type PinnedFile, type SharedPages } from './shared-pages.ts';
 import { LmdbView } from './view.ts';
 import { WarmUp } from './warm-up.ts';
 import { consumeWriteErrors } from './write-errors.ts';
@@ -144,6 +144,13 @@ export class LmdbBackend implements StoredBackend {
     // The new file may be renamed into place before this backend switches to it.
     if (this.#state === 'defragmenting') return undefined;
     return sharePages(this.#options.path, this.#file, () => this.view());
+  }
+
+  /** As sharePages(), but without a system call, which might hang. The other thread finds the commit itself. */
+  pinFile(): { readonly pinned: PinnedFile; readonly close: () => void } {
+    const view = this.view();
+    const { fd, usage } = this.#environment;
+    return { pinned: { fd, file: this.#file, txn: usage.txn }, close: () => view.close() };
   }
 
   /** Throws DamagedDataError if the file's meta pages are damaged. Checks nothing while the file is being written. */

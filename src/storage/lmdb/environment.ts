@@ -46,8 +46,8 @@ export interface EnvironmentOptions {
 
 export class Environment {
   readonly #env: NativeEnv;
-  /** The reserve's own descriptor of the data file. */
-  readonly #fd: number;
+  /** For the reserve and the storage thread. It stays open as long as a read transaction is. */
+  readonly fd: number;
   readonly #reserve: FileReserve;
   readonly #tables = new Map<StoredTable, NativeDbi>();
   /** These transactions are reset, so they pin no pages. */
@@ -59,14 +59,14 @@ export class Environment {
   /** Throws the system's error, with the path, if a file cannot be opened or read. */
   constructor(options: EnvironmentOptions) {
     const { path } = options;
-    this.#fd = openReadWrite(path);
+    this.fd = openReadWrite(path);
     try {
       checkOpen(path);
-      this.#reserve = new FileReserve(this.#fd);
+      this.#reserve = new FileReserve(this.fd);
       this.#env = new native.Env();
       this.#open(options);
     } catch (error) {
-      closeSync(this.#fd);
+      closeSync(this.fd);
       const isSystemError = error instanceof Error && 'syscall' in error;
       throw isSystemError ? withPath(error, path) : openFailure(path, describeNativeError(error));
     }
@@ -158,7 +158,7 @@ export class Environment {
     for (const txn of this.#idleTxns) txn.abort();
     this.#idleTxns.length = 0;
     this.#env.close();
-    closeSync(this.#fd);
+    closeSync(this.fd);
   }
 
   #run(instructions: WriteInstructions, done: (error: Error | undefined) => void): void {

@@ -21,6 +21,16 @@ export function pagesOfFile(fd: number, commit = readNewestCommit(fd)): StoredPa
   return { fd, file: 0, ...commit };
 }
 
+/** A file in which a view protects the commit `txn` and all later ones. */
+export type PinnedFile = Pick<StoredPages, 'fd' | 'file' | 'txn'>;
+
+/** The newest commit of a pinned file. Another commit may be in flight. */
+export function pagesOfPinned({ fd, file, txn }: PinnedFile): StoredPages {
+  const commit = readNewestCommit(fd);
+  if (commit.txn < txn || !hasOwnRoot(fd, commit)) throw new Error('the meta page is being written, or is outdated');
+  return { fd, file, ...commit };
+}
+
 /** `openView` opens a view of the newest commit in the file at `path`. Another commit may be in flight. */
 export function sharePages(path: string, file: number, openView: () => BackendView): SharedPages | undefined {
   const fd = openSync(path, 'r');

@@ -20,6 +20,11 @@ export class SimContext implements RpcContext {
     this.path = path;
   }
 
+  /** One write queue per method, so that writes overtake each other. */
+  get connection(): string {
+    return this.path;
+  }
+
   onCancel(callback: () => void): void {
     if (this.cancelled) callback();
     else this.#callbacks.push(callback);

@@ -56,6 +56,9 @@ export const MARKS = [
   'fencedOff',
   'restored',
   'timeout',
+  'blocksRewrittenByThread',
+  'compactionScannedByThread',
+  'prefetched',
 ] as const;
 
 /** Likewise, in runs with more than one member. */

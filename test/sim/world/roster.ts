@@ -121,6 +121,7 @@ export class Roster {
         `--max-request-bytes=${knobs.requestBytesMax}`,
         `--quota-backend-bytes=${knobs.quotaBytes === 0 ? -1 : knobs.quotaBytes}`,
         `--strict-reconfig-check=${knobs.strictReconfig ?? false}`,
+        ...(knobs.hasStorageThread === true ? ['--compaction-batch-limit=4', '--compaction-sleep-interval=15ms'] : []),
         // No simulated fault changes data: an alarm would be a mistake, and refuse every write from then on.
         '--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true',
         '--corrupt-check-time=3s',

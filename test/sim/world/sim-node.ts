@@ -1,4 +1,5 @@
 /** A machine, and the member that runs on it: the real one, over a simulated disk, database and clock. */
+import { Database } from '../../../src/storage/database/database.ts';
 import { isReadFailure } from '../../../src/base/read-failure.ts';
 import type { ServerConfig } from '../../../src/config/server-config.ts';
 import { LocalMember } from '../../../src/member/local-member.ts';
@@ -31,6 +32,7 @@ import { SimClock } from './sim-clock.ts';
 import { withSmallJournal } from '../../support/databases.ts';
 import { DATABASE_PAGE_BYTES, JOURNAL_GENERATION_BYTES, SimDatabase } from './sim-database.ts';
 import { SimReaders } from './sim-readers.ts';
+import { openSimStorage } from './sim-storage-thread.ts';
 import { simImport, simVerifier } from './sim-verifier.ts';
 import { isDamage } from '../../../src/base/damage.ts';
 import { SimDisk } from './sim-disk.ts';
@@ -183,8 +185,8 @@ export class SimNode {
 
   /** What the process finds below it. */
   #platform(process: SimProcess): Platform {
-    const { segmentBytes, fillAhead, logBytes } = this.#knobs;
-    const { mutation } = this.#host;
+    const { segmentBytes, fillAhead, logBytes, hasStorageThread, writeWindowBytes } = this.#knobs;
+    const { mutation, scheduler, marks } = this.#host;
     const files = new ProcessFiles(this.disk.files, () => process.alive, this.disk.reads);
     const openBackend = (path: string): StoredBackend => {
       const file = this.database.open(files, path, () => process.alive);
@@ -213,6 +215,12 @@ export class SimNode {
             isAlive: () => process.alive,
           }),
       }),
+      openStorageWorker: (backend) => {
+        if (hasStorageThread !== true || !(backend instanceof Database)) return undefined;
+        const random = new SeededRandom(this.#random.uint32());
+        return openSimStorage(backend, { scheduler, marks, random, isAlive: () => process.alive });
+      },
+      writeWindowBytes,
       wal: { segmentBytes, fillAhead },
       logMemoryBytes: logBytes,
     };

@@ -98,26 +98,6 @@ test.each([
   expect((await other).TTL).toBe(TTL_SECONDS);
 });
 
-test('with the feature gate PriorityRequest leases can be revoked when too much waits to be applied', async () => {
-  const cluster = await withLease();
-  const leader = cluster.member(1);
-  leader.isBlocked = true;
-  const grants = Array.from({ length: 5002 }, (_unused, i) =>
-    Promise.resolve(leader.leases.grant(SELF, { ID: BigInt(1000 + i), TTL: TTL_SECONDS })),
-  );
-  for (const grant of grants) grant.catch(() => {});
-  await cluster.advance(200);
-  const revoke = async (): Promise<unknown> => leader.leases.revoke(SELF, { ID: LEASE });
-  await expect(revoke()).rejects.toThrow('too many requests');
-  leader.gates.hasPriorities = true;
-  const revoked = revoke();
-  await expect(Promise.resolve().then(() => leader.leases.grant(SELF, { ID: 1n, TTL: 1 }))).rejects.toThrow('too many');
-  leader.isBlocked = false;
-  leader.applyLoop.resume();
-  await cluster.advance(500);
-  await revoked;
-});
-
 test('alone, a renewal is answered at once', async () => {
   const cluster = new ClusterRig(1);
   await cluster.elect(1);
