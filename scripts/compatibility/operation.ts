@@ -15,6 +15,8 @@ export const IN_OPERATION = `- **Data**: keys are stored in LMDB instead of bbol
 - **When the leader's process exits**, the other members elect a new leader at once instead of after an election timeout.
 - **After a leader change**, pending writes, linearizable reads and lease renewals continue with the new leader. In etcd, the writes time out and the reads fail with \`leader changed\`.
 - **One slow disk** delays no client: a member responds once any quorum has synced the write. An etcd member also waits for its own disk.
+- **Overload**: connections share the write capacity, and only one whose own queue is too long gets \`too many requests\`. etcd refuses all clients once 5,000 entries wait
+  to be applied ([operations.md](operations.md#overload)).
 - **A stalled disk**: the member transfers leadership, responds with Unavailable, ends its watches and fails \`/readyz\` until the disk recovers. A single member keeps waiting
   ([operations.md](operations.md#a-disk-is-stalled)).
 - **Damaged data**: a request that meets a wrong checksum fails with Unavailable, and the member restarts and repairs itself. Members always compare their results, and may raise CORRUPT without
