@@ -5,7 +5,7 @@ import type { Usage } from './servers/tool.ts';
 import type { Sizes } from './sizes.ts';
 import type { Better } from './statistics.ts';
 
-export type Unit = '/s' | 's' | 'ms' | 'µs' | 'MB' | 'MB/s' | 'times' | 'cores' | 'requests' | '%';
+export type Unit = '/s' | 's' | 'ms' | 'µs' | 'MB' | 'MB/s' | 'times' | 'cores' | 'requests' | 'watchers' | '%';
 
 export const MB = 1e6;
 
@@ -23,6 +23,16 @@ export interface Measurement {
 /** A measurement of which less is better. */
 export function cost(name: string, value: number, unit: Unit): Measurement {
   return { name, unit, better: 'less', value };
+}
+
+/** A measurement of which more is better. */
+export function gain(name: string, value: number, unit: Unit): Measurement {
+  return { name, unit, better: 'more', value };
+}
+
+/** The reports relate a latency to the failed requests of the same phase. */
+export function inPhase(phase: string, measurements: readonly Measurement[]): Measurement[] {
+  return measurements.map((measurement) => ({ ...measurement, name: `${phase}: ${measurement.name}` }));
 }
 
 export interface StartServer {
@@ -66,6 +76,8 @@ export interface BenchCase {
   /** A second name for `--only`, where `name` depends on the options. */
   readonly family?: string;
   readonly title: string;
+  /** How the options changed its size or duration, such as `20,000 pods`. Every report names them. */
+  readonly conditions?: readonly string[];
   /** It runs only if `--only` names it. */
   readonly isOptIn?: boolean;
   /** Added to the time limit of a round, where the options decide how long the case runs. */

@@ -6,16 +6,17 @@ import { allCases, clusterCases } from './cases/all.ts';
 import { h2loadVersion } from './load/h2load.ts';
 import { describeMachine } from './machine.ts';
 import { longestStandstillMs } from './standstill.ts';
-import { chooseCases, parseOptions } from './options.ts';
+import { chooseCases, parseOptions, underOptions } from './options.ts';
 import { markdown } from './report/markdown.ts';
-import { publish } from './report/published.ts';
+import { publish, readResults } from './report/published.ts';
 import { Progress } from './report/progress.ts';
 import { type Results, rowsOf } from './report/results.ts';
 import { writeResults } from './report/write.ts';
 import { runCases } from './runner.ts';
 import { startBusy } from './servers/busy.ts';
 import { secure } from './servers/secure.ts';
-import { etcdSpec, quorateSpec, sourceCommit } from './servers/specs.ts';
+import type { ServerSpec } from './servers/server.ts';
+import { baselineSpec, etcdSpec, onOneCore, quorateSpec, sourceCommit } from './servers/specs.ts';
 import { SIZES } from './sizes.ts';
 import { CertificateFolder } from '../test/support/certificates.ts';
 
@@ -26,17 +27,36 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(sign
 
 const nameOf = ({ name, family }: BenchCase): string => family ?? name;
 const names = [...new Set(Object.values(SIZES).flatMap((sizes) => allCases(sizes).map(nameOf)))];
-const clusterNames = clusterCases(SIZES.medium, 3).map(nameOf);
+const clusterNames = [...new Set(clusterCases(SIZES.medium, 3).map(nameOf))];
 const options = parseOptions(process.argv.slice(2), names, clusterNames);
 // A case that was not done in time may have left timers and connections behind.
-process.exit(await main());
+process.exit(await (options.publishFrom === undefined ? main() : publishFiles(options.publishFrom)));
+
+async function publishFiles(paths: readonly string[]): Promise<number> {
+  try {
+    const runs = paths.map(readResults);
+    await publish(runs);
+    return runs.every(({ failures }) => failures.length === 0) ? 0 : 1;
+  } catch (error) {
+    console.error(error instanceof Error ? error.message : error);
+    return 1;
+  }
+}
+
+async function serverSpecs(workDir: string, checkout: string, certificates: CertificateFolder): Promise<ServerSpec[]> {
+  const { servers, baseline, tls, mutualTls, oneCore } = options;
+  const flags = tls ? await secure(certificates, mutualTls) : [];
+  const specs = servers.map((kind) => (kind === 'quorate' ? quorateSpec(workDir, checkout) : etcdSpec()));
+  if (baseline !== undefined) specs.push(baselineSpec(workDir, resolve(baseline)));
+  return specs.map((spec) => ({ ...(oneCore ? onOneCore(spec) : spec), flags, hasSecurePeers: tls }));
+}
 
 async function main(): Promise<number> {
   const sizes = { ...SIZES[options.size], ...options.overrides };
   const rounds = options.rounds ?? sizes.rounds;
   const { members, kubernetes } = options;
   const available = members === 1 ? allCases(sizes, kubernetes) : clusterCases(sizes, members, kubernetes);
-  const cases = chooseCases(available, options.only);
+  const cases = chooseCases(available, options.only).map((one) => underOptions(one, options));
   const checkout = resolve(options.checkout ?? ROOT);
   // Not in the system's folder for temporary files, which may be memory: there, a sync costs nothing.
   const workDir = join(resolve(options.dir ?? join(ROOT, '.cache', 'bench')), `run-${process.pid}`);
@@ -48,10 +68,7 @@ async function main(): Promise<number> {
     const loadGenerator = h2loadVersion();
     const machine = describeMachine(workDir);
     const beforeMs = await longestStandstillMs(sizes.standstillMs);
-    const flags = options.tls ? await secure(certificates) : [];
-    const servers = options.servers
-      .map((kind) => (kind === 'quorate' ? quorateSpec(workDir, checkout) : etcdSpec()))
-      .map((spec) => ({ ...spec, flags, hasSecurePeers: options.tls }));
+    const servers = await serverSpecs(workDir, checkout, certificates);
     const commit = sourceCommit(checkout);
     const progress = new Progress(cases.length * rounds * servers.length);
     const endBusy = startBusy(options.busy);
@@ -77,7 +94,7 @@ async function main(): Promise<number> {
       ...(options.busy > 0 && { busy: options.busy }),
       machine,
       standstillMs: { before: beforeMs, after: afterMs },
-      versions: Object.fromEntries(servers.map(({ kind, version }) => [kind, version])),
+      versions: Object.fromEntries(servers.map(({ contender, version }) => [contender, version])),
       commit,
       fsync: true,
       loadGenerator,
@@ -89,7 +106,7 @@ async function main(): Promise<number> {
     console.log(markdown(results));
     const path = writeResults(resolve(options.out ?? join(ROOT, '.cache', 'bench', 'results')), results);
     console.error(`written: ${path}.json, .md, .svg`);
-    if (options.publish && results.failures.length === 0) await publish(results);
+    if (options.publish) await publish([results]);
     return results.failures.length === 0 ? 0 : 1;
   } finally {
     removeWork();

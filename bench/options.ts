@@ -1,4 +1,4 @@
-import yargs from 'yargs';
+import yargs, { type InferredOptionTypes } from 'yargs';
 import type { BenchCase } from './case.ts';
 import { type KubernetesOptions, PROFILES } from './kubernetes/settings.ts';
 import type { ServerKind } from './servers/server.ts';
@@ -17,6 +17,9 @@ export interface BenchOptions {
   readonly servers: readonly ServerKind[];
   /** Whether clients, and the members of a cluster, speak TLS. */
   readonly tls: boolean;
+  /** Whether clients present certificates too. */
+  readonly mutualTls: boolean;
+  readonly oneCore: boolean;
   /** So many processes take what they get of the processors meanwhile. */
   readonly busy: number;
   /** Where data directories lie; undefined for a folder on the file system of the repository. */
@@ -27,11 +30,44 @@ export interface BenchOptions {
   readonly publish: boolean;
   /** The checkout of quorate to measure; undefined for this one. */
   readonly checkout: string | undefined;
+  /** A checkout to measure as a further server. */
+  readonly baseline: string | undefined;
+  /** Results files to publish instead of measuring. */
+  readonly publishFrom: readonly string[] | undefined;
   readonly kubernetes: KubernetesOptions;
 }
 
+const GENERAL_OPTIONS = {
+  smoke: { type: 'boolean', default: false, describe: 'tiny sizes, one round: proves that all cases work' },
+  full: { type: 'boolean', default: false, describe: 'largest sizes: 1M keys' },
+  members: { type: 'number', default: 1, describe: 'clusters of this many members, with cases of their own' },
+  only: { type: 'string' },
+  tls: { type: 'boolean', default: false, describe: 'all connections over TLS' },
+  mtls: { type: 'boolean', default: false, describe: 'the same with client certificates, as kubeadm sets it up' },
+  'one-core': { type: 'boolean', default: false, describe: 'limit the server to one core' },
+  busy: { type: 'number', default: 0, describe: 'so many busy processes beside the servers' },
+  rounds: { type: 'number', describe: 'how often each case runs on each server' },
+  seconds: { type: 'number', describe: 'how long each load is measured' },
+  keys: { type: 'number', describe: 'round-trip: how many keys (default: 1000000)' },
+  'value-bytes': { type: 'number', describe: 'round-trip: the size of a value (default: 100)' },
+  server: { choices: ['quorate', 'etcd'], describe: 'only this one of the two' },
+  checkout: { type: 'string', describe: 'measure the quorate of another checkout, after npm ci there' },
+  baseline: { type: 'string', describe: 'measure such a checkout as a further server in each round' },
+  dir: { type: 'string', describe: 'where data directories go: decides whose disk is measured' },
+  out: { type: 'string', describe: 'where results go' },
+  publish: { type: 'boolean', default: false, describe: 'put the figures into README.md and docs/benchmarks.md' },
+  'publish-from': { type: 'string', describe: 'publish saved results (.json, separated by commas); measure nothing' },
+} as const;
+
 const KUBERNETES_OPTIONS = {
   nodes: { type: 'number', choices: PROFILES.map(({ nodes }) => nodes), describe: 'the profile (default: 5000)' },
+  pods: { type: 'number', describe: "pods in the store (default: the profile's)" },
+  'load-factor': { type: 'number', describe: "multiplies the profile's write rate (default: 1)" },
+  compaction: { type: 'number', describe: 'seconds between compactions (default: 10)' },
+  'loop-delay': { type: 'boolean', describe: "sample quorate's event-loop delay, which adds to its CPU time" },
+  step: { type: 'number', describe: 'capacity: seconds at each rate (default: 10)' },
+  steps: { type: 'number', describe: 'capacity: rates to try, and more until one passes and one fails (default: 4)' },
+  overload: { type: 'number', describe: 'capacity: then run at twice the capacity for this many seconds' },
   'object-bytes': { type: 'number', describe: 'size of a pod or node object (default: 5000)' },
   duration: { type: 'number', describe: 'seconds that each phase measures (default: 60)' },
   warmup: { type: 'number', describe: 'seconds of load before the first phase (default: 20)' },
@@ -67,7 +103,16 @@ const POSITIVE_OPTIONS = [
   'churn',
   'flood',
   'flood-batch',
+  'load-factor',
+  'compaction',
+  'step',
+  'overload',
 ] as const;
+const COUNT_OPTIONS = ['rounds', 'pods', 'steps'] as const;
+/** Most other cases use h2load, which cannot present a certificate. */
+const MUTUAL_TLS_CASES = ['kubernetes', 'capacity', 'list-paged'];
+
+type Flags = InferredOptionTypes<typeof GENERAL_OPTIONS & typeof KUBERNETES_OPTIONS>;
 
 /** Prints and ends the process for --help, and for what it does not understand. */
 export function parseOptions(
@@ -79,66 +124,14 @@ export function parseOptions(
     .scriptName('npm run bench --')
     .parserConfiguration({ 'duplicate-arguments-array': false })
     .usage('$0 [options]\n\nRuns quorate and a real etcd, one after the other, under the same load.')
-    .option('smoke', { type: 'boolean', default: false, describe: 'tiny sizes, one round: proves that all cases work' })
-    .option('full', { type: 'boolean', default: false, describe: 'largest sizes: 1M keys' })
-    .option('members', {
-      type: 'number',
-      default: 1,
-      describe: 'clusters of this many members, with cases of their own',
-    })
-    .option('only', {
-      type: 'string',
-      describe: `cases, separated by commas: ${caseNames.join(', ')}; with --members: ${clusterCaseNames.join(', ')}`,
-    })
-    .option('tls', { type: 'boolean', default: false, describe: 'all connections over TLS' })
-    .option('busy', { type: 'number', default: 0, describe: 'so many busy processes beside the servers' })
-    .option('rounds', { type: 'number', describe: 'how often each case runs on each server' })
-    .option('seconds', { type: 'number', describe: 'how long each load is measured' })
-    .option('keys', { type: 'number', describe: 'round-trip: how many keys (default: 1000000)' })
-    .option('value-bytes', { type: 'number', describe: 'round-trip: the size of a value (default: 100)' })
-    .option('server', { choices: ['quorate', 'etcd'] as const, describe: 'only this one (then there are no ratios)' })
-    .option('dir', { type: 'string', describe: 'where data directories go: decides whose disk is measured' })
-    .option('out', { type: 'string', describe: 'where results go' })
-    .option('publish', {
-      type: 'boolean',
-      default: false,
-      describe: 'put the figures into README.md and docs/benchmarks.md',
-    })
-    .option('checkout', { type: 'string', describe: 'measure the quorate of another checkout, after npm ci there' })
-    .options(KUBERNETES_OPTIONS)
-    .group(Object.keys(KUBERNETES_OPTIONS), 'The cases kubernetes and database-size:')
-    .check((given) => {
-      for (const name of POSITIVE_OPTIONS) {
-        const value = given[name];
-        if (value !== undefined && !(value > 0)) throw new Error(`--${name} must be a number above 0`);
-      }
-      const bytes = given['object-bytes'];
-      if (bytes !== undefined && !(Number.isInteger(bytes) && bytes >= 8 && bytes <= 1e6)) {
-        throw new Error('--object-bytes must be an integer from 8 to 1000000');
-      }
-      if (given.members > 1 && (given.restart !== undefined || given.restore === true)) {
-        throw new Error('--restart and --restore are for one member');
-      }
-      if (given.flood !== undefined && (given.members > 1 || given.server !== 'quorate')) {
-        throw new Error('--flood is for one member, with --server quorate');
-      }
-      if (given['flood-quota'] !== undefined && given.flood === undefined)
-        throw new Error('--flood-quota needs --flood');
-      if (given.publish && (given.seconds ?? given.keys ?? given['value-bytes']) !== undefined)
-        throw new Error('--publish is for the standard sizes');
-      if (given.publish && given.checkout !== undefined) throw new Error('--publish is for this checkout');
-      return true;
-    })
-    .check(({ rounds, smoke, full, members, busy, publish, server }) => {
-      if (!(Number.isInteger(members) && members >= 1 && members <= 7)) throw new Error(`${members} members: 1 to 7`);
-      if (members === 2) throw new Error('2 members serve no more without their leader: 1, or from 3 on');
-      if (rounds !== undefined && !(Number.isInteger(rounds) && rounds > 0)) throw new Error(`${rounds} rounds`);
-      if (!(Number.isInteger(busy) && busy >= 0)) throw new Error(`${busy} busy processes`);
-      if (publish && busy > 0) throw new Error('--publish is for a machine on which nothing else runs');
-      if (publish && (smoke || server !== undefined)) throw new Error('--publish is for whole figures of both servers');
-      if (smoke && full) throw new Error('--smoke and --full exclude each other');
-      return true;
-    })
+    .options({ ...GENERAL_OPTIONS, ...KUBERNETES_OPTIONS })
+    .describe(
+      'only',
+      `cases, separated by commas: ${caseNames.join(', ')}; with --members: ${clusterCaseNames.join(', ')}`,
+    )
+    .group(Object.keys(KUBERNETES_OPTIONS), 'The cases kubernetes, capacity, list-paged and database-size:')
+    .check(checkValues)
+    .check(checkCombination)
     .version(false)
     .strict()
     .wrap(110)
@@ -150,18 +143,29 @@ export function parseOptions(
       ...(parsed.keys !== undefined && { roundTripKeys: parsed.keys }),
       ...(parsed.valueBytes !== undefined && { roundTripValueBytes: parsed.valueBytes }),
     },
-    only: parsed.only?.split(',').map((name) => name.trim()),
+    only: listOf(parsed.only),
     rounds: parsed.rounds,
     members: parsed.members,
     servers: parsed.server === undefined ? ['quorate', 'etcd'] : [parsed.server],
-    tls: parsed.tls,
+    tls: parsed.tls || parsed.mtls,
+    mutualTls: parsed.mtls,
+    oneCore: parsed.oneCore,
     busy: parsed.busy,
     dir: parsed.dir,
     out: parsed.out,
     publish: parsed.publish,
     checkout: parsed.checkout,
+    baseline: parsed.baseline,
+    publishFrom: listOf(parsed.publishFrom),
     kubernetes: {
       nodes: parsed.nodes,
+      pods: parsed.pods,
+      loadFactor: parsed.loadFactor,
+      compactionSeconds: parsed.compaction,
+      loopDelay: parsed.loopDelay,
+      stepSeconds: parsed.step,
+      steps: parsed.steps,
+      overloadSeconds: parsed.overload,
       objectBytes: parsed.objectBytes,
       durationSeconds: parsed.duration,
       warmupSeconds: parsed.warmup,
@@ -176,6 +180,61 @@ export function parseOptions(
       floodQuota: parsed.floodQuota,
       churnSeconds: parsed.churn,
     },
+  };
+}
+
+function listOf(text: string | undefined): string[] | undefined {
+  return text?.split(',').map((item) => item.trim());
+}
+
+function checkValues(given: Flags): true {
+  for (const name of POSITIVE_OPTIONS) {
+    const value = given[name];
+    if (value !== undefined && !(Number.isFinite(value) && value > 0))
+      throw new Error(`--${name} must be a number above 0`);
+  }
+  for (const name of COUNT_OPTIONS) {
+    const value = given[name];
+    if (value !== undefined && !(Number.isInteger(value) && value > 0))
+      throw new Error(`--${name} must be an integer above 0`);
+  }
+  const { members, busy, 'object-bytes': bytes } = given;
+  if (bytes !== undefined && !(Number.isInteger(bytes) && bytes >= 8 && bytes <= 1e6))
+    throw new Error('--object-bytes must be an integer from 8 to 1000000');
+  if (!(Number.isInteger(members) && members >= 1 && members <= 7)) throw new Error(`${members} members: 1 to 7`);
+  if (members === 2) throw new Error('2 members serve no more without their leader: 1, or from 3 on');
+  if (!(Number.isInteger(busy) && busy >= 0)) throw new Error(`${busy} busy processes`);
+  return true;
+}
+
+function checkCombination(given: Flags): true {
+  const { members, flood, publish, server, smoke } = given;
+  if (members > 1 && (given.restart !== undefined || given.restore === true || given['one-core']))
+    throw new Error('--restart, --restore and --one-core are for one member');
+  if (flood !== undefined && (members > 1 || server !== 'quorate' || given['load-factor'] !== undefined))
+    throw new Error('--flood is for one member at the standard load, with --server quorate');
+  if (given['flood-quota'] !== undefined && flood === undefined) throw new Error('--flood-quota needs --flood');
+  if (given.mtls && listOf(given.only)?.every((name) => MUTUAL_TLS_CASES.includes(name)) !== true)
+    throw new Error(`--mtls needs --only with some of these cases: ${MUTUAL_TLS_CASES.join(', ')}`);
+  if (publish && given.checkout !== undefined) throw new Error('--publish is for this checkout');
+  if (publish && given.busy > 0) throw new Error('--publish is for a machine on which nothing else runs');
+  if (publish && (smoke || server !== undefined)) throw new Error('--publish excludes --smoke and --server');
+  if (smoke && given.full) throw new Error('--smoke and --full exclude each other');
+  return true;
+}
+
+/** Adds the general options to a case's name and conditions. A case with its own conditions has its own sizes. */
+export function underOptions(one: BenchCase, { overrides, mutualTls, oneCore }: BenchOptions): BenchCase {
+  const { loadMs, roundTripKeys, roundTripValueBytes } = overrides;
+  const sizes = one.conditions ?? [
+    loadMs !== undefined && `${loadMs / 1000} s`,
+    roundTripKeys !== undefined && `${roundTripKeys} keys`,
+    roundTripValueBytes !== undefined && `${roundTripValueBytes} B values`,
+  ];
+  return {
+    ...one,
+    ...(oneCore && { name: `${one.name}-one-core`, title: `${one.title}, on one core` }),
+    conditions: [...sizes, mutualTls && 'client certificates'].filter((condition) => condition !== false),
   };
 }
 

@@ -3,16 +3,17 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BenchCase, CaseContext, Measurement } from './case.ts';
 import { Cluster } from './servers/cluster.ts';
-import { Server, type ServerKind, type ServerSpec } from './servers/server.ts';
+import { type Contender, Server, type ServerKind, type ServerSpec } from './servers/server.ts';
 import { runTool } from './servers/tool.ts';
 import type { Sizes } from './sizes.ts';
 
 export interface CaseRun {
   readonly name: string;
   readonly title: string;
+  readonly conditions?: readonly string[] | undefined;
   /** Each round's measurements. */
-  readonly rounds: Readonly<Partial<Record<ServerKind, readonly (readonly Measurement[])[]>>>;
-  readonly failures: readonly { readonly server: ServerKind; readonly round: number; readonly error: string }[];
+  readonly rounds: Readonly<Partial<Record<Contender, readonly (readonly Measurement[])[]>>>;
+  readonly failures: readonly { readonly server: Contender; readonly round: number; readonly error: string }[];
 }
 
 export interface RunnerParts {
@@ -34,33 +35,36 @@ export async function runCases(parts: RunnerParts): Promise<CaseRun[]> {
 }
 
 async function runCase(parts: RunnerParts, one: BenchCase): Promise<CaseRun> {
-  const rounds: Partial<Record<ServerKind, (readonly Measurement[])[]>> = {};
+  const rounds: Partial<Record<Contender, (readonly Measurement[])[]>> = {};
   const failures: CaseRun['failures'][number][] = [];
   for (let round = 1; round <= parts.rounds; round++) {
     for (const spec of parts.servers) {
-      parts.onStep(`${one.name}, round ${round}, ${spec.kind}`);
+      parts.onStep(`${one.name}, round ${round}, ${spec.contender}`);
       try {
         const measurements = await runStep(parts, one, spec);
-        (rounds[spec.kind] ??= []).push(measurements);
+        (rounds[spec.contender] ??= []).push(measurements);
         parts.onStepDone(undefined);
       } catch (error) {
         const text = error instanceof Error ? error.message : String(error);
-        failures.push({ server: spec.kind, round, error: text });
-        parts.onStepDone(`${one.name}, round ${round}, ${spec.kind}: ${text}`);
+        failures.push({ server: spec.contender, round, error: text });
+        parts.onStepDone(`${one.name}, round ${round}, ${spec.contender}: ${text}`);
       }
     }
   }
-  return { name: one.name, title: one.title, rounds, failures };
+  return { name: one.name, title: one.title, conditions: one.conditions, rounds, failures };
 }
 
 async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Promise<readonly Measurement[]> {
-  const dir = join(parts.workDir, `${one.name}-${spec.kind}`);
+  const dir = join(parts.workDir, `${one.name}-${spec.contender}`);
   await rm(dir, { recursive: true, force: true });
   await mkdir(dir, { recursive: true });
   const started: (Server | Cluster)[] = [];
   const dataDir = (name = 'data'): string => join(dir, name);
+  // In the baseline's round, every quorate member is the baseline.
+  const find = (kind: ServerKind): ServerSpec | undefined =>
+    [spec, ...parts.servers].find((server) => server.kind === kind);
   const specOf = (kind: ServerKind): ServerSpec => {
-    const found = parts.servers.find((server) => server.kind === kind);
+    const found = find(kind);
     if (found === undefined) throw new Error(`${one.name} needs ${kind}: omit --server`);
     return found;
   };
@@ -78,9 +82,9 @@ async function runStep(parts: RunnerParts, one: BenchCase, spec: ServerSpec): Pr
       started.push(server);
       return server;
     },
-    versionOf: (kind) => parts.servers.find((one) => one.kind === kind)?.version,
+    versionOf: (kind) => find(kind)?.version,
     startAt: (kind, place, flags = []) => {
-      const chosen = parts.servers.find((one) => one.kind === kind);
+      const chosen = find(kind);
       if (chosen === undefined) return undefined;
       const options = { dataDir: dataDir(place.name), logFile: join(dir, `${place.name}.log`), place, flags };
       return Server.start(chosen, options).then((server) => {

@@ -44,7 +44,7 @@ export interface PauseSizes {
   readonly deleted: number;
 }
 
-/** Defaults of the cases `kubernetes` and `database-size`. */
+/** Defaults of the cases `kubernetes`, `capacity` and `database-size`. */
 export interface KubernetesSizes {
   /** Multiplies the numbers of objects and the rates. */
   readonly scale: number;
@@ -57,6 +57,12 @@ export interface KubernetesSizes {
   /** A server has settled when its writes, or its database size, stand still for this long. */
   readonly quietMs: number;
   readonly churnMs: number;
+  /** The capacity search: each of its two closed-loop bursts, and its steps. */
+  readonly burstMs: number;
+  readonly stepMs: number;
+  readonly steps: number;
+  /** 0 omits the overload phase. */
+  readonly overloadMs: number;
 }
 
 export type SizeName = 'smoke' | 'medium' | 'full';
@@ -64,7 +70,7 @@ export type SizeName = 'smoke' | 'medium' | 'full';
 const MEDIUM: Sizes = {
   rounds: 3,
   loadMs: 3000,
-  standstillMs: 5000,
+  standstillMs: 1000,
   warmupMs: 1500,
   sequentialWarmupMs: 5000,
   keys: 10_000,
@@ -88,6 +94,10 @@ const MEDIUM: Sizes = {
     afterRestartMs: 15_000,
     quietMs: 2000,
     churnMs: 30_000,
+    burstMs: 1500,
+    stepMs: 10_000,
+    steps: 4,
+    overloadMs: 0,
   },
   stepTimeoutMs: 300_000,
 };
@@ -121,6 +131,10 @@ export const SIZES: Readonly<Record<SizeName, Sizes>> = {
       afterRestartMs: 300,
       quietMs: 100,
       churnMs: 700,
+      burstMs: 200,
+      stepMs: 200,
+      steps: 2,
+      overloadMs: 200,
     },
     stepTimeoutMs: 60_000,
   },

@@ -2,6 +2,8 @@ import type { BenchCase } from '../case.ts';
 import type { KubernetesOptions } from '../kubernetes/settings.ts';
 import type { Sizes } from '../sizes.ts';
 import { backupCase } from './backup.ts';
+import { capacityCase } from './capacity.ts';
+import { clusterFaultCases } from './cluster-faults.ts';
 import { leaderKillCase, leaderStopCase } from './cluster-leader.ts';
 import { clusterUnaryCases } from './cluster-unary.ts';
 import { concurrentListCases } from './concurrent-lists.ts';
@@ -11,6 +13,7 @@ import { kubernetesCase } from './kubernetes.ts';
 import { kubernetesTxnCases } from './kubernetes-txn.ts';
 import { leaseKeepAliveCase } from './lease-keep-alive.ts';
 import { listCases } from './list.ts';
+import { pagedListCase } from './list-paged.ts';
 import { mixedCase } from './mixed.ts';
 import { pausesCase } from './pauses.ts';
 import { putDuringListCases } from './put-during-list.ts';
@@ -26,11 +29,13 @@ import { watchFanOutCase } from './watch-fan-out.ts';
 export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonly BenchCase[] {
   return [
     kubernetesCase(sizes, 1, options),
+    capacityCase(sizes, 1, options),
     databaseSizeCase(sizes, options),
     ...unaryCases,
     mixedCase,
     ...kubernetesTxnCases,
     ...listCases,
+    pagedListCase(sizes, options),
     ...concurrentListCases,
     ...putDuringListCases,
     ...sizes.watchers.map(watchFanOutCase),
@@ -47,5 +52,13 @@ export function allCases(sizes: Sizes, options: KubernetesOptions = {}): readonl
 
 /** The cases for several members. */
 export function clusterCases(sizes: Sizes, members: number, options: KubernetesOptions = {}): readonly BenchCase[] {
-  return [kubernetesCase(sizes, members, options), ...clusterUnaryCases, putStepsCase, leaderKillCase, leaderStopCase];
+  return [
+    kubernetesCase(sizes, members, options),
+    { ...capacityCase(sizes, members, options), isOptIn: true },
+    ...clusterUnaryCases,
+    putStepsCase,
+    leaderKillCase,
+    leaderStopCase,
+    ...clusterFaultCases,
+  ];
 }

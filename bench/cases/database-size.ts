@@ -9,7 +9,13 @@ import { OpenLoop } from '../kubernetes/open-loop.ts';
 import { preloadResource, steady } from '../kubernetes/prepare.ts';
 import { namespacedKeys, resource, type Resource } from '../kubernetes/resources.ts';
 import { Schedule } from '../kubernetes/schedule.ts';
-import { type KubernetesOptions, RAISED_QUOTA_FLAG, type Settings, settingsOf } from '../kubernetes/settings.ts';
+import {
+  conditionsOf,
+  type KubernetesOptions,
+  RAISED_QUOTA_FLAG,
+  type Settings,
+  settingsOf,
+} from '../kubernetes/settings.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
 import { seededRandom, shuffled } from '../load/workload.ts';
 import type { Sizes } from '../sizes.ts';
@@ -32,6 +38,7 @@ export function databaseSizeCase(sizes: Sizes, options: KubernetesOptions): Benc
   return {
     name: 'database-size',
     title: `dbSizeInUse of ${keys.toLocaleString('en')} values after a compaction, with ${settings.churnMs / 1000} s of churn`,
+    conditions: conditionsOf(options, ['churnSeconds', 'compactionSeconds']),
     extraTimeMs: settings.churnMs,
     run: async (context) => {
       const results = VALUE_SIZES.map((bytes) =>
@@ -81,7 +88,7 @@ async function churn(port: number, objects: Resource, { churnMs, compactionMs }:
   const random = seededRandom(4);
   const object = (): number => Math.floor(random() * objects.preloaded);
   const schedule = new Schedule([{ resource: objects, perSecond: UPDATES_PER_SECOND, object }]);
-  const load = new OpenLoop({ schedule, compactionMs, watched: [], listers: [] });
+  const load = new OpenLoop({ schedule, compactionMs });
   const [tally] = await load.run([port], { warmupMs: 0, durationMs: churnMs }, () => Promise.resolve());
   // The sizes are comparable only if both servers did the same work.
   const errors = [...tally.failures.writes.keys(), ...tally.failures.compactions.keys()];

@@ -12,7 +12,7 @@ import { encodeMemberAddRequest, encodePutRequest } from '../../src/gen/rpc.ts';
 import { CertificateFolder } from '../../test/support/certificates.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
-import { clientUrl, trustedAuthority } from '../load/client-tls.ts';
+import { clientTls, clientUrl } from '../load/client-tls.ts';
 import { Latencies } from '../load/latencies.ts';
 import { preload } from '../load/preload.ts';
 import { KeySpace, OBJECT_BYTES, seededRandom, valueOf } from '../load/workload.ts';
@@ -132,7 +132,7 @@ async function snapshotsSent(port: number): Promise<number> {
 
 /** By Node's own client: fetch would have to be told of an authority for the whole process. */
 function metricsOf(port: number): Promise<string> {
-  const ca = trustedAuthority();
+  const ca = clientTls()?.ca;
   return new Promise((resolve, reject) => {
     const take = (response: IncomingMessage): void => void text(response).then(resolve, reject);
     const url = `${clientUrl(port)}/metrics`;

@@ -48,6 +48,11 @@ export const listCases: readonly BenchCase[] = [
     run: (context) => run(context, 0, 1, { isScattered: true }),
   },
   {
+    name: 'list-scattered-page-4',
+    title: `LISTs of the first ${PAGE} of 10,000 objects of 1 kB that were written in random order, by four clients`,
+    run: (context) => run(context, PAGE, 4, { isScattered: true }),
+  },
+  {
     name: 'list-stream',
     title: 'RangeStream of 10,000 objects of 1 kB that were written in no order',
     run: async (context) => {

@@ -7,7 +7,7 @@ import { get as getSecure } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { encodePutRequest, encodeRangeRequest } from '../../src/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
-import { clientUrl, trustedAuthority } from '../load/client-tls.ts';
+import { clientTls, clientUrl } from '../load/client-tls.ts';
 import { PATH } from '../load/client.ts';
 import { grpcFrame } from '../load/grpc-frame.ts';
 import { h2load, type H2loadRun } from '../load/h2load.ts';
@@ -58,7 +58,7 @@ async function run(context: CaseContext): Promise<Measurement[]> {
 
 /** How often the member has synced its log, and how long that took altogether. */
 async function syncs({ port }: Server): Promise<{ readonly count: number; readonly seconds: number }> {
-  const ca = trustedAuthority();
+  const ca = clientTls()?.ca;
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     (ca === undefined ? getPlain : getSecure)(`${clientUrl(port)}/metrics`, { ca, agent: false }, resolve).once(
       'error',

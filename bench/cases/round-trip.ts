@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { decodeHashKVResponse, encodeHashKVRequest } from '../../src/gen/rpc.ts';
 import { type BenchCase, type CaseContext, cost, MB, type Measurement, type StartServer } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
-import { trustedAuthority } from '../load/client-tls.ts';
+import { clientTls } from '../load/client-tls.ts';
 import { preload } from '../load/preload.ts';
 import { KeySpace } from '../load/workload.ts';
 import type { Server } from '../servers/server.ts';
@@ -23,7 +23,7 @@ export const roundTripCase: BenchCase = {
 };
 
 async function run(context: CaseContext): Promise<Measurement[]> {
-  if (trustedAuthority() !== undefined) throw new Error('round-trip runs in plaintext: omit --tls');
+  if (clientTls() !== undefined) throw new Error('round-trip runs in plaintext: omit --tls');
   const { roundTripKeys: count, roundTripValueBytes: valueBytes } = context.sizes;
   const source = await context.start({ kind: 'etcd' });
   await preload(source.port, { keys: new KeySpace('round-trip/'), count, valueBytes });

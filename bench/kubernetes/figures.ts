@@ -1,6 +1,6 @@
 /** The measurements of one phase: what the clients observed, and what the servers consumed. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cost, MB, type Measurement } from '../case.ts';
+import { cost, gain, MB, type Measurement } from '../case.ts';
 import { withClient } from '../cases/clients.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { deviceWrites, type WriteCounters } from '../servers/device.ts';
@@ -11,19 +11,28 @@ import type { Operation, Tally } from './tally.ts';
 
 const MEMORY_SAMPLE_MS = 250;
 
-export function clientFigures(tally: Tally, durationMs: number): Measurement[] {
-  const percentiles = (name: string, latencies: Latencies, percents: readonly number[]): Measurement[] =>
-    latencies.count === 0
-      ? []
-      : percents.map((percent) => cost(`${name} p${percent}`, latencies.percentileMs(percent), 'ms'));
+function percentiles(name: string, latencies: Latencies, percents: readonly number[]): Measurement[] {
+  if (latencies.count === 0) return [];
+  return percents.map((percent) => cost(`${name} p${percent}`, latencies.percentileMs(percent), 'ms'));
+}
+
+export function writeFigures(tally: Tally): Measurement[] {
   return [
-    { name: 'successful writes', unit: '/s', better: 'more', value: (tally.writes.count * 1000) / durationMs },
     ...percentiles('write', tally.writes, [50, 99, 99.9]),
     ...failures(tally, 'writes'),
     cost('share of failed writes', (100 * tally.failed('writes')) / Math.max(1, tally.scheduledWrites), '%'),
+  ];
+}
+
+export function clientFigures(tally: Tally): Measurement[] {
+  return [
+    gain('successful writes', tally.acknowledgedPerSecond, '/s'),
+    ...writeFigures(tally),
+    cost('cancelled watchers', tally.cancelledWatchers, 'watchers'),
+    cost('greatest watch lag', tally.watchLagMs / 1000, 's'),
     ...percentiles('watch delay', tally.watchDelays, [50, 99]),
     ...(tally.podLists.count === 0 ? [] : [cost('LIST of pods, mean', tally.podLists.meanMs, 'ms')]),
-    ...(['LISTs', 'compactions', 'watches'] as const).flatMap((operation) =>
+    ...(['LISTs', 'compactions'] as const).flatMap((operation) =>
       tally.failed(operation) === 0 ? [] : failures(tally, operation),
     ),
     ...percentiles('load generator lag', tally.generatorLag, [99]),
@@ -40,21 +49,19 @@ export function failures(tally: Tally, operation: Operation): Measurement[] {
 interface Counters {
   readonly atMs: number;
   readonly serverCpuSeconds: number;
+  /** Of each quorate member. etcd has no main thread. */
+  readonly mainThreadSeconds: readonly number[];
   readonly generatorCpuSeconds: number;
   readonly device: WriteCounters | undefined;
   readonly charged: WriteCounters | undefined;
 }
 
-/** Observes the servers for `durationMs`. CPU and writes are sums over the members; the other figures are those of the worst member. */
-export async function serverFigures(
-  servers: readonly Server[],
-  limits: Limits,
-  durationMs: number,
-): Promise<Measurement[]> {
+/** Observes the servers until the phase ends. Total CPU and writes are sums; the rest is of the worst member. */
+export async function serverFigures(servers: readonly Server[], limits: Limits, tally: Tally): Promise<Measurement[]> {
   const before = await readCounters(servers, limits);
-  const endMs = before.atMs + durationMs;
+  const { endMs } = tally;
   const [after, ...members] = await Promise.all([
-    sleep(durationMs).then(() => readCounters(servers, limits)),
+    sleep(Math.max(0, endMs - before.atMs)).then(() => readCounters(servers, limits)),
     ...servers.map((server) => server.loopDuring(() => peakAnonymousBytes(server, endMs))),
   ]);
   const statuses = await Promise.all(servers.map(({ port }) => withClient(port, (client) => client.status())));
@@ -67,10 +74,17 @@ export async function serverFigures(
       cost(`${name} write bytes`, (to.bytes - from.bytes) / seconds / MB, 'MB/s'),
     ];
   };
+  const acknowledged = tally.acknowledgedPerSecond * seconds;
+  const cpu = (name: string, cpuSeconds: number): Measurement[] => [
+    cost(name, cpuSeconds / seconds, 'cores'),
+    ...(acknowledged === 0 ? [] : [cost(`${name} per write`, (cpuSeconds * 1e6) / acknowledged, 'µs')]),
+  ];
+  const mainThreads = after.mainThreadSeconds.map((total, i) => total - (before.mainThreadSeconds[i] as number));
   return [
     ...writes('device', 'device'),
     ...writes('cgroup', 'charged'),
-    cost('server CPU', (after.serverCpuSeconds - before.serverCpuSeconds) / seconds, 'cores'),
+    ...cpu('server CPU', after.serverCpuSeconds - before.serverCpuSeconds),
+    ...(mainThreads.length === 0 ? [] : cpu('main thread', Math.max(...mainThreads))),
     cost('load generator CPU', (after.generatorCpuSeconds - before.generatorCpuSeconds) / seconds, 'cores'),
     cost('peak anonymous memory', Math.max(...members.map(([bytes]) => bytes)) / MB, 'MB'),
     cost('dbSize', Math.max(...statuses.map(({ dbSize }) => dbSize)) / MB, 'MB'),
@@ -90,11 +104,15 @@ function loopFigures(loops: readonly LoopFigures[]): Measurement[] {
 }
 
 async function readCounters(servers: readonly Server[], limits: Limits): Promise<Counters> {
-  const cpuSeconds = await Promise.all(servers.map((server) => server.cpuSeconds()));
+  const [cpuSeconds, mainThreads] = await Promise.all([
+    Promise.all(servers.map((server) => server.cpuSeconds())),
+    Promise.all(servers.filter(({ kind }) => kind === 'quorate').map((server) => server.mainThreadSeconds())),
+  ]);
   const { user, system } = process.cpuUsage();
   return {
     atMs: performance.now(),
     serverCpuSeconds: cpuSeconds.reduce((sum, seconds) => sum + seconds, 0),
+    mainThreadSeconds: mainThreads.map(({ all }) => all),
     generatorCpuSeconds: (user + system) / 1e6,
     device: limits.device === undefined ? undefined : deviceWrites(limits.device),
     charged: limits.chargedWrites(),

@@ -3,6 +3,7 @@ import type { CallError, Client } from '../load/client.ts';
 import { Watcher } from '../load/watcher.ts';
 import type { Resource } from './resources.ts';
 import type { Tally } from './tally.ts';
+import { WatchLag } from './watch-lag.ts';
 import { dueMsOf, type Ledger } from './writer.ts';
 
 const CATCH_UP_DEADLINE_MS = 120_000;
@@ -15,6 +16,7 @@ export class Informer {
   readonly #ledger: Ledger;
   readonly #changesBefore: number;
   readonly #tally: () => Tally;
+  readonly #lag = new WatchLag();
   #watcher: Watcher;
   #events = 0;
   #wasCancelled = false;
@@ -26,6 +28,7 @@ export class Informer {
     this.#ledger = ledger;
     this.#changesBefore = ledger.changes;
     this.#tally = tally;
+    ledger.lags.add(this.#lag);
     this.#watcher = this.#watch();
   }
 
@@ -41,10 +44,11 @@ export class Informer {
     const isBehind = (): boolean => expected > 0 && this.#watcher.modRevision < ledger.revision;
     while (isBehind() && !this.#wasCancelled && this.#error === undefined && performance.now() < deadlineMs)
       await sleep(POLL_MS);
+    ledger.lags.delete(this.#lag);
     if (this.#error !== undefined) throw this.#error;
     // A failed write may have been applied, and then has an event too.
     const isComplete = ledger.uncertain.size === 0 ? this.#events === expected : this.#events >= expected;
-    if (!isComplete && !this.#wasCancelled)
+    if ((!isComplete || isBehind()) && !this.#wasCancelled)
       throw new Error(`a watch received ${this.#events} events for ${expected} writes`);
   }
 
@@ -55,9 +59,10 @@ export class Informer {
       {
         onEvent: (kv, head) => {
           this.#events++;
+          const tally = this.#tally();
+          tally.recordWatchLag(this.#lag.onEvent(head.modRevision, performance.now()));
           // A delete has no value, and so no scheduled time.
           if (head.version === 0) return;
-          const tally = this.#tally();
           tally.record(tally.watchDelays, dueMsOf(kv, head.valueStart));
         },
         onFailure: (error) => {
@@ -66,7 +71,8 @@ export class Informer {
             return;
           }
           // The watch fell behind a compaction. A new watch keeps the load on the server the same.
-          this.#tally().fail('watches', error.text);
+          this.#tally().cancelledWatchers++;
+          this.#tally().recordWatchLag(this.#lag.onCancelled(performance.now()));
           this.#wasCancelled = true;
           this.#watcher = this.#watch();
         },

@@ -12,7 +12,7 @@ import type { Resource } from './resources.ts';
 
 const FULL_LIST_INTERVAL_MS = 300_000;
 const LIST_OBJECTS = 10_000;
-const PAGE_OBJECTS = 500;
+export const PAGE_OBJECTS = 500;
 
 export class Lister {
   readonly resource: Resource;

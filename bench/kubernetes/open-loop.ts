@@ -5,11 +5,12 @@
  * of phases. The schedule pauses between them, so that each phase ends with all responses and events received.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client } from '../load/client.ts';
+import type { Client } from '../load/client.ts';
+import { ApiServer } from './api-server.ts';
 import { Informer } from './informer.ts';
 import type { Lister } from './lister.ts';
 import type { Resource } from './resources.ts';
-import type { Schedule } from './schedule.ts';
+import type { Schedule, Write } from './schedule.ts';
 import { Tally } from './tally.ts';
 import { Writer } from './writer.ts';
 
@@ -17,19 +18,24 @@ const TICK_MS = 1;
 
 export interface Workload {
   readonly schedule: Schedule;
-  readonly compactionMs: number;
-  readonly watched: readonly Resource[];
+  /** Each phase also begins with a compaction. Default: no compactions. */
+  readonly compactionMs?: number;
+  readonly watched?: readonly Resource[];
   /** The LISTs of the first are timed. */
-  readonly listers: readonly Lister[];
+  readonly listers?: readonly Lister[];
 }
 
 export interface Phase {
   readonly warmupMs: number;
-  readonly durationMs: number;
+  /** Default: until the caller's measurement ends. */
+  readonly durationMs?: number;
+  /** How many times as fast the schedule runs. Default: 1. */
+  readonly speed?: number;
+  /** Makes it a closed loop: the schedule runs as fast as needed to keep this many writes pending. */
+  readonly inFlight?: number;
 }
 
-/** The connections of one API server. Watches and LISTs have their own, so that large responses do not delay those of writes. */
-type ApiServer = Readonly<Record<'writes' | 'watches' | 'lists', Client>>;
+export type TimedPhase = Phase & { readonly durationMs: number };
 
 export class OpenLoop {
   readonly #workload: Workload;
@@ -45,59 +51,63 @@ export class OpenLoop {
   }
 
   /** Runs a phase with one API server for each port. `measure` is called when the warm-up ends. */
-  async run<T>(ports: readonly number[], phase: Phase, measure: () => Promise<T>): Promise<readonly [Tally, T]> {
-    const clients: Client[] = [];
-    const open = async (port: number): Promise<Client> => {
-      const client = await Client.open(port);
-      clients.push(client);
-      return client;
-    };
+  async run<T>(
+    ports: readonly number[],
+    phase: Phase,
+    measure: (tally: Tally) => Promise<T>,
+  ): Promise<readonly [Tally, T]> {
+    const apiServers = ports.map((port) => new ApiServer(port));
     const abort = new AbortController();
     try {
-      const apiServers: ApiServer[] = [];
-      for (const port of ports)
-        apiServers.push({ writes: await open(port), watches: await open(port), lists: await open(port) });
+      for (const apiServer of apiServers) await apiServer.connect(this.#workload.schedule.resources);
       return await this.#run(apiServers, phase, measure, abort.signal);
     } finally {
       abort.abort();
-      for (const client of clients) client.close();
+      for (const apiServer of apiServers) apiServer.close();
     }
   }
 
   async #run<T>(
     apiServers: readonly ApiServer[],
     phase: Phase,
-    measure: () => Promise<T>,
+    measure: (tally: Tally) => Promise<T>,
     signal: AbortSignal,
   ): Promise<readonly [Tally, T]> {
-    const { watched, listers, compactionMs } = this.#workload;
+    const { watched = [], listers = [], compactionMs } = this.#workload;
     const apiServer = (n: number): ApiServer => apiServers[n % apiServers.length] as ApiServer;
     let tally = new Tally(Infinity);
-    const informers = apiServers.flatMap(({ watches }) =>
-      watched.map((resource) => new Informer(watches, resource, this.#writer.ledger(resource), () => tally)),
+    const informers = apiServers.flatMap((each) =>
+      watched.map(
+        (resource) => new Informer(each.client(resource), resource, this.#writer.ledger(resource), () => tally),
+      ),
     );
     await Promise.all(informers.map(({ created }) => created));
 
     const startMs = performance.now();
-    tally = new Tally(startMs + phase.warmupMs);
-    const endMs = tally.measuredFromMs + phase.durationMs;
+    tally = new Tally(startMs + phase.warmupMs, phase.durationMs);
     const until = (atMs: number): Promise<void> => sleep(Math.max(0, atMs - performance.now()), undefined, { signal });
     /** A task that overruns its interval delays the next one. The first always runs. */
     const every = async (firstMs: number, intervalMs: number, task: (n: number) => Promise<void>): Promise<void> => {
-      for (let n = 0; n === 0 || Math.max(firstMs + n * intervalMs, performance.now()) < endMs - TICK_MS; n++) {
+      for (let n = 0; n === 0 || Math.max(firstMs + n * intervalMs, performance.now()) < tally.endMs - TICK_MS; n++) {
         await until(firstMs + n * intervalMs);
         await task(n);
       }
     };
     const [measured] = await Promise.all([
-      until(tally.measuredFromMs).then(measure),
-      this.#write((n) => apiServer(n).writes, startMs, endMs, tally, signal),
-      every(startMs, compactionMs, () => this.#compact(apiServer(0).writes, tally)),
+      until(tally.measuredFromMs).then(async () => {
+        const result = await measure(tally);
+        if (phase.durationMs === undefined) tally.endMs = performance.now();
+        return result;
+      }),
+      this.#write(apiServer, phase, tally, signal),
+      compactionMs === undefined
+        ? Promise.resolve()
+        : every(startMs, compactionMs, () => this.#compact(apiServer(0).client('compactions'), tally)),
       ...listers.map((lister, i) => {
         // Staggered, so that the resources are not listed at the same time.
         const firstMs =
-          tally.measuredFromMs + (Math.min(lister.intervalMs, phase.durationMs) * (i + 0.5)) / listers.length;
-        return every(firstMs, lister.intervalMs, (n) => list(lister, apiServer(n).lists, tally, i === 0));
+          tally.measuredFromMs + (Math.min(lister.intervalMs, tally.durationMs) * (i + 0.5)) / listers.length;
+        return every(firstMs, lister.intervalMs, (n) => list(lister, apiServer(n).client('LISTs'), tally, i === 0));
       }),
     ]);
     await Promise.all(informers.map((informer) => informer.verify()));
@@ -105,21 +115,28 @@ export class OpenLoop {
   }
 
   async #write(
-    clientOf: (n: number) => Client,
-    startMs: number,
-    endMs: number,
+    apiServer: (n: number) => ApiServer,
+    { warmupMs, speed = 1, inFlight }: Phase,
     tally: Tally,
     signal: AbortSignal,
   ): Promise<void> {
-    const originMs = startMs - this.#scheduleMs;
-    for (let nowMs = startMs; nowMs < endMs && !signal.aborted;) {
+    const { schedule } = this.#workload;
+    const [startMs, fromMs] = [tally.measuredFromMs - warmupMs, this.#scheduleMs];
+    const issue = (write: Write, scheduleMs: number): void => {
+      const dueMs = inFlight === undefined ? startMs + (scheduleMs - fromMs) / speed : performance.now();
+      tally.record(tally.generatorLag, dueMs);
+      this.#writer.issue(apiServer(tally.scheduledWrites).client(write.resource), write, dueMs, tally);
+    };
+    const advanceTo = (scheduleMs: number): void => {
+      this.#scheduleMs = scheduleMs;
+      schedule.advance(scheduleMs, issue);
+    };
+    for (let nowMs = startMs; nowMs < tally.endMs && !signal.aborted;) {
       await sleep(TICK_MS);
-      nowMs = Math.min(performance.now(), endMs);
-      this.#scheduleMs = nowMs - originMs;
-      this.#workload.schedule.advance(this.#scheduleMs, (write, dueMs) => {
-        tally.record(tally.generatorLag, originMs + dueMs);
-        this.#writer.issue(clientOf(tally.scheduledWrites), write, originMs + dueMs, tally);
-      });
+      nowMs = Math.min(performance.now(), tally.endMs);
+      if (inFlight === undefined) advanceTo(fromMs + (nowMs - startMs) * speed);
+      else while (this.#writer.pending < inFlight) advanceTo(this.#scheduleMs + TICK_MS);
+      tally.recordBacklog(this.#writer.pending, nowMs);
     }
     await this.#writer.drain();
   }

@@ -3,7 +3,7 @@ import { KeySpace } from '../load/workload.ts';
 import type { Profile } from './settings.ts';
 
 export const NAMESPACES = 1500;
-const LEASE_BYTES = 500;
+export const LEASE_BYTES = 500;
 const EVENT_BYTES = 600;
 
 /** A kind of object. Its objects are numbered from 0, and consecutive numbers have unrelated keys. */

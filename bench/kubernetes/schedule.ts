@@ -29,9 +29,14 @@ export interface Write {
 
 /** Merges series in the order of time. Times count from the start of the schedule. */
 export class Schedule {
+  readonly resources: readonly Resource[];
+  /** Of all series together. */
+  readonly perSecond: number;
   readonly #cursors: { readonly series: Series; readonly firstMs: number; taken: number; dueMs: number }[];
 
   constructor(series: readonly Series[]) {
+    this.resources = [...new Set(series.map(({ resource }) => resource))];
+    this.perSecond = series.reduce((sum, { perSecond }) => sum + perSecond, 0);
     this.#cursors = series.map((one, i) => {
       // Series with the same rate would otherwise write in bursts, which favours group commit.
       const firstMs = (one.delayMs ?? 0) + (((i * STAGGER) % 1) * 1000) / one.perSecond;

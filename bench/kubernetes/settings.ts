@@ -28,6 +28,13 @@ export const RAISED_QUOTA_FLAG = `--quota-backend-bytes=${100 * 2 ** 30}`;
 /** As given on the command line; undefined for the default. */
 export interface KubernetesOptions {
   readonly nodes?: number | undefined;
+  readonly pods?: number | undefined;
+  readonly loadFactor?: number | undefined;
+  readonly compactionSeconds?: number | undefined;
+  readonly stepSeconds?: number | undefined;
+  readonly steps?: number | undefined;
+  readonly overloadSeconds?: number | undefined;
+  readonly loopDelay?: boolean | undefined;
   readonly objectBytes?: number | undefined;
   readonly durationSeconds?: number | undefined;
   readonly warmupSeconds?: number | undefined;
@@ -47,6 +54,10 @@ export interface KubernetesOptions {
 export interface Settings extends KubernetesSizes {
   /** Already multiplied by `scale`. */
   readonly profile: Profile;
+  /** Multiplies the profile's write rate. */
+  readonly loadFactor: number;
+  /** Whether to sample quorate's event loop, which costs its main thread CPU time. */
+  readonly loopDelay: boolean;
   /** Of a pod or a node. */
   readonly objectBytes: number;
   readonly diskLimit: 'off' | 'on' | 'both';
@@ -69,12 +80,18 @@ export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): 
     ...sizes,
     profile: {
       nodes: Math.round(profile.nodes * sizes.scale),
-      pods: Math.round(profile.pods * sizes.scale),
+      pods: options.pods ?? Math.round(profile.pods * sizes.scale),
       // Scaled less, so that a run of a second sees whole life cycles.
       podsReplacedPerSecond: profile.podsReplacedPerSecond * Math.sqrt(sizes.scale),
     },
     durationMs: toMs(options.durationSeconds, sizes.durationMs),
     warmupMs: toMs(options.warmupSeconds, sizes.warmupMs),
+    compactionMs: toMs(options.compactionSeconds, sizes.compactionMs),
+    stepMs: toMs(options.stepSeconds, sizes.stepMs),
+    steps: options.steps ?? sizes.steps,
+    overloadMs: toMs(options.overloadSeconds, sizes.overloadMs),
+    loadFactor: options.loadFactor ?? 1,
+    loopDelay: options.loopDelay ?? isSmoke,
     churnMs: toMs(options.churnSeconds, sizes.churnMs),
     objectBytes: options.objectBytes ?? DEFAULT_OBJECT_BYTES,
     diskLimit: options.diskLimit ?? 'both',
@@ -86,4 +103,25 @@ export function settingsOf(sizes: KubernetesSizes, options: KubernetesOptions): 
     flood: options.flood === undefined ? undefined : { objects: options.flood, batch: options.floodBatch ?? 1 },
     floodQuota: options.floodQuota,
   };
+}
+
+/** How the reports name an option. `#` stands for its value. */
+const CONDITIONS = {
+  pods: '# pods',
+  loadFactor: '# times the load',
+  durationSeconds: '# s',
+  warmupSeconds: '# s warm-up',
+  compactionSeconds: 'compaction every # s',
+  stepSeconds: '# s steps',
+  steps: '# steps',
+  overloadSeconds: '# s overload',
+  churnSeconds: '# s churn',
+} as const;
+
+/** Describes those of the named options that were given. */
+export function conditionsOf(options: KubernetesOptions, names: readonly (keyof typeof CONDITIONS)[]): string[] {
+  return names.flatMap((name) => {
+    const value = options[name];
+    return value === undefined ? [] : CONDITIONS[name].replace('#', value.toLocaleString('en'));
+  });
 }

@@ -1,12 +1,14 @@
 import { CallError } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';
 
-export type Operation = 'writes' | 'LISTs' | 'compactions' | 'watches';
+export type Operation = 'writes' | 'LISTs' | 'compactions';
 
 /** What the clients observe during one phase. Latencies cover the measured time; failures cover the warm-up too. */
 export class Tally {
   /** On the clock of `performance.now()`. */
   readonly measuredFromMs: number;
+  /** Infinite while a phase without a fixed duration runs. */
+  endMs: number;
   /** Of successful writes, from their scheduled time. */
   readonly writes = new Latencies();
   /** From the scheduled time of a put until its event arrives. */
@@ -19,12 +21,42 @@ export class Tally {
     writes: new Map(),
     LISTs: new Map(),
     compactions: new Map(),
-    watches: new Map(),
   };
   scheduledWrites = 0;
+  cancelledWatchers = 0;
+  /** The longest time from the acknowledgement of a write until a watcher had its event or was cancelled. */
+  watchLagMs = 0;
+  /** The fewest writes that were pending in the last quarter of the measured time. */
+  lastingBacklog = Infinity;
+  #acknowledged = 0;
 
-  constructor(measuredFromMs: number) {
+  constructor(measuredFromMs: number, durationMs = Infinity) {
     this.measuredFromMs = measuredFromMs;
+    this.endMs = measuredFromMs + durationMs;
+  }
+
+  get durationMs(): number {
+    return this.endMs - this.measuredFromMs;
+  }
+
+  /** Counts responses within the measured time, and so not a backlog that the server works off afterwards. */
+  get acknowledgedPerSecond(): number {
+    return (this.#acknowledged * 1000) / this.durationMs;
+  }
+
+  acknowledge(dueMs: number): void {
+    this.record(this.writes, dueMs);
+    const nowMs = performance.now();
+    if (nowMs >= this.measuredFromMs && nowMs <= this.endMs) this.#acknowledged++;
+  }
+
+  recordBacklog(pending: number, atMs: number): void {
+    if (atMs >= this.measuredFromMs + 0.75 * this.durationMs)
+      this.lastingBacklog = Math.min(this.lastingBacklog, pending);
+  }
+
+  recordWatchLag(lagMs: number): void {
+    if (performance.now() >= this.measuredFromMs) this.watchLagMs = Math.max(this.watchLagMs, lagMs);
   }
 
   /** Records the time since `dueMs`, unless that was during the warm-up. */

@@ -12,6 +12,7 @@ import { guardedDelete, guardedPut, seededRandom, valueOf } from '../load/worklo
 import type { Resource } from './resources.ts';
 import type { Write } from './schedule.ts';
 import type { Tally } from './tally.ts';
+import type { WatchLag } from './watch-lag.ts';
 
 /** Bounds the generator's memory. Beyond it, a write fails without being sent. */
 const PENDING_MAX = 50_000;
@@ -32,6 +33,8 @@ export class Ledger {
   /** Acknowledged writes that changed an object, and the highest of their revisions. */
   changes = 0;
   revision = 0;
+  /** One for each watcher of the resource. */
+  readonly lags = new Set<WatchLag>();
 }
 
 export class Writer {
@@ -40,6 +43,10 @@ export class Writer {
   readonly #pool = Buffer.from(valueOf(POOL_BYTES, this.#random));
   #pending = 0;
   #error: unknown;
+
+  get pending(): number {
+    return this.#pending;
+  }
 
   ledger(resource: Resource): Ledger {
     let ledger = this.#ledgers.get(resource);
@@ -91,7 +98,7 @@ export class Writer {
         }
         resource.revisions.set(object, found);
       }
-      tally.record(tally.writes, dueMs);
+      tally.acknowledge(dueMs);
     } catch (error) {
       uncertain.add(object);
       tally.failWith('writes', error);
@@ -117,6 +124,7 @@ export class Writer {
       const ledger = this.ledger(resource);
       ledger.changes++;
       ledger.revision = Math.max(ledger.revision, header.revision);
+      for (const lag of ledger.lags) lag.onAcknowledged(header.revision, performance.now());
     }
     return true;
   }

@@ -17,7 +17,7 @@ export class ClientStream {
   readonly id: number;
   readonly handler: CallHandler;
   sendWindow: number;
-  /** Received since the stream's last WINDOW_UPDATE. */
+  /** Bytes received, less those granted by WINDOW_UPDATE. Negative while a large message arrives. */
   #consumed = 0;
   /** The message that is under way: its prefix first, then its bytes. */
   readonly #prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
@@ -34,14 +34,19 @@ export class ClientStream {
     this.sendWindow = sendWindow;
   }
 
-  takeConsumed(): number {
-    const consumed = this.#consumed;
-    this.#consumed = 0;
-    return consumed;
+  /**
+   * The increment of the WINDOW_UPDATE that is due, or 0. As in grpc-go, one is due after a quarter of the window, and
+   * a message that does not fit into the window is granted in full.
+   */
+  takeWindowUpdate(windowBytes: number): number {
+    const missing = this.#prefixLength === GRPC_PREFIX_BYTES ? this.#messageLength - this.#messageAt : 0;
+    let increment = missing > windowBytes - this.#consumed ? this.#messageLength : 0;
+    if (this.#consumed - increment >= windowBytes / 4) increment = this.#consumed;
+    this.#consumed -= increment;
+    return increment;
   }
 
-  /** Returns the bytes received since takeConsumed(). */
-  consume(data: Buffer): number {
+  consume(data: Buffer): void {
     this.#consumed += data.length;
     let at = 0;
     while (at < data.length) {
@@ -55,7 +60,6 @@ export class ClientStream {
       }
       at = this.#takePiece(data, at);
     }
-    return this.#consumed;
   }
 
   #takePrefix(data: Buffer, at: number): number {

@@ -1,16 +1,23 @@
-/** How every client of this run reaches its server: all of a run's connections are alike. */
-let authority: string | undefined;
+/** The TLS settings that all client connections of a run share. */
 
-/** From here on connections are over TLS, to servers with certificates of this authority (PEM). */
-export function useTls(ca: string): void {
-  authority = ca;
+/** PEM. `cert` and `key` are for mutual TLS. */
+export interface ClientTls {
+  readonly ca: string;
+  readonly cert?: string;
+  readonly key?: string;
 }
 
-/** undefined: connections are plain. */
-export function trustedAuthority(): string | undefined {
-  return authority;
+let settings: ClientTls | undefined;
+
+export function useTls(tls: ClientTls): void {
+  settings = tls;
+}
+
+/** Undefined for plaintext. */
+export function clientTls(): ClientTls | undefined {
+  return settings;
 }
 
 export function clientUrl(port: number): string {
-  return `${authority === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
+  return `${settings === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
 }

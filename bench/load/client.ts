@@ -1,6 +1,6 @@
 import * as rpc from '../../src/gen/rpc.ts';
 import type { CallHandler, ClientStream } from './client-stream.ts';
-import { Connection } from './connection.ts';
+import { Connection, type FlowControl } from './connection.ts';
 import { grpcFrame } from './grpc-frame.ts';
 
 export const PATH = {
@@ -39,8 +39,8 @@ export class CallError extends Error {
 export class Client {
   readonly connection: Connection;
 
-  static async open(port: number): Promise<Client> {
-    return new Client(await Connection.open(port));
+  static async open(port: number, flowControl?: FlowControl): Promise<Client> {
+    return new Client(await Connection.open(port, flowControl));
   }
 
   private constructor(connection: Connection) {

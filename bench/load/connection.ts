@@ -5,7 +5,8 @@
  */
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { trustedAuthority } from './client-tls.ts';
+import { BdpEstimator } from './bdp-estimator.ts';
+import { clientTls } from './client-tls.ts';
 import { grpcMessageOf, grpcStatusOf, HeaderEncoder, STATUS_UNKNOWN } from './hpack.ts';
 import { OutBuffer } from './out-buffer.ts';
 import { FLAG, FRAME, FRAME_HEADER_BYTES, SETTING } from './frames.ts';
@@ -14,9 +15,13 @@ import { type CallHandler, ClientStream } from './client-stream.ts';
 const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const DEFAULT_WINDOW_BYTES = 65_535;
 /** As h2load's. */
-const OWN_WINDOW_BYTES = 2 ** 30 - 1;
+const LARGE_WINDOW_BYTES = 2 ** 30 - 1;
+const PING_PAYLOAD = new Uint8Array(8);
 const READ_BUFFER_BYTES = 256 * 1024;
 const STREAM_ID_MAX = 2 ** 31 - 1;
+
+/** The receive windows: too large to hold a server back, or those of etcd's Go client, which start at 64 kB. */
+export type FlowControl = 'large' | 'grpc-go';
 
 /** Request bytes that wait for the server's flow control. */
 interface Unsent {
@@ -40,19 +45,21 @@ export class Connection {
   #sendWindow = DEFAULT_WINDOW_BYTES;
   #initialSendWindow = DEFAULT_WINDOW_BYTES;
   #maxFrameBytes = 16_384;
+  readonly #estimator: BdpEstimator | undefined;
+  /** Of the connection, and of each stream. */
+  #receiveWindow = DEFAULT_WINDOW_BYTES;
   /** Received since the last WINDOW_UPDATE. */
   #consumed = 0;
   #failure: Error | undefined;
 
   /** Rejects when nobody listens there. */
-  static open(port: number): Promise<Connection> {
+  static open(port: number, flowControl: FlowControl = 'large'): Promise<Connection> {
     return new Promise((resolve, reject) => {
       let connection: Connection | undefined;
       const buffer = Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
       const options: TcpNetConnectOpts = {
         port,
         host: '127.0.0.1',
-        noDelay: true,
         onread: {
           buffer,
           callback: (bytes) => {
@@ -61,34 +68,35 @@ export class Connection {
           },
         },
       };
-      const ca = trustedAuthority();
+      const tls = clientTls();
       const socket =
-        ca === undefined
+        tls === undefined
           ? connect(options)
-          : connectSecurely({ ...options, ca, ALPNProtocols: ['h2'], host: '127.0.0.1' });
+          : connectSecurely({ ...options, ...tls, ALPNProtocols: ['h2'], host: '127.0.0.1' });
       socket.once('error', reject);
-      socket.once(ca === undefined ? 'connect' : 'secureConnect', () => {
+      socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
         socket.off('error', reject);
-        connection = new Connection(socket, `127.0.0.1:${port}`);
+        connection = new Connection(socket, `127.0.0.1:${port}`, flowControl);
         resolve(connection);
       });
     });
   }
 
-  private constructor(socket: Socket, authority: string) {
-    this.#socket = socket;
+  private constructor(socket: Socket, authority: string, flowControl: FlowControl) {
+    this.#socket = socket.setNoDelay();
+    this.#estimator = flowControl === 'grpc-go' ? new BdpEstimator() : undefined;
     this.#headers = new HeaderEncoder(authority);
     socket.on('error', (error) => this.#fail(error));
     socket.on('close', () => this.#fail(new Error('the server closed the connection')));
     const settings = [
       [SETTING.headerTableSize, 0],
       [SETTING.enablePush, 0],
-      [SETTING.initialWindowSize, OWN_WINDOW_BYTES],
     ] as const;
     this.#out.text(PREFACE);
     this.#out.frame(FRAME.settings, 0, 0, settings.length * 6);
     for (const [id, value] of settings) this.#out.setting(id, value);
-    this.#windowUpdate(0, OWN_WINDOW_BYTES - DEFAULT_WINDOW_BYTES);
+    if (flowControl === 'large') this.#growWindows(LARGE_WINDOW_BYTES);
+    this.#flushSoon();
   }
 
   /** A call with one request; `body` is a gRPC frame (see grpcFrame). The handler hears of it until its onEnd. */
@@ -214,10 +222,9 @@ export class Connection {
         if ((flags & FLAG.ack) === 0) this.#onSettings(payload);
         return;
       case FRAME.ping:
-        if ((flags & FLAG.ack) !== 0) return;
-        this.#out.frame(FRAME.ping, FLAG.ack, 0, payload.length);
-        this.#out.bytes(payload);
-        this.#flushSoon();
+        if ((flags & FLAG.ack) === 0) this.#ping(FLAG.ack, payload);
+        else if (this.#estimator !== undefined)
+          this.#growWindows(this.#estimator.onPingAck(this.#receiveWindow, performance.now()));
         return;
       case FRAME.goaway:
         throw new Error(`the server said goodbye with code ${payload.readUInt32BE(4)}: ${payload.toString('utf8', 8)}`);
@@ -240,13 +247,16 @@ export class Connection {
   #onData(flags: number, id: number, payload: Buffer): void {
     if ((flags & FLAG.padded) !== 0) throw new Error('padded frames are not expected');
     this.#consumed += payload.length;
-    if (this.#consumed > OWN_WINDOW_BYTES / 2) {
+    const beginsSample = this.#estimator?.onData(payload.length, this.#receiveWindow, performance.now()) === true;
+    if (beginsSample || this.#consumed >= this.#receiveWindow / 4) {
       this.#windowUpdate(0, this.#consumed);
       this.#consumed = 0;
     }
+    if (beginsSample) this.#ping(0, PING_PAYLOAD);
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
-    if (stream.consume(payload) > OWN_WINDOW_BYTES / 2) this.#windowUpdate(id, stream.takeConsumed());
+    stream.consume(payload);
+    this.#windowUpdate(id, stream.takeWindowUpdate(this.#receiveWindow));
     if ((flags & FLAG.endStream) !== 0) this.#end(id, STATUS_UNKNOWN, 'ended without trailers');
   }
 
@@ -285,7 +295,22 @@ export class Connection {
     this.#sendUnsent();
   }
 
+  #ping(flags: number, payload: Uint8Array): void {
+    this.#out.frame(FRAME.ping, flags, 0, payload.length);
+    this.#out.bytes(payload);
+    this.#flushSoon();
+  }
+
+  #growWindows(bytes: number): void {
+    if (bytes === this.#receiveWindow) return;
+    this.#windowUpdate(0, bytes - this.#receiveWindow);
+    this.#out.frame(FRAME.settings, 0, 0, 6);
+    this.#out.setting(SETTING.initialWindowSize, bytes);
+    this.#receiveWindow = bytes;
+  }
+
   #windowUpdate(id: number, bytes: number): void {
+    if (bytes === 0) return;
     this.#out.frame(FRAME.windowUpdate, 0, id, 4);
     this.#out.uint32(bytes);
     this.#flushSoon();

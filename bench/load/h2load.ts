@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { clientUrl, trustedAuthority } from './client-tls.ts';
+import { clientTls, clientUrl } from './client-tls.ts';
 import { killAtExit } from '../../scripts/cluster/member-process.ts';
 import { type LogEntry, parseLog, parseSummary, type H2loadSummary } from './h2load-output.ts';
 
@@ -71,7 +71,7 @@ async function h2loadOnce(run: H2loadRun): Promise<H2loadResult> {
 }
 
 function durationMs({ durationMs: wanted }: { readonly durationMs: number }): number {
-  return trustedAuthority() === undefined ? wanted : Math.max(wanted, SECURE_MS_MIN);
+  return clientTls() === undefined ? wanted : Math.max(wanted, SECURE_MS_MIN);
 }
 
 function outputOf(command: string, args: readonly string[]): Promise<string> {

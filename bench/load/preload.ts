@@ -1,5 +1,6 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { decodeTxnResponse, encodeTxnRequest } from '../../src/gen/rpc.ts';
-import { Client, PATH } from './client.ts';
+import { CallError, Client, PATH } from './client.ts';
 import { type KeySpace, putsOf, seededRandom, shuffled, valueOf } from './workload.ts';
 
 /** etcd's default of --max-txn-ops. */
@@ -10,6 +11,7 @@ const CONNECTIONS = 2;
 const TXNS_PER_CONNECTION = 8;
 /** Values are picked from this many: making a million different ones would take longer than writing them. */
 const VALUES = 257;
+const RETRY_MS = 100;
 
 export interface Preload {
   readonly keys: KeySpace;
@@ -40,7 +42,7 @@ export async function preload(port: number, wanted: Preload): Promise<void> {
       numbers.push(number);
       puts.push([keys.key(number), values[next % VALUES] as Uint8Array]);
     }
-    const response = await client.unary(PATH.txn, encodeTxnRequest(putsOf(puts, lease)));
+    const response = await sendUntilAdmitted(client, encodeTxnRequest(putsOf(puts, lease)));
     if (onWritten === undefined) return;
     const revision = decodeTxnResponse(response).header?.revision ?? 0;
     for (const number of numbers) onWritten(number, revision);
@@ -56,5 +58,16 @@ export async function preload(port: number, wanted: Preload): Promise<void> {
     if (found !== count) throw new Error(`${found} keys after writing ${count}`);
   } finally {
     for (const client of clients) client.close();
+  }
+}
+
+/** A preload overloads the server on purpose. A txn that was refused for that reason has not been applied. */
+async function sendUntilAdmitted(client: Client, txn: Uint8Array): Promise<Uint8Array> {
+  for (; ; await sleep(RETRY_MS)) {
+    try {
+      return await client.unary(PATH.txn, txn);
+    } catch (error) {
+      if (!(error instanceof CallError && error.text.includes('too many requests'))) throw error;
+    }
   }
 }

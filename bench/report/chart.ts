@@ -1,6 +1,7 @@
 /** The headline figures of a run as one picture: how many times better or worse than etcd. */
 import * as echarts from 'echarts';
 import type { Results, Row } from './results.ts';
+import { verdictOf } from './verdict.ts';
 
 const WIDTH = 1000;
 const ROW_HEIGHT = 26;
@@ -10,7 +11,8 @@ const COLOUR = { better: '#2a9d8f', worse: '#e76f51', line: '#555555' } as const
 
 /** An SVG document. Bars start at 1 (as good as etcd), on a logarithmic axis. */
 export function chart(results: Results): string {
-  const rows = results.rows.filter(({ headline, ratio }) => headline && ratio !== undefined);
+  const kindOf = (row: Row): string => verdictOf(row, results.rows, 'etcd').kind;
+  const rows = results.rows.filter((row) => row.headline && row.ratio !== undefined && kindOf(row) !== 'failed');
   const chart = echarts.init(null, null, {
     renderer: 'svg',
     ssr: true,
@@ -32,7 +34,7 @@ export function chart(results: Results): string {
       {
         type: 'bar',
         barWidth: '62%',
-        data: rows.map(({ ratio }) => bar(ratio ?? 1)),
+        data: rows.map((row) => bar(kindOf(row) === 'tie' ? 1 : (row.ratio ?? 1))),
       },
     ],
   });
@@ -46,7 +48,12 @@ function bar(ratio: number): object {
   return {
     value: Math.log2(ratio),
     itemStyle: { color: better ? COLOUR.better : COLOUR.worse },
-    label: { show: true, position: better ? 'right' : 'left', formatter: label(ratio), color: COLOUR.line },
+    label: {
+      show: true,
+      position: better ? 'right' : 'left',
+      formatter: ratio === 1 ? 'tie' : label(ratio),
+      color: COLOUR.line,
+    },
   };
 }
 

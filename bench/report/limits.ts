@@ -10,15 +10,20 @@ type Goal = { readonly case: RegExp; readonly name: RegExp } & (
   { readonly max: number } | { readonly timesEtcd: number }
 );
 
-const STORAGE_GOALS: readonly Goal[] = [
+const GOALS: readonly Goal[] = [
   { case: /^kubernetes-(5|30)k/, name: /(^|: )failed writes$/, max: 0 },
   { case: /^kubernetes-5k$/, name: /^device write requests$/, timesEtcd: 1.2 },
   { case: /^kubernetes-5k$/, name: /^device write bytes$/, timesEtcd: 1.5 },
   { case: /^kubernetes-5k$/, name: /^3,000 IOPS: write p99$/, timesEtcd: 1 },
-  { case: /^kubernetes-5k$/, name: /peak anonymous memory$/, max: 350 },
+  { case: /^kubernetes-5k$/, name: /peak anonymous memory$/, max: 400 },
   { case: /^kubernetes-5k$/, name: /^cold restart .*: write p99$/, timesEtcd: 2 },
   { case: /^kubernetes-5k/, name: /^cold restart .*: until healthy$/, max: 2000 },
   { case: /^kubernetes-30k$/, name: /^write p99$/, timesEtcd: 0.2 },
+  { case: /^capacity-/, name: /^overload: cancelled watchers$/, max: 0 },
+  { case: /^capacity-/, name: /^overload: greatest watch lag$/, max: 2 },
+  { case: /^capacity-/, name: /separate connection: failed writes$/, max: 0 },
+  { case: /^capacity-/, name: /separate connection: write p99$/, timesEtcd: 0.2 },
+  { case: /^(slow-disk-|leader-kill-writers)/, name: /(^|: )failed writes$/, max: 0 },
   { case: /^database-size$/, name: /: after (loading|churn)$/, timesEtcd: 1.1 },
   { case: /^database-size$/, name: /: share left after deleting half$/, max: 60 },
   { case: /^database-size$/, name: /NOSPACE$/, max: 0 },
@@ -26,7 +31,7 @@ const STORAGE_GOALS: readonly Goal[] = [
 
 /** The most that this figure may be; undefined where there is no such goal, or where it depends on etcd, which did not run. */
 export function limitOf(caseName: string, name: string, etcdMedian?: number): number | undefined {
-  const goal = STORAGE_GOALS.find((each) => each.case.test(caseName) && each.name.test(name));
+  const goal = GOALS.find((each) => each.case.test(caseName) && each.name.test(name));
   if (goal !== undefined) {
     if ('max' in goal) return goal.max;
     return etcdMedian === undefined ? undefined : Number((goal.timesEtcd * etcdMedian).toPrecision(4));

@@ -1,4 +1,7 @@
 import type { Results, Row, Figure } from './results.ts';
+import { verdictOf, verdictText } from './verdict.ts';
+
+const COUNTS: ReadonlySet<string> = new Set(['requests', 'watchers']);
 
 /** The results as a page of Markdown: the circumstances, the table, the goals that are missed. */
 export function markdown(results: Results): string {
@@ -7,7 +10,7 @@ export function markdown(results: Results): string {
     '',
     ...circumstances(results),
     '',
-    ...figureTable(results.rows),
+    ...figureTable(results),
   ];
   const missed = results.rows.filter((row) => row.limit !== undefined && judged(row) > row.limit);
   if (missed.length > 0) {
@@ -22,9 +25,9 @@ export function markdown(results: Results): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** The value that a goal applies to: the median, but the worst round for failed requests. */
+/** The value that a goal applies to: the median, but the worst round for failed requests and cancelled watchers. */
 function judged({ quorate, unit }: Row): number {
-  return (unit === 'requests' ? quorate?.max : quorate?.median) ?? 0;
+  return (COUNTS.has(unit) ? quorate?.max : quorate?.median) ?? 0;
 }
 
 /** What was measured, on what, and how to read it. */
@@ -39,28 +42,47 @@ function circumstances(results: Results): string[] {
       `load average before: ${machine.loadAverageBefore}. A thread that only looked at the clock, one on each core and nothing else running, ` +
       `stood still for up to ${amount(standstillMs.before)} ms before, ${amount(standstillMs.after)} ms after.`,
     '',
-    'Median of the rounds (smallest – largest). Ratio: how many times better quorate is; below 1 etcd is better.',
+    'Median of the rounds (smallest – largest). Ratio: how many times better quorate is. Overlapping rounds are a tie.',
   ];
 }
 
-function figureTable(rows: readonly Row[]): string[] {
-  const lines = ['| case | figure | quorate | etcd | ratio |', '| --- | --- | ---: | ---: | ---: |'];
-  let last = '';
-  for (const row of rows) {
-    const title = row.case === last ? '' : row.title;
-    last = row.case;
-    const ratio = row.ratio === undefined ? '' : row.ratio.toFixed(2);
-    const name = row.limit === undefined ? row.name : `${row.name} (goal: at most ${row.limit} ${row.unit})`;
-    lines.push(`| ${title} | ${name} | ${cell(row.quorate, row)} | ${cell(row.etcd, row)} | ${ratio} |`);
-  }
-  return lines;
+function figureTable({ rows, versions }: Results): string[] {
+  const rivals = (['etcd', 'baseline'] as const).filter((rival) => versions[rival] !== undefined);
+  const body = rows.map((row, i) => [
+    row.case === rows[i - 1]?.case ? '' : withConditions(row.title, row),
+    row.limit === undefined ? row.name : `${row.name} (goal: at most ${row.limit} ${row.unit})`,
+    figureCell(row.quorate, row),
+    ...rivals.flatMap((rival) => {
+      const verdict = verdictOf(row, rows, rival);
+      const medians = verdict.kind === 'tie' && Number.isFinite(verdict.ratio) ? ` (${verdict.ratio.toFixed(2)})` : '';
+      return [figureCell(row[rival], row), verdictText(verdict) + medians];
+    }),
+  ]);
+  return table(
+    ['case', 'figure'],
+    ['quorate', ...rivals.flatMap((rival) => [`${rival} ${versions[rival]}`, 'ratio'])],
+    body,
+  );
 }
 
-function cell(figure: Figure | undefined, { unit }: Row): string {
+/** The lines of a table whose text columns are aligned left, and whose figures right. */
+export function table(texts: readonly string[], figures: readonly string[], body: readonly string[][]): string[] {
+  const alignments = [...texts.map(() => '---'), ...figures.map(() => '---:')];
+  return [[...texts, ...figures], alignments, ...body].map((cells) => `| ${cells.join(' | ')} |`);
+}
+
+export function withConditions(label: string, { conditions }: Row): string {
+  return conditions === undefined ? label : `${label} (${conditions})`;
+}
+
+/** The median, and the range of the rounds if they differ. */
+export function figureCell(figure: Figure | undefined, { unit }: Row): string {
   if (figure === undefined) return '–';
-  const { median, min, max, values } = figure;
-  const middle = unit === '/s' ? `${amount(median)}/s` : `${amount(median)} ${unit}`;
-  return values.length === 1 ? middle : `${middle} (${amount(min)} – ${amount(max)})`;
+  const [median, min, max] = [figure.median, figure.min, figure.max].map((value) =>
+    COUNTS.has(unit) ? value.toLocaleString('en') : amount(value),
+  );
+  const middle = unit === '/s' || unit === '%' ? `${median}${unit}` : `${median} ${unit}`;
+  return min === max ? middle : `${middle} (${min}–${max})`;
 }
 
 /** Three digits at least, none that mean nothing. */

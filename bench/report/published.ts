@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import type { Results } from './results.ts';
+import type { Results, Row } from './results.ts';
 import { HEADLINES, SUMMARY } from './selection.ts';
 import { headlineTable, summaryTables } from './summary.ts';
 
@@ -20,15 +20,53 @@ export function readPublished(): readonly Results[] {
   return JSON.parse(readFileSync(FILE, 'utf8')) as Results[];
 }
 
-/** Replaces the stored results of the cases that `run` measured, and regenerates the pages. */
-export async function publish(run: Results): Promise<void> {
-  const measured = new Set(run.rows.map((row) => row.case));
-  const before = readPublished().map((old) =>
-    old.tls === run.tls ? { ...old, rows: old.rows.filter((row) => !measured.has(row.case)) } : old,
-  );
-  const runs = [run, ...before].filter(({ rows }) => rows.length > 0);
+/** Reads the JSON file that a run has written. */
+export function readResults(path: string): Results {
+  try {
+    const run = JSON.parse(readFileSync(path, 'utf8')) as Results;
+    if (!Array.isArray(run.rows) || !Array.isArray(run.failures)) throw new Error('it has no rows');
+    return run;
+  } catch (error) {
+    throw new Error(`${path} is not the .json file of a benchmark run: ${String(error)}`, { cause: error });
+  }
+}
+
+/** Stores the results and regenerates the pages. Changes nothing if a run cannot be published. */
+export async function publish(added: readonly Results[]): Promise<void> {
+  const runs = added.reduce(withRun, readPublished());
+  const generated = await pages(runs);
   writeFileSync(FILE, formatPublished(runs));
-  for (const { path, text } of await pages(runs)) writeFileSync(path, text);
+  for (const { path, text } of generated) writeFileSync(path, text);
+  for (const failure of added.flatMap(({ failures }) => failures)) console.error(`NOT PUBLISHED ${failure}`);
+}
+
+/** Puts `run` first, where the pages look first. It replaces results of the same cases under the same conditions. */
+export function withRun(published: readonly Results[], run: Results): readonly Results[] {
+  const objection = objectionTo(run);
+  if (objection !== undefined) throw new Error(`the run of ${run.date} cannot be published: ${objection}`);
+  const rows = completeRows(run);
+  const keyOf = (row: Row, { tls }: Results): string => JSON.stringify([row.case, row.conditions, tls]);
+  const measured = new Set(rows.map((row) => keyOf(row, run)));
+  const kept = published.map((old) => ({ ...old, rows: old.rows.filter((row) => !measured.has(keyOf(row, old))) }));
+  // The rest of a failure's text can hold a server's log, with local paths.
+  const failures = run.failures.map((text) => text.slice(0, text.indexOf(':')));
+  return [{ ...run, rows, failures }, ...kept].filter((each) => each.rows.length > 0);
+}
+
+function objectionTo({ size, busy, versions, commit }: Results): string | undefined {
+  if (size === 'smoke') return 'it has the smoke size';
+  if (busy !== undefined) return 'it ran beside busy processes';
+  if (versions.quorate === undefined || versions.etcd === undefined) return 'it lacks quorate or etcd';
+  return commit === '' ? 'its commit is unknown' : undefined;
+}
+
+/** The rounds that are left after a failed one would flatter the server, so they are omitted too. */
+function completeRows({ rows, failures }: Results): Row[] {
+  return rows.flatMap(({ baseline, ...row }) => {
+    const failed = failures.filter((text) => text.startsWith(`${row.case}, round `));
+    if (failed.length === 0) return { ...row, ...(baseline && { baseline }) };
+    return failed.every((text) => /^[^:]*, baseline:/.test(text)) ? row : [];
+  });
 }
 
 /** JSON with one measurement per line, so that a diff shows which figures have changed. */

@@ -2,7 +2,7 @@
 import type { Unit } from '../case.ts';
 import type { Machine } from '../machine.ts';
 import type { CaseRun } from '../runner.ts';
-import type { ServerKind } from '../servers/server.ts';
+import type { Contender } from '../servers/server.ts';
 import type { SizeName } from '../sizes.ts';
 import { type Better, type Spread, spread, timesBetter } from '../statistics.ts';
 import { limitOf } from './limits.ts';
@@ -15,13 +15,16 @@ export interface Figure extends Spread {
 export interface Row {
   readonly case: string;
   readonly title: string;
+  /** The options that changed the size or duration of the case. */
+  readonly conditions?: string;
   readonly name: string;
   readonly unit: Unit;
   readonly better: Better;
   readonly headline: boolean;
   readonly quorate?: Figure;
   readonly etcd?: Figure;
-  /** How many times better quorate's median is than etcd's. */
+  readonly baseline?: Figure;
+  /** How many times better quorate's median is than etcd's. The reports show verdictOf() instead. */
   readonly ratio?: number;
   /** What quorate may need at most, where there is such a goal. */
   readonly limit?: number;
@@ -41,7 +44,7 @@ export interface Results {
   readonly machine: Machine;
   /** The longest time for which the idle machine let a thread that wanted to run not run, before and after all cases. */
   readonly standstillMs: { readonly before: number; readonly after: number };
-  readonly versions: Readonly<Partial<Record<ServerKind, string>>>;
+  readonly versions: Readonly<Partial<Record<Contender, string>>>;
   /** The commit that quorate was built from, with a + when files were changed since; empty outside a checkout. */
   readonly commit: string;
   /** Both servers sync every write before they acknowledge it. */
@@ -52,28 +55,32 @@ export interface Results {
 }
 
 export function rowsOf(run: CaseRun): Row[] {
+  const conditions = run.conditions?.join(', ') ?? '';
   const all = Object.values(run.rounds).flat(2);
   const names = new Map(all.map((measurement) => [measurement.name, measurement]));
   return [...names.values()].map(({ name, unit, better, headline }) => {
     const quorate = figureOf(run, 'quorate', name);
     const etcd = figureOf(run, 'etcd', name);
+    const baseline = figureOf(run, 'baseline', name);
     const limit = limitOf(run.name, name, etcd?.median);
     return {
       case: run.name,
       title: run.title,
+      ...(conditions !== '' && { conditions }),
       name,
       unit,
       better,
       headline: headline === true,
       ...(quorate && { quorate }),
       ...(etcd && { etcd }),
+      ...(baseline && { baseline }),
       ...(quorate?.median && etcd?.median ? { ratio: timesBetter(quorate.median, etcd.median, better) } : {}),
       ...(limit !== undefined && { limit }),
     };
   });
 }
 
-function figureOf(run: CaseRun, server: ServerKind, name: string): Figure | undefined {
+function figureOf(run: CaseRun, server: Contender, name: string): Figure | undefined {
   const values = (run.rounds[server] ?? []).flatMap((round) => round.filter((one) => one.name === name)).map(valueOf);
   return values.length === 0 ? undefined : { ...spread(values), values };
 }

@@ -1,56 +1,51 @@
-/** Renders selected results as Markdown: plaintext and TLS side by side, with the machine and commit that produced them. */
-import { amount } from './markdown.ts';
-import type { Figure, Results, Row } from './results.ts';
+/** Renders selected results as Markdown, each with the commit, the rounds and the options that produced it. */
+import { figureCell, table, withConditions } from './markdown.ts';
+import type { Results, Row } from './results.ts';
 import type { Selection } from './selection.ts';
+import { failuresOf, verdictOf, verdictText } from './verdict.ts';
 
 interface Measured {
+  readonly selection: Selection;
   readonly run: Results;
   readonly row: Row;
 }
 
-interface Comparison {
-  readonly selection: Selection;
-  readonly results: readonly [plaintext: Measured, tls: Measured | undefined];
-}
-
-const RESULT_COLUMNS = ['quorate', 'etcd', 'ratio', 'quorate, TLS', 'etcd, TLS', 'ratio, TLS'];
+const RESULT_COLUMNS = ['quorate', 'etcd', 'ratio', 'commit', 'rounds'];
 
 /** One table, followed by a paragraph that names its sources. */
 export function headlineTable(runs: readonly Results[], selections: readonly Selection[]): string {
-  const comparisons = selections.flatMap((selection) => compare(runs, selection) ?? []);
-  const rows = comparisons.map((each) => [each.selection.label, ...resultCells(each)]);
-  const sources = runsOf(comparisons);
+  const shown = selections.flatMap((selection) => find(runs, selection) ?? []);
+  const sources = shown.map(({ run }) => run);
   return [
-    table([''], rows),
-    `Medians of ${listOf(sources, (run) => run.rounds)} rounds of \`npm run bench\`, in plaintext and over TLS. ` +
-      'A ratio above 1 favours quorate; bold marks where etcd is ahead.\n' +
-      `Measured on ${machinesOf(sources)}, with etcd ${listOf(sources, etcdVersion)} ` +
-      `and quorate at ${listOf(sources, (run) => run.commit)}.`,
-  ].join('\n\n');
+    ...table([''], RESULT_COLUMNS, shown.map(cells)),
+    '',
+    'Medians, with the range of the rounds. A ratio above 1 favours quorate; overlapping rounds are a tie.',
+    `Measured on ${machinesOf(sources)}, with etcd ${listOf(sources, etcdVersion)}.`,
+  ].join('\n');
 }
 
 /** One table per machine, because absolute figures from different machines are not comparable. */
 export function summaryTables(runs: readonly Results[], selections: readonly Selection[]): string {
-  const byMachine = new Map<string, Comparison[]>();
-  for (const selection of selections) {
-    const comparison = compare(runs, selection);
-    if (comparison === undefined) continue;
-    const machine = machinesOf(runsOf([comparison]));
-    byMachine.set(machine, [...(byMachine.get(machine) ?? []), comparison]);
+  const byMachine = new Map<string, Measured[]>();
+  for (const measured of selections.flatMap((selection) => find(runs, selection) ?? [])) {
+    const machine = machinesOf([measured.run]);
+    byMachine.set(machine, [...(byMachine.get(machine) ?? []), measured]);
   }
   return [...byMachine]
-    .flatMap(([machine, comparisons]) => [
-      `### ${machine}`,
-      environment(runsOf(comparisons)),
-      table(['case', 'figure', 'commit'], comparisons.map(summaryRow)),
-    ])
+    .flatMap(([machine, shown]) => [`### ${machine}`, environment(shown.map(({ run }) => run)), summaryTable(shown)])
     .join('\n\n');
 }
 
-function summaryRow(comparison: Comparison): string[] {
-  const { selection } = comparison;
-  const commits = distinct(runsOf([comparison]), (run) => run.commit).join(' / ');
-  return [`\`${selection.case}\``, selection.label, commits, ...resultCells(comparison)];
+/** Each baseline has a column. */
+function summaryTable(shown: readonly Measured[]): string {
+  const baselines = [...new Set(shown.flatMap(({ run }) => run.versions.baseline ?? []))];
+  const body = shown.map((measured) => [
+    `\`${measured.row.case}\``,
+    ...cells(measured),
+    ...baselines.map((version) => baselineCell(measured, version)),
+  ]);
+  const columns = [...RESULT_COLUMNS, ...baselines.map((version) => `quorate ${version}`)];
+  return table(['case', 'figure'], columns, body).join('\n');
 }
 
 function environment(runs: readonly Results[]): string {
@@ -58,21 +53,16 @@ function environment(runs: readonly Results[]): string {
   return (
     `etcd ${listOf(runs, etcdVersion)}; Node ${listOf(runs, (run) => run.machine.node)}; ` +
     `Linux ${listOf(runs, (run) => run.machine.kernel)}; ${listOf(runs, (run) => run.machine.fileSystem)}, ` +
-    `where an fdatasync of 4 kB took ${distinct([Math.min(...syncMicros), Math.max(...syncMicros)], String).join(' to ')} µs. ` +
-    `Medians of ${listOf(runs, (run) => run.rounds)} rounds.`
+    `where an fdatasync of 4 kB took ${distinct([Math.min(...syncMicros), Math.max(...syncMicros)], String).join(' to ')} µs.`
   );
 }
 
-function compare(runs: readonly Results[], selection: Selection): Comparison | undefined {
-  const plaintext = find(runs, selection, false);
-  return plaintext && { selection, results: [plaintext, find(runs, selection, true)] };
-}
-
-function find(runs: readonly Results[], selection: Selection, isTls: boolean): Measured | undefined {
+function find(runs: readonly Results[], selection: Selection): Measured | undefined {
+  const { isTls = false } = selection;
   for (const run of runs) {
     if ((run.tls === true) !== isTls) continue;
     const row = run.rows.find((each) => each.case === selection.case && each.name === selection.name);
-    if (row !== undefined) return { run, row };
+    if (row !== undefined) return { selection, run, row };
   }
   if (selection.isOptional === true) return undefined;
   throw new Error(
@@ -81,34 +71,24 @@ function find(runs: readonly Results[], selection: Selection, isTls: boolean): M
   );
 }
 
-function resultCells({ results }: Comparison): string[] {
-  return results.flatMap((result) => {
-    if (result === undefined) return ['–', '–', '–'];
-    const { row } = result;
-    return [median(row.quorate, row), median(row.etcd, row), ratio(row)];
-  });
+/** The ratio is bold where etcd is ahead. */
+function cells({ selection, run, row }: Measured): string[] {
+  const verdict = verdictOf(row, run.rows, 'etcd');
+  const text = verdictText(verdict);
+  return [
+    withConditions(selection.label, row),
+    figureCell(row.quorate, row),
+    figureCell(row.etcd, row),
+    verdict.kind === 'ratio' && verdict.ratio < 1 ? `**${text}**` : text,
+    run.commit,
+    String(run.rounds),
+  ];
 }
 
-function median(figure: Figure | undefined, { unit }: Row): string {
-  if (figure === undefined) return '–';
-  return unit === '/s' ? `${amount(figure.median)}/s` : `${amount(figure.median)} ${unit}`;
-}
-
-/** Bold where etcd is ahead. */
-function ratio(row: Row): string {
-  if (row.ratio === undefined) return '–';
-  return row.ratio < 1 ? `**${row.ratio.toFixed(2)}**` : row.ratio.toFixed(2);
-}
-
-function table(textColumns: readonly string[], rows: readonly (readonly string[])[]): string {
-  const alignments = [...textColumns.map(() => '---'), ...RESULT_COLUMNS.map(() => '---:')];
-  return [[...textColumns, ...RESULT_COLUMNS], alignments, ...rows]
-    .map((cells) => `| ${cells.join(' | ')} |`)
-    .join('\n');
-}
-
-function runsOf(comparisons: readonly Comparison[]): Results[] {
-  return comparisons.flatMap(({ results }) => results.flatMap((result) => result?.run ?? []));
+function baselineCell({ run, row }: Measured, version: string): string {
+  if (run.versions.baseline !== version) return '–';
+  const failures = failuresOf(row, run.rows, 'baseline');
+  return figureCell(row.baseline, row) + (failures === undefined ? '' : `; ${failures}`);
 }
 
 function machinesOf(runs: readonly Results[]): string {

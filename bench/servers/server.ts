@@ -9,7 +9,11 @@ import { anonymousBytes, type CpuSeconds, cpuSeconds, mainThreadSeconds, written
 
 export type { ServerKind };
 
+/** A column of the results. The baseline is the quorate of another checkout. */
+export type Contender = ServerKind | 'baseline';
+
 export interface ServerSpec {
+  readonly contender: Contender;
   readonly kind: ServerKind;
   readonly version: string;
   readonly file: string;

@@ -1,7 +1,7 @@
-/** The two servers as they are run: with nothing but names and addresses on their command lines. */
+/** The servers as they are run: with nothing but names and addresses on their command lines. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { etcdBinDir, etcdToolPath } from '../../test/support/real-etcd.ts';
 import type { ServerSpec } from './server.ts';
@@ -12,6 +12,7 @@ const ROOT = join(import.meta.dirname, '../..');
 export function quorateSpec(workDir: string, checkout = ROOT): ServerSpec {
   const modules = join(checkout, 'node_modules');
   if (!existsSync(modules)) throw new Error(`${checkout} has no node_modules: run npm ci there`);
+  mkdirSync(workDir, { recursive: true });
   // The bundle loads LMDB from the nearest node_modules.
   if (!existsSync(join(workDir, 'node_modules'))) symlinkSync(modules, join(workDir, 'node_modules'));
   const json = (path: string): unknown => JSON.parse(readFileSync(join(checkout, path), 'utf8'));
@@ -22,6 +23,7 @@ export function quorateSpec(workDir: string, checkout = ROOT): ServerSpec {
   const bundle = join(workDir, 'quorate.mjs');
   run(process.execPath, [join(checkout, 'scripts/build.ts'), `--outfile=${bundle}`]);
   return {
+    contender: 'quorate',
     kind: 'quorate',
     version: (json('package.json') as { version: string }).version,
     file: process.execPath,
@@ -31,8 +33,23 @@ export function quorateSpec(workDir: string, checkout = ROOT): ServerSpec {
   };
 }
 
+/** Its version is its commit, or the name of its folder if it has no history. */
+export function baselineSpec(workDir: string, checkout: string): ServerSpec {
+  const version = sourceCommit(checkout) || basename(checkout);
+  return { ...quorateSpec(join(workDir, 'baseline'), checkout), contender: 'baseline', version };
+}
+
+/** Sets the CPU affinity, so that the server also sizes its thread pools for one core. */
+export function onOneCore(spec: ServerSpec): ServerSpec {
+  const core = /^Cpus_allowed_list:.*?(\d+)$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1];
+  if (core === undefined) throw new Error('/proc/self/status has no Cpus_allowed_list');
+  return { ...spec, file: 'taskset', args: (probe) => ['--cpu-list', core, spec.file, ...spec.args(probe)] };
+}
+
 /** The commit of the checkout, with a + when files of the server were changed since; empty when there is no checkout. */
 export function sourceCommit(checkout = ROOT): string {
+  // Git would report the commit of a repository further up.
+  if (!existsSync(join(checkout, '.git'))) return '';
   const git = (...args: readonly string[]): string =>
     spawnSync('git', args, { cwd: checkout, encoding: 'utf8' }).stdout ?? '';
   const commit = git('rev-parse', '--short', 'HEAD').trim();
@@ -47,7 +64,7 @@ export function etcdSpec(): ServerSpec {
   const { stdout } = spawnSync(file, ['--version'], { encoding: 'utf8' });
   const version = /etcd Version: (\S+)/.exec(stdout)?.[1];
   if (version === undefined) throw new Error(`${file} does not tell its version`);
-  return { kind: 'etcd', version, file, args: () => [], env: {}, tool: [etcdToolPath('etcdutl')] };
+  return { contender: 'etcd', kind: 'etcd', version, file, args: () => [], env: {}, tool: [etcdToolPath('etcdutl')] };
 }
 
 function run(command: string, args: readonly string[]): void {

@@ -92,6 +92,20 @@ describe('a call', () => {
     for (const [i, body] of bodies.entries()) expect(Buffer.compare(answers[i] as Uint8Array, body)).toBe(0);
   });
 
+  test('with the flow control of grpc-go, starts with 64 kB windows and grows them for a large response', async () => {
+    const windows: number[] = [];
+    const port = await serve((stream) => {
+      windows.push(stream.session?.remoteSettings.initialWindowSize ?? 0);
+      answer(stream, '0', grpcFrame(new Uint8Array(3e6)));
+    });
+    const client = await Client.open(port, 'grpc-go');
+    cleanups.push(() => client.close());
+    for (let i = 0; i < 2; i++)
+      expect(await client.drain('/a/B', new Uint8Array(0))).toEqual({ messages: 1, bytes: 3e6 });
+    expect(windows[0]).toBe(65_535);
+    expect(windows[1]).toBeGreaterThan(65_535);
+  });
+
   test.for(Array.from({ length: 16 }, (_, i) => String(i + 1)))('fails with grpc-status %s', async (status) => {
     const client = await open(await serve((stream) => answer(stream, status)));
     const error: unknown = await client.unary('/a/B', new Uint8Array(0)).catch((reason: unknown) => reason);

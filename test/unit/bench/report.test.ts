@@ -79,7 +79,7 @@ describe('rows', () => {
 describe('the page', () => {
   test('shows figures with their spread, ratios, missed goals and failures', () => {
     const page = markdown(results([...rowsOf(PUT), ...rowsOf(RESTART)], ['put-1x1, round 2, etcd: fell over\nbadly']));
-    expect(page).toContain('| put, one by one | rate | 200/s (100 – 300) | 400/s (380 – 420) | 0.50 |');
+    expect(page).toContain('| put, one by one | rate | 200/s (100–300) | 400/s (380–420) | 0.50 |');
     expect(page).toContain('quorate 0.1.0 (abc1234) and etcd 3.5.30');
     expect(page).toContain('stood still for up to 1.50 ms before, 28.8 ms after');
     expect(page).toContain('- restart-100k, until healthy: 600 ms, goal 500 ms');

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { BenchCase } from '../../../bench/case.ts';
+import { type BenchCase, cost } from '../../../bench/case.ts';
 import { runCases } from '../../../bench/runner.ts';
 import type { ServerKind, ServerSpec } from '../../../bench/servers/server.ts';
 import { SIZES } from '../../../bench/sizes.ts';
@@ -16,6 +16,7 @@ afterEach(() => {
 });
 
 const spec = (kind: ServerKind): ServerSpec => ({
+  contender: kind,
   kind,
   version: '1',
   file: '/bin/sh',
@@ -23,12 +24,17 @@ const spec = (kind: ServerKind): ServerSpec => ({
   env: {},
 });
 
-function run(cases: readonly BenchCase[], rounds: number, sizes = SIZES.smoke) {
+function run(
+  cases: readonly BenchCase[],
+  rounds: number,
+  sizes = SIZES.smoke,
+  servers = [spec('quorate'), spec('etcd')],
+) {
   const steps: string[] = [];
   const errors: (string | undefined)[] = [];
   const done = runCases({
     cases,
-    servers: [spec('quorate'), spec('etcd')],
+    servers,
     sizes,
     rounds,
     members: 1,
@@ -82,4 +88,15 @@ test('a case that does not end fails', async () => {
   const hangs: BenchCase = { name: 'hangs', title: '', run: () => new Promise(() => {}) };
   const [result] = await run([hangs], 1, { ...SIZES.smoke, stepTimeoutMs: 20 }).done;
   expect(result?.failures[0]?.error).toBe('not done after 20 ms');
+});
+
+test('a baseline has rounds of its own, in which it stands for quorate', async () => {
+  const version: BenchCase = {
+    name: 'version',
+    title: '',
+    run: async (context) => [cost('x', Number(context.versionOf('quorate')), 'ms')],
+  };
+  const baseline: ServerSpec = { ...spec('quorate'), contender: 'baseline', version: '2' };
+  const [result] = await run([version], 1, SIZES.smoke, [spec('quorate'), baseline]).done;
+  expect(result?.rounds).toMatchObject({ quorate: [[{ value: 1 }]], baseline: [[{ value: 2 }]] });
 });

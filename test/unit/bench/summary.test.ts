@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Results, Row } from '../../../bench/report/results.ts';
+import { cost, inPhase } from '../../../bench/case.ts';
+import { withRun } from '../../../bench/report/published.ts';
+import { type Results, type Row, rowsOf } from '../../../bench/report/results.ts';
 import { SUMMARY } from '../../../bench/report/selection.ts';
 import { headlineTable, summaryTables } from '../../../bench/report/summary.ts';
 
@@ -38,30 +40,63 @@ const RUNS = [
   run('CPU B', 'ccc', false, [row('range', 500, 250)]),
 ];
 
-test('the headline shows plaintext and TLS, marks where etcd is ahead, and names only its own sources', () => {
-  const text = headlineTable(RUNS, [PUT]);
-  expect(text).toContain('| puts | 3,000/s | 1,000/s | 3.00 | 100/s | 200/s | **0.50** |');
-  expect(text).toContain('Measured on CPU A (2 cores, 24 GB), with etcd 3.7.4 and quorate at aaa and bbb.');
+test('a headline row names its commit and rounds, and marks where etcd is ahead', () => {
+  const text = headlineTable(RUNS, [PUT, { ...PUT, isTls: true }]);
+  expect(text).toContain(
+    '| puts | 3,000/s | 1,000/s | 3.00 | aaa | 3 |\n| puts | 100/s | 200/s | **0.50** | bbb | 3 |',
+  );
+  expect(text).toContain('Measured on CPU A (2 cores, 24 GB), with etcd 3.7.4.');
 });
 
-test('the summary has a table per machine and a commit per row', () => {
+test('the summary has a table per machine', () => {
   const [, first, second] = summaryTables(RUNS, [PUT, RANGE]).split('### ');
-  expect(first).toMatch(/^CPU A .*\| `put` \| puts \| aaa \/ bbb \| 3,000\/s /s);
+  expect(first).toMatch(/^CPU A .*\| `put` \| puts \| 3,000\/s /s);
   expect(first).not.toContain('ranges');
-  expect(second).toMatch(/^CPU B .*\| `range` \| ranges \| ccc \| 500\/s /s);
+  expect(second).toMatch(/^CPU B .*\| `range` \| ranges \| 500\/s /s);
 });
 
 test('a missing TLS result is an error, and is not replaced by the plaintext one', () => {
-  expect(() => headlineTable(RUNS.slice(1), [PUT])).toThrow('no TLS result "rate" for case put');
+  expect(() => headlineTable(RUNS.slice(1), [{ ...PUT, isTls: true }])).toThrow('no TLS result "rate" for case put');
 });
 
-test('an optional row appears once it is published, also without a TLS result', () => {
+test('an optional row appears once it is published', () => {
   const optional = { case: 'new', name: 'rate', label: 'news', isOptional: true };
   expect(headlineTable(RUNS, [optional, PUT])).toBe(headlineTable(RUNS, [PUT]));
-  expect(summaryTables(RUNS, [optional, PUT])).toBe(summaryTables(RUNS, [PUT]));
-  const runs = [run('CPU A', 'ddd', false, [row('new', 400, 200)]), ...RUNS];
-  expect(headlineTable(runs, [optional, PUT])).toContain('| news | 400/s | 200/s | 2.00 | – | – | – |\n| puts |');
-  expect(summaryTables(runs, [optional, PUT])).toContain('| `new` | news | ddd | 400/s |');
+  const runs = withRun(RUNS, run('CPU A', 'ddd', false, [row('new', 400, 200)]));
+  expect(headlineTable(runs, [optional, PUT])).toContain('| news | 400/s | 200/s | 2.00 | ddd | 3 |\n| puts |');
+});
+
+test('overlapping rounds are a tie, and failed requests replace the latency ratio of their phase only', () => {
+  const round = (ms: number, failed = 0) => [
+    cost('p99', ms, 'ms'),
+    ...inPhase('overload', [cost('p99', ms, 'ms'), cost('failed writes', failed, 'requests')]),
+  ];
+  const rounds = { quorate: [round(100), round(110), round(200)], etcd: [round(190), round(300, 7), round(400)] };
+  const rows = rowsOf({ name: 'put', title: '', rounds, failures: [] });
+  const shown = (name: string) => headlineTable([run('CPU A', 'aaa', false, rows)], [{ ...PUT, name }]);
+  expect(shown('p99')).toContain('| 110 ms (100–200) | 300 ms (190–400) | tie |');
+  expect(shown('overload: p99')).toContain('| etcd failed up to 7 of its writes |');
+});
+
+const SMALLER: Results = {
+  ...run('CPU A', 'ddd', false, [
+    { ...row('put', 400, 200), conditions: '100 pods', baseline: { median: 300, min: 300, max: 300, values: [300] } },
+  ]),
+  versions: { quorate: '0.3.0', etcd: '3.7.4', baseline: 'old' },
+};
+
+test('a smaller run is shown with its conditions and its baseline, and replaces only its like', () => {
+  const runs = withRun(withRun(RUNS, SMALLER), SMALLER);
+  expect(runs).toEqual([SMALLER, ...RUNS]);
+  expect(summaryTables(runs, [PUT])).toContain('| rounds | quorate old |');
+  expect(summaryTables(runs, [PUT])).toContain('| puts (100 pods) | 400/s | 200/s | 2.00 | ddd | 3 | 300/s |');
+});
+
+test('a smoke run is not published, nor a case or a baseline with a failed round', () => {
+  expect(() => withRun(RUNS, { ...SMALLER, size: 'smoke' })).toThrow('it has the smoke size');
+  expect(withRun(RUNS, { ...SMALLER, failures: ['put, round 2, etcd: it ended'] })).toEqual(RUNS);
+  const [first] = withRun(RUNS, { ...SMALLER, failures: ['put, round 2, baseline: it ended'] });
+  expect(first?.rows).toEqual([{ ...row('put', 400, 200), conditions: '100 pods' }]);
 });
 
 test('the published summary has at most 40 rows', () => {

@@ -1,0 +1,122 @@
+/** The members of one round of a Kubernetes case, within their limits, and the objects that they start with. */
+import type { BenchCase, CaseContext, Measurement, StartServer } from '../case.ts';
+import { withClient } from '../cases/clients.ts';
+import { preload } from '../load/preload.ts';
+import { KeySpace } from '../load/workload.ts';
+import type { Server } from '../servers/server.ts';
+import { clientFigures, serverFigures } from './figures.ts';
+import { FLOOD_PREFIX } from './flood.ts';
+import { Limits } from './limits.ts';
+import type { OpenLoop, TimedPhase, Workload } from './open-loop.ts';
+import { preloadResource } from './prepare.ts';
+import { type Resource, resourcesOf } from './resources.ts';
+import { kubernetesSeries, Schedule } from './schedule.ts';
+import { DEFAULT_OBJECT_BYTES, RAISED_QUOTA_FLAG, type Settings } from './settings.ts';
+import type { Tally } from './tally.ts';
+
+const EVENT_TTL_SECONDS = 86_400;
+const GB = 1e9;
+/** For the time limit: the preload, the snapshot and the restore together. */
+const TIME_PER_GB_MS = 600_000;
+
+interface DeploymentCase extends Omit<BenchCase, 'name' | 'run'> {
+  readonly family: string;
+  /** What makes it another workload, besides the store and the members. */
+  readonly variants?: readonly (string | false)[];
+  run(deployment: Deployment): Promise<Measurement[]>;
+}
+
+/** The documents select published results by name, so the name holds every option that makes another workload. */
+export function deploymentCase(settings: Settings, members: number, definition: DeploymentCase): BenchCase {
+  const { profile, objectBytes, ballastGB, memoryGB, scale } = settings;
+  const variants = [
+    members > 1 && `${members} members`,
+    objectBytes !== DEFAULT_OBJECT_BYTES && `${objectBytes} B objects`,
+    ballastGB > 0 && `${ballastGB} GB ballast`,
+    memoryGB !== undefined && `${memoryGB} GB memory`,
+    ...(definition.variants ?? []),
+  ].filter((variant) => variant !== false);
+  const nodes = `${Math.round(profile.nodes / scale / 1000)}k`;
+  const dataGB = members * (ballastGB + (profile.pods * objectBytes) / GB);
+  return {
+    ...definition,
+    name: [definition.family, nodes, ...variants].join('-').replaceAll(' ', '-').toLowerCase(),
+    title: [definition.title, ...variants].join(', '),
+    extraTimeMs: Math.round((definition.extraTimeMs ?? 0) + dataGB * TIME_PER_GB_MS),
+    run: async (context) => {
+      const deployment = new Deployment(context, settings, members);
+      try {
+        return await definition.run(deployment);
+      } finally {
+        await deployment.remove();
+      }
+    },
+  };
+}
+
+export class Deployment {
+  readonly context: CaseContext;
+  readonly settings: Settings;
+  readonly limits: Limits;
+  readonly #members: number;
+  #servers: readonly Server[] = [];
+
+  constructor(context: CaseContext, settings: Settings, members: number) {
+    const { memoryGB } = settings;
+    this.context = context;
+    this.settings = settings;
+    this.limits = new Limits(context.dir, members, memoryGB === undefined ? undefined : Math.round(memoryGB * GB));
+    this.#members = members;
+  }
+
+  get servers(): readonly Server[] {
+    return this.#servers;
+  }
+
+  /** Returns the leader. */
+  async start(): Promise<Server> {
+    if (this.#members === 1) {
+      const server = await this.context.start(this.startOptions(0));
+      this.#servers = [server];
+      return server;
+    }
+    const cluster = await this.context.startCluster((member) => this.startOptions(member));
+    this.#servers = cluster.running;
+    return cluster.leader();
+  }
+
+  startOptions(member: number): StartServer {
+    const { floodQuota, loopDelay } = this.settings;
+    const quota = floodQuota === undefined ? RAISED_QUOTA_FLAG : `--prefix-quota=${FLOOD_PREFIX}=${floodQuota}`;
+    return { probe: loopDelay, flags: [quota], wrapper: this.limits.wrapper(member) };
+  }
+
+  /** Returns the writes and watches of the preloaded objects. */
+  async preload({ port }: Server): Promise<Required<Pick<Workload, 'schedule' | 'watched'>> & { pods: Resource }> {
+    const { profile, objectBytes, ballastGB } = this.settings;
+    const count = Math.round((ballastGB * GB) / objectBytes);
+    const keys = new KeySpace('/registry/configmaps/ballast/');
+    if (count > 0) await preload(port, { keys, count, valueBytes: objectBytes });
+    const resources = resourcesOf(profile, objectBytes);
+    const watched = [resources.pods, resources.nodes, resources.leases];
+    for (const resource of watched) await preloadResource(port, resource);
+    resources.events.lease = await withClient(port, (client) => client.leaseGrant({ TTL: EVENT_TTL_SECONDS }));
+    // A follower may still be applying the preload. A linearizable read waits for that.
+    await Promise.all(this.#servers.map((server) => withClient(server.port, (client) => client.revision())));
+    return { schedule: new Schedule(kubernetesSeries(profile, resources)), watched, pods: resources.pods };
+  }
+
+  /** Runs a phase through all members. */
+  async measure(load: OpenLoop, phase: TimedPhase): Promise<{ tally: Tally; figures: Measurement[] }> {
+    const ports = this.#servers.map(({ port }) => port);
+    const [tally, consumed] = await load.run(ports, phase, (running) =>
+      serverFigures(this.#servers, this.limits, running),
+    );
+    return { tally, figures: [...clientFigures(tally), ...consumed] };
+  }
+
+  async remove(): Promise<void> {
+    await Promise.all(this.#servers.map((server) => server.kill()));
+    await this.limits.remove();
+  }
+}

@@ -1,0 +1,43 @@
+/** What a row says about quorate and another server: a ratio only where the rounds support one. */
+import type { Contender } from '../servers/server.ts';
+import { timesBetter } from '../statistics.ts';
+import type { Row } from './results.ts';
+
+export type Verdict =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'failed'; readonly text: string }
+  /** `ratio` is above 1 if quorate's median is better. It is 0 or not finite if a median is 0. */
+  | { readonly kind: 'tie' | 'ratio'; readonly ratio: number };
+
+const TIME_UNITS: ReadonlySet<string> = new Set(['s', 'ms', 'µs']);
+
+/** `rows` are those of the same run. They hold the failure counts. */
+export function verdictOf(row: Row, rows: readonly Row[], rival: Exclude<Contender, 'quorate'>): Verdict {
+  const [own, other] = [row.quorate, row[rival]];
+  if (own === undefined || other === undefined) return { kind: 'none' };
+  const failed = (['quorate', rival] as const).flatMap((server) => failuresOf(row, rows, server) ?? []);
+  if (failed.length > 0) return { kind: 'failed', text: failed.join('; ') };
+  const overlap = own.min <= other.max && other.min <= own.max;
+  return { kind: overlap ? 'tie' : 'ratio', ratio: timesBetter(own.median, other.median, row.better) };
+}
+
+export function verdictText(verdict: Verdict): string {
+  if (verdict.kind === 'none') return '–';
+  if (verdict.kind === 'failed') return verdict.text;
+  if (verdict.kind === 'tie') return 'tie';
+  if (verdict.ratio === 0) return 'worse';
+  return verdict.ratio === Infinity ? 'better' : verdict.ratio.toFixed(2);
+}
+
+/** For a row of times: the requests that failed in its phase (`overload: …`), in the worst round. */
+export function failuresOf(row: Row, rows: readonly Row[], server: Contender): string | undefined {
+  if (!TIME_UNITS.has(row.unit)) return undefined;
+  const phase = /^.*: /.exec(row.name)?.[0] ?? '';
+  const worst = (name: string): number =>
+    rows.find((each) => each.case === row.case && each.name === phase + name)?.[server]?.max ?? 0;
+  const failed = `${server} failed${row[server]?.values.length === 1 ? '' : ' up to'}`;
+  const percent = worst('share of failed writes');
+  if (percent >= 1) return `${failed} ${Math.round(percent)}% of its writes`;
+  const operation = ['writes', 'LISTs', 'compactions'].find((name) => worst(`failed ${name}`) > 0);
+  return operation && `${failed} ${worst(`failed ${operation}`)} of its ${operation}`;
+}
