@@ -14,6 +14,12 @@ import type { Sizes } from '../sizes.ts';
 
 const BURST_IN_FLIGHT = 500;
 const OVERLOAD_FACTOR = 2;
+/**
+ * A light load precedes the overload on the same connections, as in a real cluster. Its short round trips set a peak
+ * bandwidth that keeps the receive windows from growing later.
+ */
+const CALM_FACTOR = 0.1;
+const CALM_MS = 2000;
 const SEPARATE_UPDATES_PER_SECOND = 10;
 /** Enough that no update waits for the previous one of its object. */
 const SEPARATE_OBJECTS = 500;
@@ -70,9 +76,11 @@ async function overload(
   const schedule = new Schedule([
     { resource: leases, perSecond: SEPARATE_UPDATES_PER_SECOND, object: (n) => n % SEPARATE_OBJECTS },
   ]);
-  const phase = { warmupMs: 0, durationMs: deployment.settings.overloadMs };
+  const { overloadMs } = deployment.settings;
+  const phase = { warmupMs: Math.min(CALM_MS, overloadMs), durationMs: overloadMs };
+  const speed = capacity / perSecond;
   const [{ tally, figures }, [separate]] = await Promise.all([
-    deployment.measure(load, { ...phase, speed: (OVERLOAD_FACTOR * capacity) / perSecond }),
+    deployment.measure(load, { ...phase, warmupSpeed: CALM_FACTOR * speed, speed: OVERLOAD_FACTOR * speed }),
     new OpenLoop({ schedule }).run([port], phase, () => Promise.resolve()),
   ]);
   const accepted = gain('accepted writes, of capacity', (100 * tally.acknowledgedPerSecond) / capacity, '%');

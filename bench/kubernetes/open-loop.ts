@@ -31,6 +31,8 @@ export interface Phase {
   readonly durationMs?: number;
   /** How many times as fast the schedule runs. Default: 1. */
   readonly speed?: number;
+  /** Default: `speed`. */
+  readonly warmupSpeed?: number;
   /** Makes it a closed loop: the schedule runs as fast as needed to keep this many writes pending. */
   readonly inFlight?: number;
 }
@@ -116,14 +118,17 @@ export class OpenLoop {
 
   async #write(
     apiServer: (n: number) => ApiServer,
-    { warmupMs, speed = 1, inFlight }: Phase,
+    { warmupMs, speed = 1, warmupSpeed = speed, inFlight }: Phase,
     tally: Tally,
     signal: AbortSignal,
   ): Promise<void> {
     const { schedule } = this.#workload;
-    const [startMs, fromMs] = [tally.measuredFromMs - warmupMs, this.#scheduleMs];
+    // The end of the warm-up, on the clock and in the schedule.
+    const [originMs, scheduleOriginMs] = [tally.measuredFromMs, this.#scheduleMs + warmupMs * warmupSpeed];
+    const speedAt = (offsetMs: number): number => (offsetMs < 0 ? warmupSpeed : speed);
     const issue = (write: Write, scheduleMs: number): void => {
-      const dueMs = inFlight === undefined ? startMs + (scheduleMs - fromMs) / speed : performance.now();
+      const offsetMs = scheduleMs - scheduleOriginMs;
+      const dueMs = inFlight === undefined ? originMs + offsetMs / speedAt(offsetMs) : performance.now();
       tally.record(tally.generatorLag, dueMs);
       this.#writer.issue(apiServer(tally.scheduledWrites).client(write.resource), write, dueMs, tally);
     };
@@ -131,10 +136,10 @@ export class OpenLoop {
       this.#scheduleMs = scheduleMs;
       schedule.advance(scheduleMs, issue);
     };
-    for (let nowMs = startMs; nowMs < tally.endMs && !signal.aborted;) {
+    for (let nowMs = originMs - warmupMs; nowMs < tally.endMs && !signal.aborted;) {
       await sleep(TICK_MS);
       nowMs = Math.min(performance.now(), tally.endMs);
-      if (inFlight === undefined) advanceTo(fromMs + (nowMs - startMs) * speed);
+      if (inFlight === undefined) advanceTo(scheduleOriginMs + (nowMs - originMs) * speedAt(nowMs - originMs));
       else while (this.#writer.pending < inFlight) advanceTo(this.#scheduleMs + TICK_MS);
       tally.recordBacklog(this.#writer.pending, nowMs);
     }
