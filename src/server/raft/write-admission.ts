@@ -19,8 +19,8 @@ import type { Proposals } from './proposals.ts';
 /** The window while applying is the bottleneck: a few hundred writes of Kubernetes. */
 const WINDOW_BYTES = 768 * 1024;
 /**
- * Without an apply backlog, writes wait for a disk or the network, and larger batches help. The window then grows by its
- * size in each such interval, up to this factor.
+ * Without an apply backlog, writes wait for a disk or the network, and larger batches help. A full window then doubles
+ * after each such interval, up to this factor.
  */
 const GROWTH_MS = 50;
 const GROWTH_MAX = 16;
@@ -52,8 +52,8 @@ export class WriteAdmission {
   readonly #windowBytes: number;
   /** The current window, as a multiple of #windowBytes. */
   #growth = GROWTH_MAX;
-  /** When the apply loop was last seen with a backlog. */
-  #backlogMs = -Infinity;
+  /** When the window was last reset or grown, or else when the first write had to queue. */
+  #resizedMs = 0;
   /** The cost of all writes admitted so far. Proposals.endedOffset follows it. */
   #offset = 0;
   /** The queue's clock, and the real time at which it last advanced. */
@@ -80,20 +80,29 @@ export class WriteAdmission {
   /** `id` must be a pending proposal. */
   add(id: bigint, data: Uint8Array, caller: Caller): void {
     const write = { id, data, caller, costBytes: WRITE_OVERHEAD_BYTES + data.length };
-    if (this.#queue.size === 0 && this.#isOpen()) this.#admit(write);
-    else this.#queue.push(caller.connection, write, this.#serviceMs, this.#inFlightBytes);
+    if (this.#queue.size === 0) {
+      if (this.#isOpen()) return this.#admit(write);
+      this.#progressMs = this.#resizedMs = this.#deps.clock.monotonicMs();
+    }
+    this.#queue.push(caller.connection, write, this.#serviceMs, this.#inFlightBytes);
   }
 
   /** Admits the queued writes that fit into the window. */
   fillWindow(hasApplyBacklog: boolean): void {
+    if (hasApplyBacklog) this.#growth = 1;
+    if (this.#queue.size === 0) return;
     const nowMs = this.#deps.clock.monotonicMs();
-    if (hasApplyBacklog) this.#backlogMs = nowMs;
-    this.#growth = Math.min(1 + Math.floor((nowMs - this.#backlogMs) / GROWTH_MS), GROWTH_MAX);
+    if (hasApplyBacklog) this.#resizedMs = nowMs;
+    else if (nowMs - this.#resizedMs >= GROWTH_MS) {
+      this.#growth = Math.min(2 * this.#growth, GROWTH_MAX);
+      this.#resizedMs = nowMs;
+    }
     while (this.#queue.size > 0 && this.#isOpen()) this.#admitNext();
   }
 
   /** Call when entries have been applied. */
   noteProgress(): void {
+    if (this.#queue.size === 0) return;
     const nowMs = this.#deps.clock.monotonicMs();
     this.#serviceMs += Math.min(nowMs - this.#progressMs, PROGRESS_GAP_MS_MAX);
     this.#progressMs = nowMs;
