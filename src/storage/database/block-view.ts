@@ -5,6 +5,7 @@ import { DamagedDataError } from '../../base/damage.ts';
 import { copyRange } from '../../base/slab.ts';
 import type { BackendView, Cursor, Table, ValueVisitor } from '../../mvcc/backend.ts';
 import type { Block } from './block.ts';
+import type { BlockCache } from './block-cache.ts';
 import { BlockSource } from './block-source.ts';
 import type { TableSums } from './table-sums.ts';
 
@@ -33,11 +34,13 @@ export class BlockView implements BackendView {
   /** One cursor per table for point reads. It keeps its block, in which the next key often is. */
   readonly #finders = new Map<Table, BlockCursor>();
   readonly #sums: TableSums | undefined;
+  readonly #cache: BlockCache | undefined;
   readonly onDamage: OnDamage | undefined;
   isOpen = true;
 
   /** Takes ownership of `file`, a view of the stored blocks. Without `sums`, scans do not detect outdated blocks. */
-  constructor(file: BackendView, sums: TableSums | undefined, onDamage?: OnDamage) {
+  constructor(file: BackendView, sums: TableSums | undefined, onDamage?: OnDamage, cache?: BlockCache) {
+    this.#cache = cache;
     this.#file = file;
     this.#sums = sums;
     this.onDamage = onDamage;
@@ -49,6 +52,7 @@ export class BlockView implements BackendView {
 
   visit(table: Table, key: Uint8Array, visitor: ValueVisitor): boolean {
     const cursor = this.#finder(table);
+    if (table === 'rev' && this.#cache !== undefined) return cursor.visitThrough(this.#cache, key, visitor);
     if (!cursor.find(key)) return false;
     cursor.visitValue(visitor);
     return true;
@@ -102,6 +106,21 @@ class BlockCursor implements Cursor {
   /** Goes to the row with exactly this key, and returns whether there is one. */
   find(key: Uint8Array): boolean {
     return this.#moveTo(Math.max(this.#blockOf(key).search(key), -1));
+  }
+
+  /** A point read that leaves the position unspecified. A cached block never becomes #block, which would outlive it. */
+  visitThrough(cache: BlockCache, key: Uint8Array, visitor: ValueVisitor): boolean {
+    assert(this.#view.isOpen, 'view used after close');
+    const known = this.#block?.covers(key) === true ? this.#block : cache.find(key);
+    const block = known ?? this.#read((source) => source.find(key));
+    try {
+      if (known === undefined) cache.offer(block);
+      const row = block.search(key);
+      if (row >= 0) block.visitValue(row, visitor);
+      return row >= 0;
+    } catch (error) {
+      throw this.#reported(error);
+    }
   }
 
   /** Goes to the last row with a key below `before`; undefined: to the last row of the table. */

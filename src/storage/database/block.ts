@@ -166,6 +166,14 @@ export class Block {
     this.#longStart = headBytes;
   }
 
+  /** A complete copy in `memory`, which must have the block's size. Its long values are verified when they are used. */
+  copyTo(memory: Uint8Array): Block {
+    this.#verifiedRow = -1;
+    this.#load?.(headBytesAt(this.#bytes, 0, this.sizeBytes), this.sizeBytes);
+    memory.set(this.#bytes.subarray(0, this.sizeBytes));
+    return new Block(this.#table, memory);
+  }
+
   get summand(): number {
     return summandOf(this.#bytes);
   }

@@ -2,6 +2,7 @@
 import type { BackendView, Cursor, Table, ValueVisitor } from '../../mvcc/backend.ts';
 import { CursorPool, LayeredReader } from '../../mvcc/overlay.ts';
 import { assert } from '../../base/assert.ts';
+import type { BlockCache } from './block-cache.ts';
 import { BlockView, type OnDamage } from './block-view.ts';
 import { type Journal, generationsOf } from './journal.ts';
 
@@ -11,10 +12,10 @@ export class DatabaseView implements BackendView {
   /** The tables that have rows in the journal. */
   readonly #journaled: ReadonlySet<Table>;
 
-  /** Takes ownership of `file`. `journal` must be the journal of the same commit. */
-  constructor(file: BackendView, journal: Journal, onDamage?: OnDamage) {
+  /** Takes ownership of `file`. `journal` and `cache` must be those of the same commit. */
+  constructor(file: BackendView, journal: Journal, onDamage?: OnDamage, cache?: BlockCache) {
     const layers = generationsOf(journal).map(({ rows }) => rows);
-    this.#blocks = new BlockView(file, journal.sums, onDamage);
+    this.#blocks = new BlockView(file, journal.sums, onDamage, cache);
     this.#layered = new LayeredReader(layers, this.#blocks, new CursorPool(this.#blocks));
     this.#journaled = new Set(layers.flatMap(({ tables }) => [...tables.keys()]));
   }

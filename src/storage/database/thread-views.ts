@@ -3,6 +3,7 @@ import type { BackendView } from '../../mvcc/backend.ts';
 import { PageCache } from '../lmdb/reader/page-cache.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
 import type { StoredPages } from '../lmdb/shared-pages.ts';
+import { BlockCache } from './block-cache.ts';
 import { DatabaseView } from './database-view.ts';
 import { type Journal, readJournal } from './journal.ts';
 
@@ -10,6 +11,7 @@ export class ThreadViews {
   readonly #pages = new PageCache();
   /** The journal of the last view. The next view reads only the segments that were added since. */
   #last: { readonly file: number; readonly journal: Journal } | undefined;
+  #blocks: { readonly commit: string; readonly cache: BlockCache } | undefined;
 
   /** The stored blocks and segments, for a caller that needs no journal. */
   openFile(pages: StoredPages): BackendView {
@@ -26,12 +28,15 @@ export class ThreadViews {
       file.close();
       throw error;
     }
-    return new DatabaseView(file, this.#last.journal);
+    const commit = `${pages.file}/${pages.txn}`;
+    if (this.#blocks?.commit !== commit) this.#blocks = { commit, cache: new BlockCache(this.#blocks?.cache) };
+    return new DatabaseView(file, this.#last.journal, undefined, this.#blocks.cache);
   }
 
   /** Frees all that no open view uses. */
   clear(): void {
     this.#pages.clear();
+    this.#blocks = undefined;
     this.#last = undefined;
   }
 }

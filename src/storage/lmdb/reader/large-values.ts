@@ -25,7 +25,6 @@ export class LargeValues {
     if (at < 0 || at + needed > this.#length) {
       // The rest of the last value's page, and a leaf, may lie in between.
       const isSequential = at > 0 && at < this.#length + 2 * pageBytes;
-      if (!isSequential && this.#file.visitCached(page, LARGE_VALUE_START, needed, visitor)) return;
       this.#read(page, Math.max(needed, isSequential ? Math.min(2 * at, AHEAD_BYTES_MAX) : 0));
       if (this.#length < needed) throw new Error(`page ${page} is cut short`);
       at = 0;

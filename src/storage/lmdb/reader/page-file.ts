@@ -4,7 +4,6 @@
  *
  * The file is read, not mapped. If it has been truncated, a read fails, whereas access to a map would kill the process.
  */
-import type { ValueVisitor } from '../../../mvcc/backend.ts';
 import type { KnownPages, PageCache } from './page-cache.ts';
 import { readFully } from '../page-format.ts';
 
@@ -104,15 +103,6 @@ export class PageFile {
     return block;
   }
 
-  /** Visits the bytes from `start` to `end` after the start of `page`, if they lie in one block that can be cached. */
-  visitCached(page: number, start: number, end: number, visitor: ValueVisitor): boolean {
-    const at = (page % BLOCK_PAGES) * this.pageBytes;
-    const block = at + end <= BLOCK_PAGES * this.pageBytes ? this.block(page) : undefined;
-    if (block === undefined || at + end > block.length) return false;
-    visitor.take(block, at + start, at + end);
-    return true;
-  }
-
   /** undefined: the file ends before the page does. */
   #readBlock(number: number, page: number): Uint8Array | undefined {
     this.known.blocksRead++;
@@ -120,6 +110,6 @@ export class PageFile {
     const [spare, bytes] = [this.#cache.spareBlocks.pop(), BLOCK_PAGES * this.pageBytes];
     const block = spare?.length === bytes ? spare : new Uint8Array(bytes);
     const pages = this.read(block, number * BLOCK_PAGES, BLOCK_PAGES);
-    return page % BLOCK_PAGES < pages ? block.subarray(0, pages * this.pageBytes) : undefined;
+    return page % BLOCK_PAGES < pages ? block : undefined;
   }
 }

@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { EMPTY } from '../../../../src/base/bytes.ts';
 import { ALL_TABLES, type StoredBackend, type Table } from '../../../../src/mvcc/backend.ts';
 import { DamagedDataError } from '../../../../src/base/damage.ts';
+import { BlockCache } from '../../../../src/storage/database/block-cache.ts';
+import { BlockView } from '../../../../src/storage/database/block-view.ts';
 import { bytes, commit, scan, withView } from '../../../conformance/backend/support.ts';
 import { withSmallJournal } from '../../../support/databases.ts';
 import { MemoryBackend } from '../../../support/memory-backend.ts';
@@ -55,13 +57,22 @@ function orDamaged<T>(read: () => T): T | 'damaged' {
 function readAll(file: MemoryBackend): string[] | 'damaged' {
   const database = orDamaged(() => open(file));
   if (database === 'damaged') return database;
-  return withView(database, (view) =>
+  const direct = withView(database, (view) =>
     USED.flatMap((table) => [
       orDamaged(() => scan(view, table).join()),
       ...KEYS.map((key) => orDamaged(() => String(view.get(table, key)))),
       ...KEYS.map((key) => orDamaged(() => String(view.last(table, key)?.key))),
     ]),
   );
+  return [
+    ...direct,
+    ...withView(file, (view) => readCached(new BlockView(view, undefined, undefined, new BlockCache()))),
+  ];
+}
+
+/** The second pass fills the cache, and the third reads from it. */
+function readCached(view: BlockView): string[] {
+  return [...KEYS, ...KEYS, ...KEYS.slice(0, 9)].map((key) => orDamaged(() => String(view.get('rev', key))));
 }
 
 /** Each read either fails or returns what it returned before, and at least one fails. */
@@ -113,4 +124,17 @@ test('rewriting a block gives its damaged value no valid checksum', async () => 
   const database = open(file);
   await commit(database, (batch) => batch.put('rev', bytes('a'), bytes('beside the damaged value')));
   withView(database, (view) => expect(() => view.get('rev', KEYS[0]!)).toThrow('a value has a wrong checksum'));
+});
+
+test('a view keeps its rows when the cache of a later commit takes over the memory', async () => {
+  const [file, cache] = [await filled(), new BlockCache()];
+  const earlier = new BlockView(file.view(), undefined, undefined, cache);
+  const before = readCached(earlier);
+  expect(cache.find(KEYS[0]!)).toBeDefined();
+  await commit(open(file), (batch) => {
+    for (const key of KEYS) batch.put('rev', key, Uint8Array.of(77));
+  });
+  const later = new BlockView(file.view(), undefined, undefined, new BlockCache(cache));
+  expect(new Set(readCached(later))).toEqual(new Set(['77']));
+  expect(readCached(earlier)).toEqual(before);
 });

@@ -45,12 +45,6 @@ test('neighbours share reads, up to the end of the file and no further', () => {
 
 test('nothing is read ahead for values that lie apart', () => {
   const { reads, isRight } = setUp();
-  for (const page of [100, 50, 70, 300]) isRight(page, 5000);
+  for (const page of [100, 50, 60, 300]) isRight(page, 5000);
   expect(new Set(reads)).toEqual(new Set([LARGE_VALUE_START + 5000]));
-});
-
-test('a second value in the same 64 kB caches them for all others', () => {
-  const { reads, isRight } = setUp();
-  for (const page of [60, 50, 56, 48, 52]) expect(isRight(page, 5000)).toBe(true);
-  expect(reads).toEqual([LARGE_VALUE_START + 5000, 65_536]);
 });
