@@ -3,7 +3,7 @@
  * through the manager's own link, with a real etcdctl as its client; an example of docs/embedding.md. It installs the managers and
  * the Nodes from the registry, so it runs only when asked: `npm run package:test`.
  */
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -170,6 +170,10 @@ async function serves(command: readonly string[], dir: string, env: NodeJS.Proce
     const etcdctl = (...words: string[]) => run(etcdToolPath('etcdctl'), [`--endpoints=${url}`, ...words], dir, env);
     expect((await etcdctl('put', 'greeting', 'hello')).stdout).toBe('OK\n');
     expect((await etcdctl('get', 'greeting')).stdout).toBe('greeting\nhello\n');
+    // Warnings, such as that of the missing backup, give an exit status other than 0.
+    const doctor = spawnSync(file, [...args, 'doctor', `--endpoints=${url}`], { cwd: dir, env, encoding: 'utf8' });
+    expect(doctor.stdout, doctor.stderr).toMatch(/warning.*backup/i);
+    expect(doctor.stdout).not.toMatch(/^failure/im);
   } finally {
     // A package manager may stand between: the whole group ends.
     if (server.pid !== undefined && server.exitCode === null) process.kill(-server.pid, 'SIGTERM');

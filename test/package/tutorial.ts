@@ -38,15 +38,21 @@ export async function followTutorial(archive: string): Promise<void> {
   }
   await onEach('start');
   await onEach('connect');
+  expect((await machines[0]!.attempt(step('doctor'))).output).toMatch(/warning.*backup/i);
 
   const leader = machines[(await onEach('find-leader')).indexOf('etcd_server_is_leader 1\n')]!;
   const other = machines.find((machine) => machine !== leader)!;
   await leader.run(step('stop'));
   await other.run(step('put'));
+  const degraded = await other.attempt(step('doctor'));
+  expect(degraded.status).not.toBe(0);
+  expect(degraded.output).toMatch(/(warning|failure).*(quorum|member)/i);
   expect(await leader.run(step('rejoin'))).toContain(VALUE);
 
   await onEach('backup');
   await vi.waitFor(() => other.run(step('list-backups')), A_FEW_SECONDS);
+  await other.run(step('drill'));
+  await other.run(step('doctor'));
 
   await onEach('lose-data');
   const revisions = (await onEach('restore')).map((output) => /Revision (\d+)/.exec(output)?.[1]);
