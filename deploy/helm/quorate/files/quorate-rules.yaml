@@ -88,6 +88,17 @@ groups:
         annotations:
           summary: A quorate member has not verified its files for a day.
           description: No scrub has completed on {{ $labels.instance }}. Check its log, its free space and --scrub-interval.
+      # Keep the threshold above --backup-interval.
+      - alert: quorateBackupBehind
+        expr: quorate_backup_behind_seconds > 300
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The continuous backup of a quorate cluster lags.
+          description: >-
+            A restore would miss the writes of the last {{ $value | humanizeDuration }}. Check the log of {{ $labels.instance }}, and the
+            destination's space and credentials.
       # The window spans two of kube-apiserver's compactions, so that the history between them does not count as growth.
       - alert: quoratePrefixFillsStore
         expr: |
