@@ -170,10 +170,9 @@ async function serves(command: readonly string[], dir: string, env: NodeJS.Proce
     const etcdctl = (...words: string[]) => run(etcdToolPath('etcdctl'), [`--endpoints=${url}`, ...words], dir, env);
     expect((await etcdctl('put', 'greeting', 'hello')).stdout).toBe('OK\n');
     expect((await etcdctl('get', 'greeting')).stdout).toBe('greeting\nhello\n');
-    // Warnings, such as that of the missing backup, give an exit status other than 0.
     const doctor = spawnSync(file, [...args, 'doctor', `--endpoints=${url}`], { cwd: dir, env, encoding: 'utf8' });
-    expect(doctor.stdout, doctor.stderr).toMatch(/warning.*backup/i);
-    expect(doctor.stdout).not.toMatch(/^failure/im);
+    expect(doctor.stdout, doctor.stderr).toMatch(/^WARNING +backup/m);
+    expect(doctor.status, doctor.stdout).toBe(2);
   } finally {
     // A package manager may stand between: the whole group ends.
     if (server.pid !== undefined && server.exitCode === null) process.kill(-server.pid, 'SIGTERM');

@@ -38,20 +38,22 @@ export async function followTutorial(archive: string): Promise<void> {
   }
   await onEach('start');
   await onEach('connect');
-  expect((await machines[0]!.attempt(step('doctor'))).output).toMatch(/warning.*backup/i);
+  const fresh = await machines[0]!.attempt(step('doctor'));
+  expect(fresh.status, fresh.output).toBe(2);
+  expect(fresh.output.match(/^(?:WARNING|UNKNOWN) +\S+/gm), fresh.output).toEqual(['WARNING  backup']);
 
   const leader = machines[(await onEach('find-leader')).indexOf('etcd_server_is_leader 1\n')]!;
   const other = machines.find((machine) => machine !== leader)!;
   await leader.run(step('stop'));
   await other.run(step('put'));
   const degraded = await other.attempt(step('doctor'));
-  expect(degraded.status).not.toBe(0);
-  expect(degraded.output).toMatch(/(warning|failure).*(quorum|member)/i);
+  expect(degraded.status, degraded.output).toBe(1);
+  expect(degraded.output).toMatch(/^FAILURE +members +q\d: is down/m);
   expect(await leader.run(step('rejoin'))).toContain(VALUE);
 
   await onEach('backup');
   await vi.waitFor(() => other.run(step('list-backups')), A_FEW_SECONDS);
-  await other.run(step('drill'));
+  expect(await other.run(step('drill'))).toMatch(/^ok: the restored data equals/m);
   await other.run(step('doctor'));
 
   await onEach('lose-data');
