@@ -73,10 +73,14 @@ export function checkAuthentication(facts: ClusterFacts): Findings {
     const listeners = known(scrape)?.flags.listenClientUrls ?? [];
     const findings = ports.map((port) => accessFinding(port, listeners));
     // A login protects all listeners, but a certificate only those with TLS.
-    const plain = listeners.find((url) => !TLS_URL.test(url) && !LOCAL_URL.test(url));
-    if (plain === undefined || ports.some(({ isTls, requires }) => !isTls || requires === 'a login')) return findings;
-    return [...findings, unknown(`also listens on ${plain}, without TLS`, 'add that port to --endpoints')];
+    if (ports.some(({ isTls, requires }) => !isTls || requires === 'a login')) return findings;
+    return [...findings, ...listeners.filter((url) => !TLS_URL.test(url)).map(plaintextFinding)];
   });
+}
+
+function plaintextFinding(url: string): Finding {
+  const evidence = `also listens on ${url}, without TLS`;
+  return (LOCAL_URL.test(url) ? note : unknown)(evidence, 'add that port to --endpoints');
 }
 
 function accessFinding({ url, isTls, requires }: ClientPort, listeners: readonly string[]): Finding {

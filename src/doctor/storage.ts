@@ -1,5 +1,5 @@
 /** Checks of disks and space. */
-import { DAY_MS, HOUR_MS, humanDuration } from '../base/human-duration.ts';
+import { DAY_MS, humanDuration } from '../base/human-duration.ts';
 import { humanSize } from '../base/human-size.ts';
 import { buckets } from '../base/metrics-text.ts';
 import {
@@ -34,8 +34,6 @@ const QUOTA_WARNING = 0.8;
 const QUOTA_FAILURE = 0.95;
 const PREFIX_QUOTA_WARNING = 0.9;
 const LONG_HISTORY_REVISIONS = 10_000;
-/** The usual retention of 1h has had its first compaction by then. */
-const FIRST_COMPACTION_MS = 2 * HOUR_MS;
 const FREE_SPACE = 'run `quorate usage`, and see "The database is full" in docs/operations.md';
 
 export function checkDisk(facts: ClusterFacts): Findings {
@@ -113,7 +111,7 @@ function compactionFinding(scrape: Scrape): Finding {
     return warning(`no compaction for ${humanDuration(quietMs)}, with ${revisions} revisions of history`, next);
   }
   // A member that is not configured by its command line may have a retention that has not elapsed yet.
-  const mayBePending = listenClientUrls === undefined && quietMs < FIRST_COMPACTION_MS;
+  const mayBePending = listenClientUrls === undefined && quietMs < DAY_MS;
   if (!isLong || mayBePending) return note('the history has not been compacted yet', next);
   return warning(`never compacted, with ${revisions} revisions of history`, next);
 }

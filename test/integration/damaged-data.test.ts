@@ -37,6 +37,7 @@ import { NO_ETCD, etcdBinDir } from '../support/real-etcd.ts';
 import { quorateOutput, runQuorate } from '../support/run-subcommand.ts';
 import { Writer, type ClusterMember } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
+import { examine } from './doctor/support.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -244,6 +245,10 @@ describe('results that differ without any damage to a checksum', () => {
       (await leader.client.alarm({ action: 'GET' })).alarms.some(({ alarm }) => alarm === 'CORRUPT'),
     );
     await writer.stop();
+    const { alarms, data } = await examine(leader.server, '--deep');
+    expect(alarms).toMatch(/^failure .*CORRUPT alarm/);
+    expect(data).toMatch(/^warning .*its results have differed/m);
+    expect(data).toMatch(/^failure .*lacks a peer's revision/m);
     for (const { server } of cluster.members)
       expect(await sample(server.endpoint, 'quorate_damage_detected_total')).toBe(0);
   });

@@ -8,6 +8,7 @@ import type { RawClient } from '../support/raw-client.ts';
 import { TestCluster, type ClusterMember } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { BackupPlace, hashOfDirectory } from './backup/backup-place.ts';
+import { examine } from './doctor/support.ts';
 
 /** Each client sends one request per period, or fewer if the machine is too busy. */
 const WRITERS = 100;
@@ -45,6 +46,7 @@ describe.skipIf(unavailable !== undefined)('one slow disk', () => {
     });
     expect(slow.server.logTail(Infinity)).toContain('disk is much slower than its peers');
     expect(await Promise.all(cluster.members.filter((other) => other !== slow).map(reportsSlowDisk))).toEqual([0, 0]);
+    expect((await examine(slow.server)).disk).toContain(`warning [${slow.name}] syncs much slower than its peers`);
     expect((await client.status()).raftTerm).toBe(raftTerm);
 
     const { revision } = (await client.put({ key: 'last', value: '' })).header;

@@ -23,6 +23,8 @@ export interface CertificateOptions {
   readonly usages?: readonly Usage[];
   /** Negative: it has expired. */
   readonly days?: number;
+  /** By default three days ago. */
+  readonly notBefore?: Date;
   /** Hexadecimal. */
   readonly serial?: string;
   /** Its key may encipher and sign nothing, as in the examples of Kubernetes' documentation. */
@@ -164,6 +166,7 @@ export class Authority {
       subject: options.isSelfIssued === true ? this.#certificate.subject : subjectOf(commonName),
       issuer: this.#certificate.subject,
       ...validity(days),
+      ...(options.notBefore && { notBefore: options.notBefore }),
       publicKey: keys.publicKey,
       signingKey: this.#keys.privateKey,
       signingAlgorithm: { ...ALGORITHM, hash: options.hash ?? ALGORITHM.hash },

@@ -6,12 +6,14 @@ import { currentFlags } from './etcd-flags.ts';
 import { type Command, type ServerOptions, ServerProcess } from './server-process.ts';
 
 const REPO = join(dirname(fileURLToPath(import.meta.url)), '../..');
+/** Where scripts/fetch-etcd.sh puts etcd 3.5. */
+export const FETCHED_ETCD_DIR: string = join(REPO, '.cache/etcd/usr/bin');
 
 export type EtcdTool = 'etcd' | 'etcdctl' | 'etcdutl';
 
 /** The folder with the real etcd's binaries: ETCD_BIN_DIR, else what scripts/fetch-etcd.sh put under .cache; undefined when there is none. */
 export function etcdBinDir(): string | undefined {
-  const dirs = [process.env['ETCD_BIN_DIR'], join(REPO, '.cache/etcd/usr/bin')];
+  const dirs = [process.env['ETCD_BIN_DIR'], FETCHED_ETCD_DIR];
   return dirs.find((dir) => dir !== undefined && dir !== '' && existsSync(join(dir, 'etcd')));
 }
 

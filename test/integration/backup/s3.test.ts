@@ -2,10 +2,12 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
+import { WallClock } from '../../faults/machine/wall-clock.ts';
 import { sample } from '../../support/metrics.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
+import { expectSoon } from '../doctor/support.ts';
 import { startBucket } from './bucket.ts';
 
 const ends: (() => Promise<unknown>)[] = [];
@@ -51,6 +53,37 @@ test('a member writes its backup into a bucket, and comes back from it', async (
   const { kvs } = await client.range({ key: 'a', range_end: 'z' });
   expect(kvs).toHaveLength(22);
   expect(Buffer.from(kvs[1]?.value ?? '').toString()).toBe('after');
+});
+
+test('doctor reports a bucket that damages objects, and one that omits them from its listing', async () => {
+  const { proxy, place } = await startBucket(ends);
+  // The writer checks the listing after each snapshot, and reads the snapshot back before it removes an older one.
+  const flags = ['--backup-interval=100ms', '--backup-snapshot-interval=1m', '--backup-keep-snapshots=1'];
+  const clock = new WallClock(join(place.dir, 'clock'));
+  const server = await startQuorate({ flags: [`--backup-to=${place.url}`, ...flags], env: clock.env });
+  ends.push(() => server.stop());
+  const client = new RawClient(server.endpoint);
+  ends.push(() => Promise.resolve(client.close()));
+  await place.untilHolds(1);
+
+  proxy.handler = async ({ method, url, forward }) => {
+    const response = await forward();
+    if (method !== 'GET' || !url.includes('/snapshot-')) return response;
+    const body = Buffer.from(response.body);
+    return { ...response, body: body.fill(0, body.length >> 1) };
+  };
+  await client.put({ key: 'a', value: '' });
+  clock.set(120_000);
+  await expectSoon(server, 'backup', /^warning .*damaged objects/);
+
+  proxy.handler = async ({ url, forward }) => {
+    const response = await forward();
+    if (!url.includes('list-type')) return response;
+    return { ...response, body: response.body.toString().replace(/<Contents>.*<\/Contents>/s, '') };
+  };
+  await client.put({ key: 'b', value: '' });
+  clock.set(240_000);
+  await expectSoon(server, 'backup', /^failure .*listing omits objects/);
 });
 
 test('a place that no bucket can have is refused at once', async () => {

@@ -1,5 +1,6 @@
 /** `quorate doctor` on clusters of several members. */
 import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test, vi, type TestContext } from 'vitest';
 import { alterDatabase } from '../../support/altered-database.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -7,7 +8,7 @@ import { databasePath } from '../../support/file-damage.ts';
 import { startFilled, THREE, terminate } from '../../support/filled-cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdBinDir, etcdIsAtLeast, FETCHED_ETCD_DIR, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { BackupPlace } from '../backup/backup-place.ts';
@@ -104,6 +105,25 @@ describe('doctor', { concurrent: true }, () => {
     const [hidden, named] = await Promise.all([examine(m1.server, ...flags), examine(m2.server, ...flags)]);
     expect([hidden.exitCode, hidden.members]).toEqual([3, expect.stringMatching(/^unknown \[m2\] cannot be reached/)]);
     expect([named.problems, named.members]).toEqual([[], expect.stringMatching(/^note \[m2\] serving, but not at/)]);
+  });
+
+  test('reports two voters', async (context) => {
+    const { members } = await start(context, ['quorate', 'quorate']);
+    expect((await examine(members[0].server)).problems).toEqual([
+      'fault-tolerance: warning [] 2 of 2 voters serve, and the quorum is 2: none may fail',
+    ]);
+  });
+
+  test('reports etcd members that are two minor versions apart', async ({ skip, onTestFinished }) => {
+    if (etcdBinDir() === undefined || !etcdIsAtLeast('3.7')) skip('needs etcd 3.7 or later in ETCD_BIN_DIR');
+    // etcd 3.5 runs in place of the quorate member.
+    const cluster = await TestCluster.start(['quorate', 'etcd'], [], {
+      quorate: { kind: 'etcd', file: join(FETCHED_ETCD_DIR, 'etcd'), args: [] },
+    });
+    onTestFinished(() => cluster.stop());
+    const [m1, m2] = cluster.members as Three;
+    const { versions } = await examine(m1.server, `--endpoints=${m2.server.clientUrl}`);
+    expect(versions, m1.server.logTail(5)).toMatch(/^warning \[m1\] etcd 3\.5.* more than one minor version behind/);
   });
 
   test('reports a learner that has not started, that runs, and that lags', async (context) => {

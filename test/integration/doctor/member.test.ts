@@ -87,6 +87,29 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(server, 'peer-certificates', /^warning .*-peer" expires in 12 h/, ...flags);
     await ca.issue(`${kind}-server`, { days: -1 });
     await expectSoon(server, 'certificates', /^failure .*expired 24 h ago/, ...flags, ...SHORT_TIMEOUTS);
+    await ca.issue(`${kind}-server`, { notBefore: new Date(Date.now() + DAY_MS) });
+    await expectSoon(server, 'certificates', /^failure .*becomes valid in 24 h/, ...flags, ...SHORT_TIMEOUTS);
+  });
+
+  test('reports plaintext listeners that bypass client certificates', async (context) => {
+    const ca = await folder.authority('plaintext');
+    const { certFile, keyFile } = await ca.issue('plaintext-member');
+    const [clientUrl, port] = [`https://127.0.0.1:${await freePort()}`, await freePort()];
+    await start(context, 'quorate', {
+      member: { clientUrl },
+      flags: [
+        `--listen-client-urls=${clientUrl},http://0.0.0.0:${port},http://127.0.0.1:${await freePort()}`,
+        `--cert-file=${certFile}`,
+        `--key-file=${keyFile}`,
+        `--trusted-ca-file=${ca.caFile}`,
+        '--client-cert-auth',
+      ],
+    });
+    const flags = [`--cacert=${ca.caFile}`, `--cert=${certFile}`, `--key=${keyFile}`];
+    const unnamed = await examine({ clientUrl }, ...flags);
+    expect(unnamed.authentication).toMatch(/^unknown .*0\.0\.0\.0.*without TLS\nnote .*127\.0\.0\.1.*without TLS/);
+    const named = await examine({ clientUrl }, ...flags, `--endpoints=http://127.0.0.1:${port}`);
+    expect(named.authentication).toMatch(/^warning .*without any credentials/);
   });
 
   test.for(KINDS)('changes nothing on %s, and reports the quota, its alarm and logins', async (kind, context) => {
