@@ -16,7 +16,7 @@ export interface WorkerClientOptions extends StartWorkerOptions {
   readonly name: string;
   /** An abort or terminate() rejects calls at once. For a thread that may hang, and uses nothing of the caller's. */
   readonly rejectsEarly?: boolean;
-  readonly onExit?: () => void;
+  readonly onExit?: (reason: Error) => void;
 }
 
 export interface CallOptions<Api extends WorkerApi> {
@@ -56,7 +56,7 @@ export class WorkerClient<Api extends WorkerApi> {
     this.#worker.on('error', (error) => this.#end(asError(error)));
     this.#worker.on('exit', () => {
       this.#rejectAll(this.#end());
-      onExit?.();
+      onExit?.(this.#end());
     });
     this.#worker.unref();
   }

@@ -35,8 +35,6 @@ const PROPOSAL_BYTES_MAX = 512 * 1024 ** 2;
 /** The limits are higher by these factors for other connections, and for requests that bypass the queues. */
 const UNQUEUED_FACTOR = 1.125;
 const URGENT_FACTOR = 1.25;
-/** Shared, because a stack trace would be most of the cost of a refusal. */
-const TOO_MANY_REQUESTS = etcdError('TooManyRequests');
 
 /**
  * How much larger an empty database is than etcd's, because it has more tables. The quota excludes this overhead, which
@@ -111,8 +109,6 @@ export class ServerCore {
    * IDs of members whose NOSPACE alarm counts as raised automatically, not by an operator who wants to block writes.
    */
   readonly raisedNoSpace = new Set<bigint>();
-  /** Writes that were refused with TooManyRequests before they were proposed. */
-  refusedWrites = 0;
 
   constructor(deps: CoreDeps) {
     this.#deps = deps;
@@ -253,9 +249,8 @@ export class ServerCore {
       client === undefined
         ? used >= URGENT_FACTOR
         : used >= (admission.hasQueue(client) ? 1 : UNQUEUED_FACTOR) || admission.isOverloading(client);
-    if (!isRefused) return requestIds.next();
-    this.refusedWrites++;
-    throw TOO_MANY_REQUESTS;
+    if (isRefused) throw admission.refuse();
+    return requestIds.next();
   }
 
   /** Whether a client's request keeps the cluster working, so that it must not wait behind other writes. */

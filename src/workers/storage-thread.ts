@@ -49,6 +49,7 @@ export class StorageThread implements TaskThread {
   readonly #running = new Set<Promise<unknown>>();
   #worker: WorkerClient<StorageApi> | undefined;
   #startedMs = -Infinity;
+  #isStopped = false;
 
   constructor(file: LmdbBackend, logger: Logger) {
     this.#file = file;
@@ -75,13 +76,15 @@ export class StorageThread implements TaskThread {
   }
 
   async stop(): Promise<void> {
+    this.#isStopped = true;
     await this.#worker?.terminate();
     await Promise.allSettled(this.#running);
   }
 
   #start(): void {
     this.#startedMs = performance.now();
-    const onExit = (): void => {
+    const onExit = ({ message: error }: Error): void => {
+      if (!this.#isStopped) this.#logger.warn('the storage thread has ended; the main thread does its work', { error });
       this.#worker = undefined;
     };
     try {

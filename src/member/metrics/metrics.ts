@@ -123,13 +123,13 @@ function collectDiskHealth(registry: MetricRegistry, { disk }: Server, slowDisk:
     .collect(() => Number(slowDisk.isSlow));
 }
 
-function collectAdmission(registry: MetricRegistry, { core, node }: Server): void {
+function collectAdmission(registry: MetricRegistry, { node }: Server): void {
   registry
     .gauge('quorate_writes_queued', 'Writes that wait in the queue of their connection to be proposed.')
     .collect(() => node.admission.queued);
   registry
     .counter('quorate_writes_refused_total', 'Writes that were refused because of overload.')
-    .collect(() => core.refusedWrites);
+    .collect(() => node.admission.refused);
 }
 
 function observeRequests({ server }: EtcdMetrics, { proposals, clock }: Server, clusterApi: ClusterApi): void {

@@ -78,12 +78,12 @@ export class KvApi {
     validateRange(request);
     const waiting = request.serializable ? undefined : this.#core.linearizable();
     if (waiting === undefined && request.rangeEnd.length === 0 && !this.#deps.auth.enabled) {
-      return this.#reads.atOnce('Range', () => this.#execute(caller, planRange(this.#deps, request)));
+      return this.#reads.atOnce('Range', () => this.#execute(caller, this.#planRange(request)));
     }
     return this.#reads.run('Range', waiting, () =>
       this.#deps.auth.enabled
         ? this.#authorizedRange(caller, request)
-        : this.#execute(caller, planRange(this.#deps, request)),
+        : this.#execute(caller, this.#planRange(request)),
     );
   }
 
@@ -164,7 +164,7 @@ export class KvApi {
   async #authorizedRange(caller: Caller, request: RangeRequest): Promise<Uint8Array[]> {
     const { authenticator } = this.#deps;
     const { who, parts } = await authenticator.permitRange(caller, request);
-    const response = await this.#execute(caller, planRange(this.#deps, request, parts));
+    const response = await this.#execute(caller, this.#planRange(request, parts));
     authenticator.checkFresh(who);
     return response;
   }
@@ -175,6 +175,12 @@ export class KvApi {
     const response = await this.#execute(caller, planTxn(request));
     authenticator.checkFresh(who);
     return response;
+  }
+
+  #planRange(request: RangeRequest, permitted?: RangePlan['permitted']): RangePlan {
+    // A short range must not queue behind long ones only to avoid cold pages.
+    const isCold = request.rangeEnd.length > 0 && this.#large.hasFreeSlot && this.#deps.storage?.isCold === true;
+    return planRange(this.#deps, request, permitted, isCold);
   }
 
   /** Returns the encoded response in segments. A read that takes several slices sees one revision throughout. */

@@ -51,10 +51,10 @@ export class LargeReads {
 
   /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the job's error. */
   async run<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T> {
-    if (!this.#hasFreeSlot) {
+    if (!this.hasFreeSlot) {
       const short = await this.#jobs.runShort(make());
       if (short !== undefined) return short;
-      if (!this.#hasFreeSlot) {
+      if (!this.hasFreeSlot) {
         await this.#waitForSlot(caller);
         this.#reservedSlots--;
       }
@@ -74,7 +74,7 @@ export class LargeReads {
    * returns undefined. Rejects with the read's error.
    */
   async runInWorker<T>(caller: Caller, begin: () => WorkerRead<T> | undefined): Promise<T | undefined> {
-    if (!this.#hasFreeSlot) {
+    if (!this.hasFreeSlot) {
       await this.#waitForSlot(caller);
       this.#reservedSlots--;
     }
@@ -100,7 +100,7 @@ export class LargeReads {
     }
   }
 
-  get #hasFreeSlot(): boolean {
+  get hasFreeSlot(): boolean {
     return this.#running.size + this.#reservedSlots < RUNNING_MAX;
   }
 

@@ -30,12 +30,13 @@ export interface TxnPlan {
 export type ReadPlan = RangePlan | TxnPlan;
 
 export function planRange(
-  server: Pick<Server, 'readers' | 'storage' | 'store'>,
+  server: Pick<Server, 'readers' | 'store'>,
   request: RangeRequest,
   permitted?: readonly KeyInterval[],
+  isCold = false,
 ): RangePlan {
   if (request.rangeEnd.length === 0) return { kind: 'key', request, permitted };
-  if (!isLong(server, request)) return { kind: 'shortRange', request, permitted };
+  if (!isLong(server, request, isCold)) return { kind: 'shortRange', request, permitted };
   // A result that was filtered by one caller's permissions must not be shared.
   return { kind: permitted === undefined ? 'sharedRange' : 'longRange', request, permitted };
 }

@@ -16,11 +16,12 @@ export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'stor
 
 /** Whether the range is slow to read. A count at the current revision is not; a count at a past revision is. */
 export function isLong(
-  { store, readers, storage }: Pick<Server, 'readers' | 'storage' | 'store'>,
+  { store, readers }: Pick<Server, 'readers' | 'store'>,
   request: RangeRequest,
+  isCold = false,
 ): boolean {
   const { key, rangeEnd, limit, countOnly, revision } = request;
-  const keysMin = Math.min(readers?.keysMin ?? LONG_RANGE_KEYS, storage?.isCold === true ? COLD_RANGE_KEYS : Infinity);
+  const keysMin = Math.min(readers?.keysMin ?? LONG_RANGE_KEYS, isCold ? COLD_RANGE_KEYS : Infinity);
   if (limit > 0 && limit < keysMin) return false;
   if (countOnly && (revision <= 0 || revision === store.currentRev)) return false;
   return store.isAbove(key, scanEnd(key, rangeEnd), keysMin);

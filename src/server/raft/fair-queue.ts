@@ -14,7 +14,6 @@ const SAMPLE_MS_MIN = 500;
 
 interface Queued<T> {
   readonly item: T;
-  readonly sinceMs: number;
   /** What the item had to wait for when it was added: its queue, itself, and the bytes in flight. */
   readonly aheadBytes: number;
 }
@@ -28,7 +27,7 @@ interface Flow<T> {
   deficitBytes: number;
 }
 
-export class FairQueue<T extends { readonly costBytes: number }> {
+export class FairQueue<T extends { readonly costBytes: number; readonly sinceMs: number }> {
   readonly #flows = new Map<unknown, Flow<T>>();
   /** The same flows, in the order of service. */
   readonly #round = new Queue<Flow<T>>();
@@ -43,7 +42,7 @@ export class FairQueue<T extends { readonly costBytes: number }> {
   }
 
   /** `inFlightBytes`: what has left the queues of all connections and is not complete yet. */
-  push(connection: unknown, item: T, nowMs: number, inFlightBytes: number): void {
+  push(connection: unknown, item: T, inFlightBytes: number): void {
     let flow = this.#flows.get(connection);
     if (flow === undefined) {
       flow = { connection, items: new Queue(), bytes: 0, deficitBytes: QUANTUM_BYTES };
@@ -51,7 +50,7 @@ export class FairQueue<T extends { readonly costBytes: number }> {
       this.#round.push(flow);
     }
     flow.bytes += item.costBytes;
-    flow.items.push({ item, sinceMs: nowMs, aheadBytes: flow.bytes + inFlightBytes });
+    flow.items.push({ item, aheadBytes: flow.bytes + inFlightBytes });
     this.#size++;
   }
 
@@ -75,8 +74,8 @@ export class FairQueue<T extends { readonly costBytes: number }> {
   delayMs(connection: unknown, nowMs: number, inFlightBytes: number): number {
     const flow = this.#flows.get(connection);
     if (flow === undefined) return 0;
-    const { sinceMs, aheadBytes } = oldestOf(flow);
-    const waitedMs = nowMs - sinceMs;
+    const { item, aheadBytes } = oldestOf(flow);
+    const waitedMs = nowMs - item.sinceMs;
     return waitedMs < SAMPLE_MS_MIN ? 0 : (waitedMs * (flow.bytes + inFlightBytes)) / aheadBytes;
   }
 

@@ -91,7 +91,11 @@ export class RaftNode {
     this.#deps = deps;
     this.#outbox = new Outbox((messages) => this.#send(messages));
     this.#queue = new ProposalQueue(deps.raft, deps.proposals);
-    this.admission = new WriteAdmission({ ...deps, propose: (write) => this.#queue.add(write) });
+    this.admission = new WriteAdmission({
+      ...deps,
+      propose: (write) => this.#queue.add(write),
+      unappliedEntries: () => this.commitIndex - (this.#partners?.applyLoop.appliedIndex ?? 0),
+    });
     this.#fastFailover = new FastFailover({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
     this.#commitCoalescer = new CommitCoalescer({ raft: deps.raft, clock: deps.clock, onChange: () => this.#pump() });
     this.#reads = new ReadIndexBatcher({

@@ -10,7 +10,7 @@
  * - A proposal that the network has lost cannot keep the window closed: each tick admits one write, and the end of a
  *   write frees the window of all earlier ones.
  */
-import { contextCanceled } from '../../base/etcd-error.ts';
+import { type EtcdError, contextCanceled, etcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Caller } from '../callers/caller.ts';
 import { FairQueue } from './fair-queue.ts';
@@ -28,6 +28,12 @@ const GROWTH_MAX = 16;
 const WRITE_OVERHEAD_BYTES = 1024;
 /** A connection whose next write would wait longer is refused. */
 const QUEUE_DELAY_MS_MAX = 2000;
+/** A write that has waited this long would probably time out after its proposal, and so waste capacity. */
+const WAITED_MS_MAX = 5000;
+/** Nothing is admitted above this apply backlog. The window alone would not bound it, because timeouts free the window. */
+const UNAPPLIED_ENTRIES_MAX = 5000;
+/** Shared, because a stack trace would be most of the cost of a refusal. */
+const TOO_MANY_REQUESTS = etcdError('TooManyRequests');
 /** Of a longer time without progress, only this much counts as queueing delay. */
 const PROGRESS_GAP_MS_MAX = 250;
 
@@ -36,12 +42,15 @@ interface Write {
   readonly data: Uint8Array;
   readonly caller: Caller;
   readonly costBytes: number;
+  /** On the queue's clock. */
+  readonly sinceMs: number;
 }
 
 export interface WriteAdmissionDeps {
   readonly clock: Clock;
   readonly proposals: Proposals;
   readonly propose: (write: Pick<Write, 'id' | 'data'>) => void;
+  readonly unappliedEntries: () => number;
   /** Overrides WINDOW_BYTES, for tests with few clients. */
   readonly windowBytes?: number | undefined;
 }
@@ -59,6 +68,7 @@ export class WriteAdmission {
   /** The queue's clock, and the real time at which it last advanced. */
   #serviceMs = 0;
   #progressMs = 0;
+  #refused = 0;
 
   constructor(deps: WriteAdmissionDeps) {
     this.#deps = deps;
@@ -67,6 +77,16 @@ export class WriteAdmission {
 
   get queued(): number {
     return this.#queue.size;
+  }
+
+  get refused(): number {
+    return this.#refused;
+  }
+
+  /** Counts a refusal, and returns its error. */
+  refuse(): EtcdError {
+    this.#refused++;
+    return TOO_MANY_REQUESTS;
   }
 
   hasQueue({ connection }: Caller): boolean {
@@ -79,12 +99,12 @@ export class WriteAdmission {
 
   /** `id` must be a pending proposal. */
   add(id: bigint, data: Uint8Array, caller: Caller): void {
-    const write = { id, data, caller, costBytes: WRITE_OVERHEAD_BYTES + data.length };
+    const write = { id, data, caller, costBytes: WRITE_OVERHEAD_BYTES + data.length, sinceMs: this.#serviceMs };
     if (this.#queue.size === 0) {
       if (this.#isOpen()) return this.#admit(write);
       this.#progressMs = this.#resizedMs = this.#deps.clock.monotonicMs();
     }
-    this.#queue.push(caller.connection, write, this.#serviceMs, this.#inFlightBytes);
+    this.#queue.push(caller.connection, write, this.#inFlightBytes);
   }
 
   /** Admits the queued writes that fit into the window. */
@@ -111,7 +131,7 @@ export class WriteAdmission {
   /** Call after the proposals that have timed out were failed. */
   tick(): void {
     this.#queue.dropWhile(({ id }) => !this.#deps.proposals.has(id));
-    this.#admitNext();
+    if (!this.#isFarBehind()) this.#admitNext();
   }
 
   get #inFlightBytes(): number {
@@ -119,14 +139,20 @@ export class WriteAdmission {
   }
 
   #isOpen(): boolean {
-    return this.#inFlightBytes < this.#growth * this.#windowBytes;
+    return this.#inFlightBytes < this.#growth * this.#windowBytes && !this.#isFarBehind();
+  }
+
+  #isFarBehind(): boolean {
+    return this.#deps.unappliedEntries() > UNAPPLIED_ENTRIES_MAX;
   }
 
   #admitNext(): void {
     const { proposals } = this.#deps;
     for (let write = this.#queue.shift(); write !== undefined; write = this.#queue.shift()) {
+      if (!proposals.has(write.id)) continue;
       if (write.caller.cancelled) proposals.fail(write.id, contextCanceled());
-      else if (proposals.has(write.id)) return this.#admit(write);
+      else if (this.#serviceMs - write.sinceMs > WAITED_MS_MAX) proposals.fail(write.id, this.refuse());
+      else return this.#admit(write);
     }
   }
 

@@ -15,6 +15,10 @@ import { readEntry } from './read-entry.ts';
 const SLICE_MS = 5;
 /** The slice while a watch stream starves. Its events fit into the smallest flow-control window. */
 const SHORT_SLICE_MS = 0.25;
+/** The minimum write rate: a short slice takes this share of the time since the previous one. */
+const SHORT_SHARE_MIN = 1 / 4;
+/** With a longer backlog, the member is falling behind its peers, and slices are not shortened. */
+const SHORT_BACKLOG_MAX = 2500;
 /** Entries applied between two checks for a full write buffer. */
 const ENTRIES_PER_CHECK = 32;
 /** How long one slice of a large write may block the event loop. */
@@ -211,10 +215,10 @@ export class ApplyLoop {
   #applySlice(): void {
     if (this.#isStopped || this.#handler === undefined) return;
     const { clock } = this.#deps;
-    const { isBlocked, isWatchStarving, onApplied } = this.#handler;
+    const { isBlocked, onApplied } = this.#handler;
     if (!this.#canContinue(isBlocked)) return;
     const startMs = clock.monotonicMs();
-    const sliceMs = isWatchStarving?.(startMs) === true ? SHORT_SLICE_MS : SLICE_MS;
+    const sliceMs = this.#sliceMs(startMs);
     const before = this.#appliedIndex;
     this.#nowMs = startMs;
     for (let done = 1; !this.#isStopped && (this.#large !== undefined || this.#hasReadyEntry()); done++) {
@@ -230,6 +234,11 @@ export class ApplyLoop {
       this.#wakeWaiters();
     }
     this.#scheduleNext();
+  }
+
+  #sliceMs(startMs: number): number {
+    if (this.backlog > SHORT_BACKLOG_MAX || this.#running().isWatchStarving?.(startMs) !== true) return SLICE_MS;
+    return Math.min(Math.max((startMs - this.#nowMs) * SHORT_SHARE_MIN, SHORT_SLICE_MS), SLICE_MS);
   }
 
   #scheduleNext(): void {

@@ -18,10 +18,12 @@ class Member {
   readonly admission = new WriteAdmission({
     clock: this.clock,
     proposals: this.proposals,
+    unappliedEntries: () => this.unappliedEntries,
     propose: ({ id }) => void this.log.push(id),
   });
   readonly pending = new Map<bigint, { client: Client; sinceMs: number }>();
   isStalled = false;
+  unappliedEntries = 0;
   #id = 0n;
 
   run(ms: number, ...clients: Client[]): void {
@@ -94,6 +96,24 @@ describe('WriteAdmission', () => {
     member.isStalled = false;
     member.run(200);
     expect(client.latenciesMs.length).toBe(200 - lost);
+  });
+
+  it('refuses the writes of a burst that would time out after their proposal', () => {
+    const [member, client] = [new Member(), clientOf('pods', 2400, 5000)];
+    member.run(10, client);
+    member.run(6000);
+    expect(client.latenciesMs.length).toBeGreaterThan(15_000);
+    expect(member.admission.refused).toBe(24_000 - client.latenciesMs.length);
+  });
+
+  it('proposes nothing while applying is far behind', () => {
+    const [member, client] = [new Member(), clientOf('pods', 1, 100)];
+    member.unappliedEntries = 5001;
+    member.run(300, client);
+    expect(member.admission.queued).toBe(300);
+    member.unappliedEntries = 0;
+    member.run(200);
+    expect(client.latenciesMs).toHaveLength(300);
   });
 
   it('does not propose the queued writes of a client that has gone', () => {
