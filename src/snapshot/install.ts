@@ -185,7 +185,8 @@ export class SnapshotInstaller {
       }
       const entries = reader.next(node.firstIndex - 1, REPLAY_BYTES);
       if (entries.length === 0) {
-        await new Promise<void>((resolve) => clock.soon(resolve));
+        // The last entry may be a large write, which takes seconds.
+        await (applyLoop.backlog > 0 ? this.#pause(POLL_MS) : new Promise<void>((resolve) => clock.soon(resolve)));
         continue;
       }
       replayed.index += entries.length;
