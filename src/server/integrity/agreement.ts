@@ -198,7 +198,7 @@ export class Agreement {
   }
 
   async #hash(probe: StateSummary): Promise<void> {
-    const { summaries, hash, logger } = this.#deps;
+    const { summaries, hash, logger, disk } = this.#deps;
     const { revision, compactRevision } = revisionsOf(probe);
     const now = revisionsOf(summaries.latest);
     // For the revision of a compaction, HashKV returns a stored hash that a restarted member does not have.
@@ -212,7 +212,8 @@ export class Agreement {
       const fingerprint = crc32c(kvHash, utf8Encode(probe.counters.join()));
       if (this.#hashing === probe) this.#add({ index: probe.index, compactRevision, fingerprint });
     } catch (error) {
-      this.#resumeTick = this.#tick + HASH_RETRY_TICKS;
+      // A stall suspends the comparison only while it lasts.
+      if (!disk.isStalled) this.#resumeTick = this.#tick + HASH_RETRY_TICKS;
       logger.warn('failed to hash the data for a comparison with the peers', { error: messageOf(error) });
     }
     if (this.#hashing === probe) this.#hashing = undefined;
