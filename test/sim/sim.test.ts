@@ -58,6 +58,14 @@ describe('simulator', () => {
     expect(hashes.size).toBe(10);
   });
 
+  test.each([
+    [515_209, 'a replay after a snapshot waits for a large write without spinning'],
+    [513_652, 'members compare their data soon after a disk stall'],
+    [519_117, 'a scrub finds a WAL record of an unknown type'],
+  ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
+    expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
+  });
+
   test.each(regressions())('%s', async (name) => {
     const { violation } = await runPlan(readPlan(join(REGRESSIONS, name)).plan);
     expect(violation?.message).toBeUndefined();
