@@ -167,7 +167,9 @@ export class BackupBook {
     require(timeMs <= asked.timeMs && this.#labels.has(`${index}@${timeMs}`), 'backup mislabelled', problem);
     const oldestAllowed = stored.findLast(({ trueMs }) => trueMs <= asked.trueMs - SLACK_MS)?.index ?? 0;
     const isTooNew = (this.#appliedMs[index] ?? Infinity) > asked.trueMs + SLACK_MS;
-    const isRight = this.#wasClockWrong ? index >= oldestAllowed && !isTooNew : index === asked.index;
+    // A snapshot of a later entry can be taken within the same millisecond.
+    const isAsked = index === asked.index || (index > asked.index && timeMs === asked.timeMs);
+    const isRight = this.#wasClockWrong ? index >= oldestAllowed && !isTooNew : isAsked;
     require(isRight, 'backup mislabelled', problem);
   }
 
