@@ -5,6 +5,7 @@ import { mkdir, readdir, readFile, rename, rm, symlink, writeFile } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { crc32 } from 'node:zlib';
 import nodeOptions from '../../scripts/node-options.json' with { type: 'json' };
 import type { Command } from './server-process.ts';
 
@@ -48,10 +49,10 @@ async function bringPackages(dir: string): Promise<void> {
   }
 }
 
-/** Builds it outside the repository, once for all tests on this machine. */
+/** Builds it outside the repository, once for each checkout, because it links to that checkout's packages. */
 export async function releasedQuorate(release: Release = '0.1.0'): Promise<Command> {
   const commit = COMMITS[release];
-  const dir = join(tmpdir(), `quorate-release-${commit}`);
+  const dir = join(tmpdir(), `quorate-release-${commit}-${crc32(REPO).toString(16)}`);
   const node = join(REPO, 'node_modules/.bin/node');
   if (!existsSync(dir)) {
     const building = `${dir}-${process.pid}`;
