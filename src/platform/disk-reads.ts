@@ -1,4 +1,4 @@
-/** Tells from the process's block reads whether its files are in the page cache. Page faults and all threads count. */
+/** Infers from the process's block reads whether its files are in the page cache. Page faults and all threads count. */
 
 const SAMPLE_MS = 500;
 const BLOCK_BYTES = 512;

@@ -11,7 +11,7 @@ import type { LiveCluster } from '../undo/live-cluster.ts';
 
 const POLL_MS = 500;
 
-/** Waits at most `waitMs` for the backup to reach a revision. This tells a lagging backup from an idle one without clocks. */
+/** Waits at most `waitMs` for the backup to reach a revision. This distinguishes lag from idleness without clocks. */
 export async function awaitRevision(
   store: ObjectStore,
   target: Target,
