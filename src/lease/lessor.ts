@@ -249,6 +249,25 @@ export class Lessor {
     }
   }
 
+  /**
+   * Restarts the leases as promote() does, within the primary's term. Its revocations and checkpoints may still commit,
+   * so it must not forget them.
+   */
+  extend(extendMs: number, nowMs: number): void {
+    const proposed = [...this.#leases.values()]
+      .filter(({ revoking, checkpointing }) => revoking || checkpointing)
+      .map((lease) => ({ lease, ...lease }));
+    this.promote(extendMs, nowMs);
+    for (const { lease, revoking, checkpointing, expiryMs } of proposed) {
+      lease.checkpointing = checkpointing;
+      if (!revoking) continue;
+      lease.revoking = true;
+      lease.expiryMs = expiryMs;
+      this.#checkpoints.delete(lease);
+      this.#expiries.set(lease, nowMs + this.#options.revokeRetryMs);
+    }
+  }
+
   /** Stops being the primary: nothing expires here any more. */
   demote(): void {
     this.#primary = false;

@@ -67,7 +67,7 @@ export class LeaseExpirer {
     const { disk, lessor, limits, clock } = this.#deps;
     this.#hasStalled ||= disk.isStalled;
     if (disk.isStalled || disk.isWalWaiting) return false;
-    if (this.#hasStalled) lessor.promote(limits.electionMs, clock.monotonicMs());
+    if (this.#hasStalled) lessor.extend(limits.electionMs, clock.monotonicMs());
     this.#hasStalled = false;
     return true;
   }

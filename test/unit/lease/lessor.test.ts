@@ -341,3 +341,26 @@ describe('Lessor, size', () => {
     expect(cpuMs() - started).toBeLessThan(1500);
   });
 });
+
+describe('extending the leases within a term', () => {
+  it('keeps refusing renewals of a lease whose revocation may still commit', () => {
+    const { lessor } = new Fixture();
+    lessor.promote(0, 0);
+    lessor.grant(1n, 2, 0);
+    lessor.grant(2n, 3, 0);
+    expect(lessor.expired(2000, 10)).toEqual([1n]);
+    lessor.extend(1000, 5000);
+    expect(lessor.renew(1n, 5000).status).toBe('expired');
+    expect(lessor.renew(2n, 5000).status).toBe('renewed');
+    expect(lessor.expired(5000 + OPTIONS.revokeRetryMs, 10)).toEqual([2n, 1n]);
+  });
+
+  it('lets the next renewal clear a checkpoint that may still commit', () => {
+    const { lessor } = new Fixture({ checkpointIntervalMs: 1000 });
+    lessor.promote(0, 0);
+    lessor.grant(1n, 60, 0);
+    expect(lessor.checkpointsDue(1000, 10)).toHaveLength(1);
+    lessor.extend(1000, 5000);
+    expect(lessor.renew(1n, 5000)).toMatchObject({ status: 'renewed', clearCheckpoint: true });
+  });
+});
