@@ -83,6 +83,12 @@ export class AwaitedState {
       const finding = await verifier.verifyFile(path);
       if (this.#hasEnded) return;
       if (finding === undefined) return restart('the database that was set aside is sound');
+      // The start has already tried to rebuild a database that it could read.
+      const wasUnreadable = state.repairs.pending?.setAside === 'unreadable';
+      if (wasUnreadable && finding.isUnreadable !== true && finding.areRevisionsSound === true) {
+        const record = (): void => state.repairs.advance('replacing', 'damaged');
+        return restart('the revisions of the database that was set aside are sound', record);
+      }
     } catch (error) {
       logger.warn('failed to verify the database that was set aside', { error: messageOf(error) });
     }

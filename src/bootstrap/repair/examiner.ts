@@ -40,7 +40,9 @@ export interface Examination {
   readonly wal: ExaminedWal;
   readonly readFailure: RepairFacts['readFailure'];
   /** The database that the pending repair has set aside, if that may still return. */
-  readonly setAside: { readonly verdict: SetAside; readonly appliedIndex?: number | undefined } | undefined;
+  readonly setAside:
+    | { readonly verdict: SetAside; readonly appliedIndex?: number | undefined; readonly isRebuildable?: boolean }
+    | undefined;
 }
 
 export class Examiner {
@@ -98,7 +100,8 @@ export class Examiner {
     const path = join(directory.databaseDir, DAMAGED_FILE);
     if (!mayResume(record) || !directory.files.exists(path)) return undefined;
     const finding = await this.#verify(path);
-    if (finding !== undefined) return { verdict: finding.isUnreadable === true ? 'unreadable' : 'damaged' };
+    if (finding?.isUnreadable === true) return { verdict: 'unreadable' };
+    if (finding !== undefined) return { verdict: 'damaged', isRebuildable: finding.areRevisionsSound === true };
     const appliedIndex = this.#readApplied(path, wal)?.index;
     removeIfThere(directory.files, `${path}-lock`);
     return { verdict: 'unusable', appliedIndex };

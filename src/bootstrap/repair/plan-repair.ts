@@ -28,8 +28,13 @@ export interface RepairFacts {
   readonly readFailure: 'recent' | 'file' | 'storage' | undefined;
   /** A peer's snapshot is stored, and awaits its installation. */
   readonly hasSnapshot: boolean;
-  /** The database that an open repair has renamed. `appliedIndex` is set if it has just passed a verification. */
-  readonly setAside: { readonly isUnreadable: boolean; readonly appliedIndex: number | undefined } | undefined;
+  /**
+   * The database that an open repair has renamed. `appliedIndex` is set if it has just passed a verification, and
+   * `isRebuildable` if only its indexes have failed.
+   */
+  readonly setAside:
+    | { readonly isUnreadable: boolean; readonly appliedIndex: number | undefined; readonly isRebuildable?: boolean }
+    | undefined;
   /** Only the majority's state can complete the open repair. The member's own data would repeat its results. */
   readonly wasOutvoted: boolean;
   /** A live leader has ignored the requests for its state, as etcd does. */
@@ -94,6 +99,8 @@ function nextStep(facts: RepairFacts): RepairStep {
   if (continues(applied) && !(wasOutvoted && applied === 0)) return wal === 'sound' ? 'open' : 'restart-wal';
   if (applied === 0 && !wasOutvoted && continues(facts.setAside?.appliedIndex)) return 'resume';
   if (wal === 'sound' && continues(0) && !wasOutvoted) return 'replay-wal';
+  if (applied === 0 && !wasOutvoted && facts.setAside?.isRebuildable === true && !tried.has('rebuild-indexes'))
+    return 'rebuild-indexes';
   return replaceState(facts);
 }
 

@@ -21,7 +21,7 @@ import type { LogPosition } from '../../raft/types.ts';
 import { askForSources, type PeerSources } from '../../server/integrity/peer-sources.ts';
 import type { PeerNetwork } from '../../server/peers/peer-transport.ts';
 import { discardIncoming, incomingMetadata, type IncomingDeps } from '../../snapshot/incoming-snapshot.ts';
-import { DATABASE_FILE } from '../../storage/database-files.ts';
+import { DAMAGED_FILE, DATABASE_FILE } from '../../storage/database-files.ts';
 import { walMisfit } from '../../storage/wal/errors.ts';
 import { readableEntries, type ExaminedWal } from '../../storage/wal/examine.ts';
 import { readWal, type WalContents } from '../../storage/wal/recovery.ts';
@@ -131,7 +131,11 @@ export class Repair {
       readFailure,
       hasSnapshot: incomingMetadata(directory.files, directory.databaseDir) !== undefined,
       setAside: isDatabaseSetAside(record)
-        ? { isUnreadable: setAside?.verdict === 'unreadable', appliedIndex: setAside?.appliedIndex }
+        ? {
+            isUnreadable: setAside?.verdict === 'unreadable',
+            appliedIndex: setAside?.appliedIndex,
+            isRebuildable: setAside?.isRebuildable === true,
+          }
         : undefined,
       wasOutvoted: record.pending?.majority !== undefined,
       needsLeaderSnapshot: record.pending?.step === 'discarding-log',
@@ -177,8 +181,10 @@ export class Repair {
       }
       case 'restore-meta-page':
         return this.#restoreMetaPage(found);
-      case 'rebuild-indexes':
-        return this.#attempt('revisions', () => this.#rebuild(found, { source: this.#path, format: 2 }));
+      case 'rebuild-indexes': {
+        const source = found.finding === undefined ? join(directory.databaseDir, DAMAGED_FILE) : this.#path;
+        return this.#attempt('revisions', () => this.#rebuild(found, { source, format: 2 }));
+      }
       case 'restore-backup':
         return this.#attempt('backup', () => this.#restoreBackup(found));
       case 'resume':

@@ -38,6 +38,10 @@ const waiting = (appliedIndex?: number, isUnreadable = false): Facts => ({
   database: at(0),
   setAside: { appliedIndex, isUnreadable },
 });
+const BAD_INDEX_ASIDE: Facts = {
+  database: at(0),
+  setAside: { appliedIndex: undefined, isUnreadable: false, isRebuildable: true },
+};
 const merged = (parts: Facts[]): RepairFacts => Object.assign({ ...HEALTHY }, ...parts) as RepairFacts;
 
 test.each<[string, RepairStep, Facts[]]>([
@@ -70,6 +74,9 @@ test.each<[string, RepairStep, Facts[]]>([
   ['the same, outvoted', 'await-state', [waiting(150), { wasOutvoted: true }]],
   ['the same, behind the WAL', 'await-state', [waiting(99)]],
   ['the same, ahead of the WAL', 'await-state', [waiting(201)]],
+  ['a damaged index that was set aside', 'rebuild-indexes', [BAD_INDEX_ASIDE]],
+  ['the same, outvoted', 'await-state', [BAD_INDEX_ASIDE, { wasOutvoted: true }]],
+  ['the same after a failed rebuild', 'await-state', [BAD_INDEX_ASIDE, NO_SPACE]],
   ['an unreadable replacement and no healthy peer', 'await-peers', [waiting(), UNREADABLE, NO_PEER]],
   ['damage and an etcd leader', 'discard-log', [waiting(), ETCD]],
   ['an unreadable database and only an etcd leader', 'await-state', [waiting(undefined, true), ETCD, ONE_PEER]],
