@@ -1,4 +1,4 @@
-/** Keeps the file `member/rejoining` in step with Raft, and finds the role of a member whose disk was rolled back. */
+/** Keeps the file `member/rejoining` in step with Raft, and asks the peers for a role that is missing or outdated. */
 import type { Cluster } from '../membership/cluster.ts';
 import type { Member } from '../membership/member.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -28,6 +28,8 @@ export class RejoiningWatch {
   #isMarked: boolean;
   /** The disk was rolled back, and no peer has reported this member's role since. The role is not stored. */
   #needsRole: boolean;
+  /** The unlisted senders whose member lists the role already reflects. */
+  readonly #consulted = new Set<bigint>();
   /** Monotonic time of the next request for the role; Infinity while one is in flight. */
   #nextRequestMs = 0;
 
@@ -51,7 +53,8 @@ export class RejoiningWatch {
 
   /** Call for each Raft message: its sender may be the only current member that this one can ask. */
   heardFrom(id: bigint): void {
-    if (this.#needsRole && this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(id);
+    if (!this.#needsRole && !this.#isUnlisted(id)) return;
+    if (this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(id);
   }
 
   /**
@@ -66,16 +69,30 @@ export class RejoiningWatch {
     directory.remove('rejoining');
   }
 
+  /** The role came from a list without this sender, so that list may have been outdated. */
+  #isUnlisted(sender: bigint): boolean {
+    if (!this.#deps.raft.isRejoining || this.#consulted.has(sender)) return false;
+    const known = this.#knownPeers();
+    return known.length > 0 && !known.some(({ id }) => id === sender);
+  }
+
+  #knownPeers(): Member[] {
+    const { raft, cluster, contacts } = this.#deps;
+    return [...contacts, ...cluster.members()].filter(({ id }) => id !== raft.id);
+  }
+
   async #requestRole(sender: bigint): Promise<void> {
-    const { raft, cluster, contacts, transport, calls, clock } = this.#deps;
+    const { raft, transport, calls, clock } = this.#deps;
     this.#nextRequestMs = Infinity;
-    const known = [...contacts, ...cluster.members()].filter(({ id }) => id !== raft.id);
-    const urls = [...known.map(({ peerURLs }) => peerURLs), transport.remoteUrls(sender) ?? []];
+    const urls = [...this.#knownPeers().map(({ peerURLs }) => peerURLs), transport.remoteUrls(sender) ?? []];
     const outcomes = await Promise.all(urls.map((each) => calls.members(each).catch(() => undefined)));
     this.#nextRequestMs = clock.monotonicMs() + RETRY_MS;
     const responses = outcomes.filter((response) => response !== undefined);
     const self = responses.flatMap(({ members }) => members).find(({ id }) => id === raft.id);
-    if (self === undefined || !this.#needsRole) return;
+    // The sender may be a removed member with an even older list, so replacing a role needs every response.
+    const isComplete = responses.length === outcomes.length;
+    if (self === undefined || !raft.isRejoining || !(this.#needsRole || isComplete)) return;
+    if (isComplete) this.#consulted.add(sender);
     this.#needsRole = false;
     raft.setRejoiningRole(roleOf(self, responses));
   }
