@@ -9,7 +9,7 @@ test('no lease expires while the WAL hangs, and all are extended after a stall',
   const lessor = {
     primary: true,
     expired: () => (calls.push('expired'), []),
-    promote: (extendMs: number) => void calls.push(`promote ${extendMs}`),
+    extend: (extendMs: number) => void calls.push(`extend ${extendMs}`),
     checkpointsDue: () => [],
   };
   const deps = { clock, disk, lessor, limits: { electionMs: 1000 }, node: { isLeader: true } };
@@ -22,6 +22,6 @@ test('no lease expires while the WAL hangs, and all are extended after a stall',
   expect(roundWith({ isWalWaiting: true, isStalled: false })).toEqual([]);
   expect(roundWith({ isWalWaiting: false, isStalled: false })).toEqual(['expired']);
   expect(roundWith({ isWalWaiting: true, isStalled: true })).toEqual([]);
-  expect(roundWith({ isWalWaiting: false, isStalled: false })).toEqual(['promote 1000', 'expired']);
+  expect(roundWith({ isWalWaiting: false, isStalled: false })).toEqual(['extend 1000', 'expired']);
   expect(roundWith({ isWalWaiting: false, isStalled: false })).toEqual(['expired']);
 });
