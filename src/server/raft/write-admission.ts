@@ -94,6 +94,8 @@ export class WriteAdmission {
   }
 
   isOverloading({ connection }: Caller): boolean {
+    // No queue moves meanwhile, so its delay says nothing about the connection.
+    if (this.#isFarBehind()) return false;
     return this.#queue.delayMs(connection, this.#serviceMs, this.#inFlightBytes) > QUEUE_DELAY_MS_MAX;
   }
 

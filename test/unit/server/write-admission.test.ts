@@ -71,6 +71,18 @@ describe('WriteAdmission', () => {
     expect(flood.latenciesMs.length + leases.latenciesMs.length).toBe(3 * 8000);
   });
 
+  it('does not refuse a light client while the member catches up', () => {
+    const [member, leases] = [new Member(), clientOf('leases', 0.01, 500)];
+    member.unappliedEntries = 10_000;
+    for (let ms = 0; ms < 1500; ms++) {
+      member.run(1, leases);
+      member.admission.noteProgress();
+    }
+    member.unappliedEntries = 0;
+    member.run(50, leases);
+    expect([leases.refused, leases.latenciesMs.length]).toEqual([0, 15]);
+  });
+
   it('shares the capacity by bytes', () => {
     const [large, small] = [clientOf('large', 4, 19 * 1024), clientOf('small', 4, 1024)];
     new Member().run(4000, large, small);
