@@ -21,7 +21,7 @@ import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';
 import type { MemoryBudget } from '../callers/memory-budget.ts';
 import type { PrefixQuotas } from '../usage/prefix-quotas.ts';
-import { readInWorker } from './worker-ranges.ts';
+import { earlyOffloadKeys, readInWorker } from './worker-ranges.ts';
 import { LargeReads } from './large-reads.ts';
 import { MeasuredReads, type ReadDurations } from './measured-reads.ts';
 import { rangeStream } from './range-stream.ts';
@@ -178,9 +178,9 @@ export class KvApi {
   }
 
   #planRange(request: RangeRequest, permitted?: RangePlan['permitted']): RangePlan {
-    // A short range must not queue behind long ones only to avoid cold pages.
-    const isCold = request.rangeEnd.length > 0 && this.#large.hasFreeSlot && this.#deps.storage?.isCold === true;
-    return planRange(this.#deps, request, permitted, isCold);
+    // A short range must not queue behind long ones.
+    const mayOffload = request.rangeEnd.length > 0 && this.#large.hasFreeSlot;
+    return planRange(this.#deps, request, permitted, mayOffload ? earlyOffloadKeys(this.#deps) : Infinity);
   }
 
   /** Returns the encoded response in segments. A read that takes several slices sees one revision throughout. */

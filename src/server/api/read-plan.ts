@@ -33,10 +33,10 @@ export function planRange(
   server: Pick<Server, 'readers' | 'store'>,
   request: RangeRequest,
   permitted?: readonly KeyInterval[],
-  isCold = false,
+  earlyKeys = Infinity,
 ): RangePlan {
   if (request.rangeEnd.length === 0) return { kind: 'key', request, permitted };
-  if (!isLong(server, request, isCold)) return { kind: 'shortRange', request, permitted };
+  if (!isLong(server, request, earlyKeys)) return { kind: 'shortRange', request, permitted };
   // A result that was filtered by one caller's permissions must not be shared.
   return { kind: permitted === undefined ? 'sharedRange' : 'longRange', request, permitted };
 }

@@ -11,17 +11,26 @@ import type { LargeReads } from './large-reads.ts';
 
 /** Replaces LONG_RANGE_KEYS while each key may cost a disk read. */
 const COLD_RANGE_KEYS = 16;
+/** Below kube-apiserver's page of 500. Its keys were written in random order, and only reader threads cache blocks. */
+const PAGE_KEYS = 256;
 
 export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'store'>;
+
+/** The size from which a short range goes to a reader thread too, if it need not queue for one. */
+export function earlyOffloadKeys({ store, storage }: Pick<Server, 'storage' | 'store'>): number {
+  if (storage?.isCold === true) return COLD_RANGE_KEYS;
+  // A smaller store has not started its reader threads.
+  return store.keyCount > LONG_RANGE_KEYS ? PAGE_KEYS : Infinity;
+}
 
 /** Whether the range is slow to read. A count at the current revision is not; a count at a past revision is. */
 export function isLong(
   { store, readers }: Pick<Server, 'readers' | 'store'>,
   request: RangeRequest,
-  isCold = false,
+  earlyKeys = Infinity,
 ): boolean {
   const { key, rangeEnd, limit, countOnly, revision } = request;
-  const keysMin = Math.min(readers?.keysMin ?? LONG_RANGE_KEYS, isCold ? COLD_RANGE_KEYS : Infinity);
+  const keysMin = Math.min(readers?.keysMin ?? LONG_RANGE_KEYS, earlyKeys);
   if (limit > 0 && limit < keysMin) return false;
   if (countOnly && (revision <= 0 || revision === store.currentRev)) return false;
   return store.isAbove(key, scanEnd(key, rangeEnd), keysMin);
