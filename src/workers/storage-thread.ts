@@ -60,7 +60,9 @@ export class StorageThread implements TaskThread {
     return this.#reads.areRecent && this.#file.sizeInUseBytes() >= COLD_DATABASE_BYTES_MIN;
   }
 
+  /** With cached pages, no task gains 10%, and the thread costs CPU time and memory. */
   isReady(): boolean {
+    if (!this.isCold) return false;
     if (this.#worker === undefined && performance.now() - this.#startedMs >= RESTART_MS) this.#start();
     return this.#worker?.isReady === true;
   }
