@@ -153,6 +153,29 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
   test.each(['disk', 'database'] as const)('one is rolled back while it recovers its %s', (lost) =>
     expectRecovery(cluster, LOSSES[lost], quorateCommand(), previous),
   );
+
+  // This version replaces a WAL only while its peers offer theirs. So they run, but elect no leader to end the repair.
+  test('one is rolled back while it recovers its WAL', () =>
+    underWrites(cluster, async () => {
+      const [{ server }] = (await cluster.followers()) as [ClusterMember];
+      const all = cluster.members.map((member) => member.server);
+      const peers = all.filter((each) => each !== server);
+      await Promise.all(all.map((each) => each.kill()));
+      LOSSES.WAL.cause(server.dataDir);
+      const leaderless = ['--election-timeout=50000', '--initial-election-tick-advance=false'];
+      // All are killed before they are ready.
+      const begun = Promise.allSettled([
+        server.replaceWith(quorateCommand()),
+        ...peers.map((each) => each.restart(leaderless)),
+      ]);
+      const isReplaced = (): boolean => walFiles(server.dataDir).some((path) => statSync(path).size > 100);
+      await expect.poll(() => isRejoining(server.dataDir) && isReplaced(), SOON).toBe(true);
+      await Promise.all(all.map((each) => each.kill()));
+      await begun;
+      expect(isRejoining(server.dataDir)).toBe(true);
+      await Promise.all([server.replaceWith(previous), ...peers.map((each) => each.restart())]);
+      await expect.poll(() => isRejoining(server.dataDir), SOON).toBe(false);
+    }));
 });
 
 test.skipIf(olderMissing !== undefined)('a member of 0.2.0 is upgraded while it rejoins', async () => {
