@@ -19,6 +19,11 @@ withBundleForFile();
 
 type Three = [ClusterMember, ClusterMember, ClusterMember];
 
+/** Whether this release of etcd applies writes that quorate rejects. */
+function isTooOld(version: string): boolean {
+  return /^3\.(?:5\.(?:[12]?\d|3[0-5])|6\.(?:\d|1[0-3])|7\.0)$/.test(version);
+}
+
 /** The first member leads. */
 async function start({ skip, onTestFinished }: TestContext, kinds: ServerKind[]) {
   if (kinds.includes('etcd') && etcdBinDir() === undefined) skip(NO_ETCD);
@@ -45,10 +50,15 @@ describe('doctor', { concurrent: true }, () => {
     expect([busy.problems, busy.exitCode]).toEqual([[], 0]);
     expect(busy.data).toMatch(/^ok \[m1,m2,m3\] hash \d+/);
     expect(busy['fault-tolerance']).toMatch(/^ok .*1 may fail/);
+    expect(busy).toMatchObject({ lag: 'ok [m1,m2,m3] caught up', versions: 'ok [m1,m2,m3] quorate' });
+    await expectSoon(m1.server, 'data', /^ok \[m1,m2,m3\] the continuous comparison reports no difference$/);
 
     await m1.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'root', password: 'secret' });
     await m1.client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
+    await m1.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'app', password: 'secret' });
     await m1.client.unary('etcdserverpb.Auth', 'AuthEnable', {});
+    const denied = await examine(m1.server, '--user=app:secret', '--deep');
+    expect(denied.data).toMatch(/^unknown \[m1,m2,m3\] .*permission denied/);
     m3.server.signal('SIGSTOP');
     const hanging = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
     expect(hanging.quorum).toMatch(/^ok/);
@@ -65,6 +75,10 @@ describe('doctor', { concurrent: true }, () => {
     const lost = await examine(m1.server, '--user=root:secret', ...SHORT_TIMEOUTS);
     expect([lost.exitCode, lost.quorum]).toEqual([1, expect.stringMatching(/^failure/)]);
     expect(lost.quota).toMatch(/^unknown.*\nok .*% of/);
+    expect(lost.members).toMatch(/^failure \[\w+\] serves no linearizable reads/m);
+    expect(lost.members).toMatch(/^unknown \[\] cannot list the members/m);
+    expect(lost['fault-tolerance']).toBe('unknown [] not all members are known');
+    expect(lost.lag).toMatch(/^unknown \[\w+\] the cluster's commit index is not known/m);
   });
 
   test('passes healthy etcd members, and then finds differing data', async (context) => {
@@ -74,6 +88,9 @@ describe('doctor', { concurrent: true }, () => {
     const healthy = await examine(m1.server, '--deep');
     expect([healthy.problems, healthy.exitCode]).toEqual([[], 0]);
     for (const check of ['repair', 'scrub', 'backup'] as const) expect(healthy[check]).toMatch(/^not-applicable/);
+    expect(healthy.compaction).toBe('ok [m1,m2,m3] compacted up to revision 2');
+    const { version } = await m1.client.status();
+    expect(healthy.versions).toBe(`${isTooOld(version) ? 'note' : 'ok'} [m1,m2,m3] etcd ${version}`);
 
     await terminate(m3.server);
     await alterDatabase(m3.server.dataDir, 'the right value', 'the wrong value');
@@ -91,11 +108,11 @@ describe('doctor', { concurrent: true }, () => {
       members: [m1, m2, m3],
     } = await start(context, ['quorate', 'quorate', 'etcd']);
     const { version } = await m3.client.status();
-    const isTooOld = /^3\.(?:5\.(?:[12]?\d|3[0-5])|6\.(?:\d|1[0-3])|7\.0)$/.test(version);
     const healthy = await examine(m3.server, '--deep');
     const tooOld = `versions: warning [m3] etcd ${version} applies some writes that quorate rejects`;
-    expect(healthy.problems).toEqual(isTooOld ? [tooOld] : []);
+    expect(healthy.problems).toEqual(isTooOld(version) ? [tooOld] : []);
     expect(healthy.versions).toMatch(/^note \[m1,m2\] quorate/m);
+    expect(healthy.backup).toMatch(/^note \[m3\] the backup stops whenever an etcd member leads/m);
     await m1.client.moveLeader(m3.id);
     expect((await examine(m1.server)).backup).toMatch(/^warning \[m3\] etcd leads/);
 
@@ -105,13 +122,27 @@ describe('doctor', { concurrent: true }, () => {
     const [hidden, named] = await Promise.all([examine(m1.server, ...flags), examine(m2.server, ...flags)]);
     expect([hidden.exitCode, hidden.members]).toEqual([3, expect.stringMatching(/^unknown \[m2\] cannot be reached/)]);
     expect([named.problems, named.members]).toEqual([[], expect.stringMatching(/^note \[m2\] serving, but not at/)]);
+    expect(hidden['fault-tolerance']).toBe('unknown [] 2 of 3 voters are known to serve, and the quorum is 2');
   });
 
-  test('reports two voters', async (context) => {
-    const { members } = await start(context, ['quorate', 'quorate']);
+  test('reports two voters, four voters, a member without the backup, and a hash without a peer', async (context) => {
+    const { cluster, members } = await start(context, ['quorate', 'quorate']);
     expect((await examine(members[0].server)).problems).toEqual([
       'fault-tolerance: warning [] 2 of 2 voters serve, and the quorum is 2: none may fail',
     ]);
+    for (let i = 0; i < 2; i++) {
+      const peerUrl = await cluster.newPeerUrl();
+      await members[0].client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
+      await cluster.join('quorate', peerUrl);
+    }
+    await terminate(members[1].server);
+    await members[1].server.restart(['--backup-to=']);
+    const four = await examine(members[0].server);
+    expect(four['fault-tolerance']).toBe('note [] 4 of 4 voters serve, and the quorum is 3: 1 may fail');
+    expect(four.backup).toMatch(/^warning \[m2\] has no --backup-to, so the backup stops while it leads/m);
+    await Promise.all(cluster.members.slice(1).map(({ server }) => server.kill()));
+    const { data } = await examine(members[0].server, '--deep', '--skip=lag', ...SHORT_TIMEOUTS);
+    expect(data).toMatch(/^unknown \[m1\] hash \d+ at revision 2: not all peers gave one/m);
   });
 
   test('reports etcd members that are two minor versions apart', async ({ skip, onTestFinished }) => {
@@ -126,7 +157,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(versions, m1.server.logTail(5)).toMatch(/^warning \[m1\] etcd 3\.5.* more than one minor version behind/);
   });
 
-  test('reports a learner that has not started, that runs, and that lags', async (context) => {
+  test('reports a learner that has not started, that runs, that lags, and that is down', async (context) => {
     const {
       cluster,
       members: [m1],
@@ -137,7 +168,10 @@ describe('doctor', { concurrent: true }, () => {
     const learner = await cluster.join('quorate', peerUrl);
     const running = await examine(m1.server, '--deep');
     expect([running.problems, running.members]).toEqual([[], 'note [m2] is a learner\nok [m1] serving']);
-    expect(await examine(learner.server)).toMatchObject({ exitCode: 3, quorum: 'unknown [] no voter was reached' });
+    expect(running.data).toMatch(/^note \[m2\] a learner serves no hash/m);
+    const alone = await examine(learner.server);
+    expect(alone).toMatchObject({ exitCode: 3, quorum: 'unknown [] no voter was reached' });
+    expect(alone.backup).toMatch(/^unknown \[\] only the leader writes the backup, and none was reached/m);
 
     // Neither member listens where the other looks for it.
     await m1.client.unary('etcdserverpb.Cluster', 'MemberUpdate', {
@@ -147,17 +181,19 @@ describe('doctor', { concurrent: true }, () => {
     await terminate(m1.server);
     await m1.server.restart([`--listen-peer-urls=${await cluster.newPeerUrl()}`]);
     expect((await examine(m1.server)).lag).toMatch(/^warning \[m2\] has not applied/);
+    await learner.server.kill();
+    await expectSoon(m1.server, 'members', /^warning \[m2\] is down or cut off/, '--dial-timeout=700ms');
   });
 });
 
-test('doctor sees a pending repair on the metrics port', async () => {
+test('doctor sees a pending repair on the metrics port, and then the completed one', async () => {
   const [m1, , m3] = (await startFilled(THREE, true)).members as Three;
   await terminate(m3.server);
   rmSync(databasePath(m3.server.dataDir));
   const metrics = `http://127.0.0.1:${await freePort()}`;
   // No peer can deliver a database to this port, so the member never becomes ready.
   const flags = [`--listen-metrics-urls=${metrics}`, `--listen-peer-urls=http://127.0.0.1:${await freePort()}`];
-  m3.server.restart(flags).catch(() => {});
+  const waiting = m3.server.restart(flags).catch(() => {});
   await expectSoon(
     m1.server,
     'repair',
@@ -166,4 +202,8 @@ test('doctor sees a pending repair on the metrics port', async () => {
     '--skip=lag',
     ...SHORT_TIMEOUTS,
   );
+  await m3.server.kill();
+  await waiting;
+  await m3.server.restart();
+  await expectSoon(m1.server, 'repair', /^note \[m3\] completed repairs: 1/);
 });

@@ -1,8 +1,9 @@
 /** The findings of `quorate doctor` that a single member can provoke. */
 import { execFile } from 'node:child_process';
-import { renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test, vi, type TestContext } from 'vitest';
+import { parse } from 'yaml';
 import { DAY_MS } from '../../../src/base/human-duration.ts';
 import { WallClock } from '../../faults/machine/wall-clock.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -10,17 +11,21 @@ import { CertificateFolder } from '../../support/certificates.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
 import { terminate } from '../../support/filled-cluster.ts';
 import { freePort } from '../../support/free-port.ts';
+import { sample } from '../../support/metrics.ts';
+import { promqlUse } from '../../support/promql.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { Command, ServerKind, ServerOptions } from '../../support/server-process.ts';
+import { startBucket } from '../backup/bucket.ts';
 import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
 
 vi.setConfig({ testTimeout: 60_000, maxConcurrency: 4 });
 withBundleForFile();
 
 const KINDS: ServerKind[] = ['quorate', 'etcd'];
+const RULES = new URL('../../../deploy/prometheus/quorate-rules.yaml', import.meta.url);
 const folder = new CertificateFolder();
 afterAll(() => folder.remove());
 
@@ -36,6 +41,12 @@ async function start(
   onTestFinished(() => server.stop());
   onTestFinished(() => client.close());
   return { server, client };
+}
+
+function metricsOfAlert(name: string): string[] {
+  const { groups } = parse(readFileSync(RULES, 'utf8')) as { groups: { rules: { alert: string; expr: string }[] }[] };
+  const rules = groups.flatMap((group) => group.rules).filter(({ alert }) => alert === name);
+  return rules.flatMap(({ expr }) => promqlUse(expr).selectors.map(({ metric }) => metric));
 }
 
 describe('doctor', { concurrent: true }, () => {
@@ -91,23 +102,29 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(server, 'certificates', /^failure .*becomes valid in 24 h/, ...flags, ...SHORT_TIMEOUTS);
   });
 
-  test('reports plaintext listeners that bypass client certificates', async (context) => {
+  test('reports plaintext listeners that bypass client certificates, and an unreachable peer port', async (context) => {
     const ca = await folder.authority('plaintext');
     const { certFile, keyFile } = await ca.issue('plaintext-member');
     const [clientUrl, port] = [`https://127.0.0.1:${await freePort()}`, await freePort()];
     await start(context, 'quorate', {
-      member: { clientUrl },
+      member: {
+        clientUrl,
+        peerUrl: `https://127.0.0.1:${await freePort()}`,
+        listenPeerUrl: `https://127.0.0.1:${await freePort()}`,
+      },
       flags: [
         `--listen-client-urls=${clientUrl},http://0.0.0.0:${port},http://127.0.0.1:${await freePort()}`,
         `--cert-file=${certFile}`,
         `--key-file=${keyFile}`,
         `--trusted-ca-file=${ca.caFile}`,
         '--client-cert-auth',
+        '--peer-auto-tls',
       ],
     });
     const flags = [`--cacert=${ca.caFile}`, `--cert=${certFile}`, `--key=${keyFile}`];
     const unnamed = await examine({ clientUrl }, ...flags);
     expect(unnamed.authentication).toMatch(/^unknown .*0\.0\.0\.0.*without TLS\nnote .*127\.0\.0\.1.*without TLS/);
+    expect(unnamed['peer-certificates']).toMatch(/^unknown \[n1\] cannot read the certificate/);
     const named = await examine({ clientUrl }, ...flags, `--endpoints=http://127.0.0.1:${port}`);
     expect(named.authentication).toMatch(/^warning .*without any credentials/);
   });
@@ -146,7 +163,15 @@ describe('doctor', { concurrent: true }, () => {
   test('reports missing compaction, an overdue scrub and a wrong clock', async (context) => {
     const clock = new WallClock(join(folder.dir, 'clock'));
     const { server, client } = await start(context, 'quorate', { env: clock.env });
-    expect((await examine(server)).problems).toEqual(['backup: warning [n1] no continuous backup']);
+    expect(await examine(server)).toMatchObject({
+      problems: ['backup: warning [n1] no continuous backup'],
+      'fault-tolerance': 'note [] a single voter tolerates no failure',
+      compaction: 'note [n1] the history has not been compacted yet',
+      certificates: 'not-applicable [n1] no TLS',
+      authentication: 'note [n1] clients on the same machine need no credentials',
+      data: 'not-applicable [] a single member',
+      scrub: 'note [n1] the first scrub since the start is still to come',
+    });
     for (let i = 0; i < 101; i++)
       await Promise.all(Array.from({ length: 100 }, () => client.put({ key: 'k', value: '' })));
     // The member now dates its compaction and its scrub three days back. Node's Date header is not affected.
@@ -162,12 +187,18 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(server, 'scrub', /^ok/);
 
     const ownClock = new WallClock(join(folder.dir, 'own-clock'));
-    ownClock.set(30 * DAY_MS);
     const { file, args } = quorateCommand();
     const words = [...args, `--endpoints=${server.endpoint}`, 'doctor', '--skip=backup'];
-    const [code, text] = await new Promise<[unknown, string]>((resolve) => {
-      execFile(file, words, { env: { ...process.env, ...ownClock.env } }, (error, out) => resolve([error?.code, out]));
-    });
+    const runShifted = (offsetMs: number): Promise<[unknown, string]> => {
+      ownClock.set(offsetMs);
+      return new Promise((resolve) => {
+        execFile(file, words, { env: { ...process.env, ...ownClock.env } }, (error, out) =>
+          resolve([error?.code, out]),
+        );
+      });
+    };
+    expect((await runShifted(-30 * DAY_MS))[1]).toMatch(/^WARNING +clocks +n1: 30 days ahead of this machine$/m);
+    const [code, text] = await runShifted(30 * DAY_MS);
     expect(text).toMatch(/^WARNING +clocks +n1: 30 days behind this machine\n +next: check NTP/m);
     expect(text).toMatch(/^warning: 1, note.*skipped: backup$/m);
     expect(code).toBe(2);
@@ -187,8 +218,61 @@ describe('doctor', { concurrent: true }, () => {
     writeFileSync(dir, '');
     await client.put({ key: '/jobs/1', value: '' });
     await expectSoon(server, 'backup', /^failure .*behind.*failed attempts/);
+    const alerted = metricsOfAlert('quorateBackupBehind');
+    expect(alerted).toHaveLength(1);
+    expect(await sample(server.endpoint, alerted[0]!)).toBeGreaterThan(0.5);
     await expectSoon(server, 'quota', /^warning .*\/jobs\/ has used 100%/);
     await expectSoon(server, 'scrub', /^warning .*off/);
+  });
+
+  test('reports a backup that starts, that trails, and that cannot start', async (context) => {
+    const ends: (() => Promise<unknown>)[] = [];
+    context.onTestFinished(async () => {
+      for (const end of ends.reverse()) await end();
+    });
+    const { proxy, place } = await startBucket(ends);
+    const holdUploads = (): (() => void) => {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      proxy.handler = async ({ method, forward }) => {
+        if (method !== 'GET') await promise;
+        return forward();
+      };
+      return resolve;
+    };
+    const release = holdUploads();
+    const flags = [`--backup-to=${place.url}`, '--backup-interval=100ms'];
+    const { server, client } = await start(context, 'quorate', { flags });
+    await expectSoon(server, 'backup', /^note .*is starting the backup/);
+    release();
+    await expectSoon(server, 'backup', /^ok .*every committed write/);
+    holdUploads();
+    await client.put({ key: 'k', value: '' });
+    await expectSoon(server, 'backup', /^ok .*the backup is .* behind$/);
+
+    await server.kill();
+    proxy.handler = ({ method, forward }) =>
+      method === 'GET' ? forward() : Promise.resolve({ status: 403, body: '' });
+    await server.restart([`--backup-to=${place.url.replace('?', '-empty?')}`]);
+    await expectSoon(server, 'backup', /^failure .*has no current snapshot; failed attempts/);
+  });
+
+  test('grades the use of the quota, and reports a missing quota and a retention', async (context) => {
+    const { server, client } = await start(context, 'quorate', {
+      flags: ['--quota-backend-bytes=-1', '--auto-compaction-retention=1h'],
+    });
+    await client.put({ key: 'k', value: 'v'.repeat(1_000_000) });
+    await expectSoon(server, 'quota', /^note .*uses 1\.\d MB, and has no quota/);
+    for (const [share, status] of [
+      [0.87, 'warning'],
+      [0.98, 'failure'],
+    ] as const) {
+      const { dbSizeInUse } = await client.status();
+      await terminate(server);
+      await server.restart([`--quota-backend-bytes=${Math.round(Number(dbSizeInUse) / share)}`]);
+      const { quota, compaction } = await examine(server);
+      expect(quota).toMatch(new RegExp(`^${status} .*% of .* used`));
+      expect(compaction).toBe('ok [n1] --auto-compaction-retention is 1h');
+    }
   });
 
   test('reports an open port, missing metrics, endpoints of two clusters, and no cluster', async (context) => {
@@ -211,7 +295,16 @@ describe('doctor', { concurrent: true }, () => {
       (await examine(other.server, `--metrics-urls=${http}`, '--skip=backup', '--command-timeout=1s')).problems,
     ).toEqual([]);
 
+    await other.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'root', password: 'secret' });
+    await other.client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
+    await other.client.unary('etcdserverpb.Auth', 'AuthEnable', {});
+    expect((await examine(other.server, '--command-timeout=1s')).members).toMatch(
+      /^unknown \[\] http.*user name is empty/,
+    );
+
     await terminate(server);
+    const partial = await examine(twin.server, `--endpoints=${server.clientUrl}`, '--dial-timeout=700ms');
+    expect(partial.members).toMatch(/^warning \[\] .*connection refused/);
     const { exitCode, members, problems: _, ...rest } = await examine(server, '--dial-timeout=200ms');
     expect([exitCode, members]).toEqual([1, expect.stringMatching(/^failure .*connection refused/)]);
     expect(Object.values(rest).filter((lines) => !lines.startsWith('unknown'))).toEqual([]);
