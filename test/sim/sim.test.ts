@@ -62,6 +62,7 @@ describe('simulator', () => {
     [515_209, 'a replay after a snapshot waits for a large write without spinning'],
     [513_652, 'members compare their data soon after a disk stall'],
     [519_117, 'a scrub finds a WAL record of an unknown type'],
+    [620_258, 'damage that a commit meets starts a repair'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

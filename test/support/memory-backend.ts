@@ -1,6 +1,7 @@
 /** The Backend port in memory: for tests and the simulator. Nothing survives the process. */
 import { assert } from '../../src/base/assert.ts';
 import { compareBytes, copyBytes } from '../../src/base/bytes.ts';
+import { DamagedDataError } from '../../src/base/damage.ts';
 import { type ValueVisitor, ALL_TABLES } from '../../src/mvcc/backend.ts';
 import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '../../src/mvcc/backend.ts';
 import { imageOf, rowsOf } from './memory-image.ts';
@@ -67,7 +68,14 @@ export class MemoryBackend implements Backend {
 
   commit(batch: Batch, done: (error: Error | undefined) => void): void {
     this.#assertUsable();
-    const next = applyBatch(this.#tables, batch);
+    let next = this.#tables;
+    try {
+      next = applyBatch(this.#tables, batch);
+    } catch (error) {
+      // As in LMDB's backend, damage that the batch meets fails the commit.
+      if (!(error instanceof DamagedDataError)) throw error;
+      this.#failNext = error;
+    }
     this.#start(done, () => {
       this.#tables = next;
       this.#visible = next;
