@@ -5,7 +5,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
-import { roleOf } from '../server/peers/known-members.ts';
+import { type KnownMembers, roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
 import type { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 
@@ -30,6 +30,8 @@ export class RejoiningWatch {
   #needsRole: boolean;
   /** The unlisted senders whose member lists the role already reflects. */
   readonly #consulted = new Set<bigint>();
+  /** The responses that the role rests on. They are kept, so that an older list never replaces a newer one. */
+  #responses: readonly KnownMembers[] = [];
   /** Monotonic time of the next request for the role; Infinity while one is in flight. */
   #nextRequestMs = 0;
 
@@ -66,6 +68,8 @@ export class RejoiningWatch {
     if (!this.#isMarked || raft.isRejoining) return;
     this.#isMarked = false;
     this.#needsRole = false;
+    this.#consulted.clear();
+    this.#responses = [];
     directory.remove('rejoining');
   }
 
@@ -94,6 +98,7 @@ export class RejoiningWatch {
     if (self === undefined || !raft.isRejoining || !(this.#needsRole || isComplete)) return;
     if (isComplete) this.#consulted.add(sender);
     this.#needsRole = false;
-    raft.setRejoiningRole(roleOf(self, responses));
+    this.#responses = [...this.#responses, ...responses];
+    raft.setRejoiningRole(roleOf(self, this.#responses));
   }
 }

@@ -108,7 +108,9 @@ export class Raft {
 
   /** Sets this member's role as its peers report it; see RaftOptions.onRollback. */
   setRejoiningRole(role: RejoiningRole): void {
-    this.#state.rejoining?.setRole(role);
+    const state = this.#state;
+    state.rejoining?.setRole(role);
+    state.newcomer &&= { ...state.newcomer, ...role };
   }
 
   /** Unlike `leader`, this also turns false on a member that cannot campaign and so never forgets its last leader. */

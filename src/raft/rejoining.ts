@@ -73,8 +73,10 @@ export class Rejoining {
   }
 
   setRole({ isLearner, otherOfTwo }: RejoiningRole): void {
+    const other = isLearner ? undefined : otherOfTwo;
+    if (other !== this.#otherOfTwo) this.#voteTermMin = undefined;
     this.#isLearner = isLearner;
-    this.#otherOfTwo = isLearner ? undefined : otherOfTwo;
+    this.#otherOfTwo = other;
   }
 
   /**

@@ -1,0 +1,68 @@
+import { setImmediate } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { MessageType } from '../../../src/gen/raftpb.ts';
+import { RejoiningWatch, type RejoiningWatchDeps } from '../../../src/member/rejoining-watch.ts';
+import { newMessage } from '../../../src/raft/messages.ts';
+import { Rejoining } from '../../../src/raft/rejoining.ts';
+import type { RejoiningRole } from '../../../src/raft/types.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const [SELF, LEARNER, REMOVED, X, Y] = [1n, 2n, 3n, 4n, 5n];
+
+const member = (id: bigint) => ({ id, peerURLs: [String(id)], isLearner: id === LEARNER });
+const listAt = (appliedIndex: number, ...ids: bigint[]) => ({ members: ids.map(member), progress: { appliedIndex } });
+
+/** A member that has rejoined through the learner. A peer without a list does not respond. */
+function rejoined(lists: Map<bigint, ReturnType<typeof listAt>>) {
+  const clock = new ManualClock();
+  const roles: RejoiningRole[] = [];
+  const members = ([url = '']: string[]) => {
+    const list = lists.get(BigInt(url));
+    return list === undefined ? Promise.reject(new Error('unreachable')) : Promise.resolve(list);
+  };
+  const deps = {
+    raft: { id: SELF, isRejoining: true, setRejoiningRole: (role: RejoiningRole) => roles.push(role) },
+    cluster: { members: () => [] },
+    contacts: [member(SELF), member(LEARNER)],
+    transport: { remoteUrls: (id: bigint) => [String(id)] },
+    calls: { members },
+    clock,
+  };
+  const mark = { isCertain: true, isLearner: false, otherOfTwo: undefined };
+  const watch = new RejoiningWatch(deps as unknown as RejoiningWatchDeps, mark);
+  return async (sender: bigint): Promise<RejoiningRole | undefined> => {
+    watch.heardFrom(sender);
+    await setImmediate();
+    clock.advance(1000);
+    return roles.at(-1);
+  };
+}
+
+it('learns of the other voter only once every known peer has responded', async () => {
+  const lists = new Map([[X, listAt(20, SELF, LEARNER, X)]]);
+  const roleAfter = rejoined(lists);
+  expect(await roleAfter(X)).toBeUndefined();
+  lists.set(LEARNER, listAt(5, SELF, LEARNER));
+  expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
+});
+
+it('does not take a removed member for the other voter after it has seen a newer list', async () => {
+  const roleAfter = rejoined(
+    new Map([
+      [LEARNER, listAt(5, SELF, LEARNER)],
+      [REMOVED, listAt(10, SELF, LEARNER, REMOVED)],
+      [X, listAt(20, SELF, LEARNER, X, Y)],
+    ]),
+  );
+  await roleAfter(X);
+  expect(await roleAfter(REMOVED)).toEqual({ isLearner: false, otherOfTwo: undefined });
+});
+
+it('makes each new other voter wait two terms for the vote', () => {
+  const rejoining = new Rejoining({ isLearner: false, otherOfTwo: REMOVED });
+  const isTooEarly = (from: bigint, term: number): boolean =>
+    rejoining.isTooEarly({ ...newMessage(MessageType.MsgVote, SELF), from, term });
+  expect(isTooEarly(REMOVED, 3)).toBe(true);
+  rejoining.setRole({ isLearner: false, otherOfTwo: X });
+  expect([9, 10, 11].map((term) => isTooEarly(X, term))).toEqual([true, true, false]);
+});
