@@ -63,6 +63,7 @@ describe('simulator', () => {
     [513_652, 'members compare their data soon after a disk stall'],
     [519_117, 'a scrub finds a WAL record of an unknown type'],
     [620_258, 'damage that a commit meets starts a repair'],
+    [661_767, 'a member stops cleanly after a hash has met a damaged journal'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

@@ -1,6 +1,7 @@
 /** Reads ranges as other threads do: some time after they were asked for, from the backend as it was, while all else goes on. */
 import { rangeTaskResponseJob, type RangeResponseJob } from '../../../src/apply/range-response-job.ts';
 import type { RangeBlocksBuilder } from '../../../src/apply/range-response-builder.ts';
+import { DamagedDataError } from '../../../src/base/damage.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
 import type { SeededRandom } from '../../../src/base/random.ts';
 import type { Backend, BackendView } from '../../../src/mvcc/backend.ts';
@@ -46,11 +47,11 @@ export class SimReaders implements Readers {
   }
 
   begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined {
-    // Now and then nobody can.
-    if (this.#isStopped || this.#random.below(8) === 0) return undefined;
+    const view = this.#openView();
+    if (view === undefined) return undefined;
     const read = new SimRead(
       range,
-      this.#backend.view(),
+      view,
       () => this.#pause(),
       () => this.#open.delete(read),
     );
@@ -61,8 +62,8 @@ export class SimReaders implements Readers {
   prepare(): void {}
 
   readHistory(query: HistoryQuery): Promise<EncodedHistory> | undefined {
-    if (this.#isStopped || this.#random.below(8) === 0) return undefined;
-    const view = this.#backend.view();
+    const view = this.#openView();
+    if (view === undefined) return undefined;
     const read = { giveUp: () => view.close() };
     this.#open.add(read);
     return this.#pause().then(() => {
@@ -76,8 +77,8 @@ export class SimReaders implements Readers {
   }
 
   hold(): PinnedBackend | undefined {
-    if (this.#isStopped || this.#random.below(8) === 0) return undefined;
-    const view = this.#backend.view();
+    const view = this.#openView();
+    if (view === undefined) return undefined;
     const pause = (): Promise<void> => this.#pause();
     let isOpen = true;
     const held: Held = {
@@ -118,6 +119,17 @@ export class SimReaders implements Readers {
     };
     this.#open.add(held);
     return held;
+  }
+
+  /** Sometimes no thread is available. As with real threads, none is if the commit cannot be opened. */
+  #openView(): BackendView | undefined {
+    if (this.#isStopped || this.#random.below(8) === 0) return undefined;
+    try {
+      return this.#backend.view();
+    } catch (error) {
+      if (error instanceof DamagedDataError) return undefined;
+      throw error;
+    }
   }
 
   #pause(): Promise<void> {
