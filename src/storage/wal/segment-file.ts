@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { File, IoDone } from '../../ports/file-system.ts';
 import type { WriteProgress } from '../../server/disk/write-progress.ts';
+import { isNoSpace } from '../disk-full.ts';
 import type { WalOptions } from './wal-options.ts';
 
 /** How far ahead of the log's end the file is filled with zeros, and in what steps. */
@@ -120,8 +121,4 @@ export class SegmentFile {
     if (next !== undefined) next();
     else this.fillAhead();
   }
-}
-
-export function isNoSpace(error: Error): boolean {
-  return 'code' in error && error.code === 'ENOSPC';
 }

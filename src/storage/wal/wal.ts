@@ -7,7 +7,8 @@ import { WalError, WalFailedError } from './errors.ts';
 import { RecordType, SEGMENT_BYTES, segmentName, type SegmentName } from './format.ts';
 import { RecordEncoder } from './record-encoder.ts';
 import { segmentOf } from './recovery.ts';
-import { isNoSpace, type SegmentFile } from './segment-file.ts';
+import { isNoSpace } from '../disk-full.ts';
+import type { SegmentFile } from './segment-file.ts';
 import { SegmentMaker } from './segment-maker.ts';
 import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
 

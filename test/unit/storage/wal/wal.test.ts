@@ -408,12 +408,12 @@ describe('a disk that fails', () => {
     expect(openWal(options(), 0).log.entries.length).toBe(1);
   });
 
-  test('a full disk is waited for: written in order once there is space', () => {
+  test.each(['ENOSPC', 'EDQUOT'])('a full disk (%s) is waited for: written in order once there is space', (code) => {
     let times = 0;
     const wal = createWal(options({ clock, onDiskFull: () => times++ }), IDS);
     append(wal, 1);
     loop.runAll();
-    fs.faults.write = { code: 'ENOSPC', afterBytes: 10 };
+    fs.faults.write = { code, afterBytes: 10 };
     append(wal, 2);
     turn();
     append(wal, 3);
