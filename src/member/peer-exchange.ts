@@ -112,7 +112,7 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
     peerAdmission: admission,
     streams,
     historyGuard: makeHistoryGuard(made),
-    onMessage: (from) => consensus.rejoining.heardFrom(from),
+    onMessage: (message) => consensus.rejoining.heardFrom(message),
     onNote: (note) => integrity.receive(note, (to) => snapshotDispatch.supply(to)),
     conditions: () => integrity.conditions,
     wantedIndexMin: () => integrity.wantedIndexMin,

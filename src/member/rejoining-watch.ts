@@ -1,15 +1,18 @@
 /** Keeps the file `member/rejoining` in step with Raft, and asks the peers for a role that is missing or outdated. */
+import { MessageType, type Message } from '../gen/raftpb.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import type { Member } from '../membership/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
-import { type KnownMembers, roleOf } from '../server/peers/known-members.ts';
+import { type KnownMembers, newest, roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
 import type { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 
 const RETRY_MS = 200;
+/** Far more than one round of requests yields. */
+const RESPONSES_MAX = 64;
 
 export interface RejoiningWatchDeps {
   readonly raft: Raft;
@@ -28,9 +31,9 @@ export class RejoiningWatch {
   #isMarked: boolean;
   /** The disk was rolled back, and no peer has reported this member's role since. The role is not stored. */
   #needsRole: boolean;
-  /** The unlisted senders whose member lists the role already reflects. */
-  readonly #consulted = new Set<bigint>();
-  /** The responses that the role rests on. They are kept, so that an older list never replaces a newer one. */
+  /** The member was a learner when it returned, so no election or commit has counted on the log that it lost. */
+  #wasLearner: boolean;
+  /** The newest responses that the role rests on. They are kept, so that an older list never replaces a newer one. */
   #responses: readonly KnownMembers[] = [];
   /** Monotonic time of the next request for the role; Infinity while one is in flight. */
   #nextRequestMs = 0;
@@ -39,6 +42,7 @@ export class RejoiningWatch {
     this.#deps = deps;
     this.#isMarked = mark !== undefined;
     this.#needsRole = mark?.rollbackTerm !== undefined;
+    this.#wasLearner = mark?.isLearner === true;
   }
 
   /** See RaftOptions.onRollback. */
@@ -54,9 +58,9 @@ export class RejoiningWatch {
   }
 
   /** Call for each Raft message: its sender may be the only current member that this one can ask. */
-  heardFrom(id: bigint): void {
-    if (!this.#needsRole && !this.#isUnlisted(id)) return;
-    if (this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(id);
+  heardFrom({ from, type }: Pick<Message, 'from' | 'type'>): void {
+    if (!this.#needsRole && !(isVoteRequest(type) && this.#mayRenewRole)) return;
+    if (this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(from);
   }
 
   /**
@@ -68,16 +72,17 @@ export class RejoiningWatch {
     if (!this.#isMarked || raft.isRejoining) return;
     this.#isMarked = false;
     this.#needsRole = false;
-    this.#consulted.clear();
+    this.#wasLearner = false;
     this.#responses = [];
     directory.remove('rejoining');
   }
 
-  /** The role came from a list without this sender, so that list may have been outdated. */
-  #isUnlisted(sender: bigint): boolean {
-    if (!this.#deps.raft.isRejoining || this.#consulted.has(sender)) return false;
-    const known = this.#knownPeers();
-    return known.length > 0 && !known.some(({ id }) => id === sender);
+  /**
+   * The role decides the vote, and the membership may have changed since the peers reported it. A former voter must not
+   * rely on the sender's list alone, because the sender may have been removed.
+   */
+  get #mayRenewRole(): boolean {
+    return this.#deps.raft.isRejoining && (this.#wasLearner || this.#knownPeers().length > 0);
   }
 
   #knownPeers(): Member[] {
@@ -88,7 +93,10 @@ export class RejoiningWatch {
   async #requestRole(sender: bigint): Promise<void> {
     const { raft, transport, calls, clock } = this.#deps;
     this.#nextRequestMs = Infinity;
-    const urls = [...this.#knownPeers().map(({ peerURLs }) => peerURLs), transport.remoteUrls(sender) ?? []];
+    const known = this.#knownPeers();
+    const urls = known.map(({ peerURLs }) => peerURLs);
+    const senderUrls = transport.remoteUrls(sender);
+    if (senderUrls !== undefined || !known.some(({ id }) => id === sender)) urls.push(senderUrls ?? []);
     const outcomes = await Promise.all(urls.map((each) => calls.members(each).catch(() => undefined)));
     this.#nextRequestMs = clock.monotonicMs() + RETRY_MS;
     const responses = outcomes.filter((response) => response !== undefined);
@@ -96,9 +104,13 @@ export class RejoiningWatch {
     // The sender may be a removed member with an even older list, so replacing a role needs every response.
     const isComplete = responses.length === outcomes.length;
     if (self === undefined || !raft.isRejoining || !(this.#needsRole || isComplete)) return;
-    if (isComplete) this.#consulted.add(sender);
     this.#needsRole = false;
-    this.#responses = [...this.#responses, ...responses];
-    raft.setRejoiningRole(roleOf(self, this.#responses));
+    const all = [...this.#responses, ...responses];
+    this.#responses = newest(all).slice(-RESPONSES_MAX);
+    raft.setRejoiningRole(roleOf(self, all));
   }
+}
+
+function isVoteRequest(type: number): boolean {
+  return type === MessageType.MsgPreVote || type === MessageType.MsgVote;
 }

@@ -4,6 +4,7 @@ import { utf8Encode } from '../base/utf8.ts';
 import { EntryType, MessageType, type Entry, type Message } from '../gen/raftpb.ts';
 import { addsVoter, isConfChangeEntry } from './conf-change.ts';
 import { newMessage } from './messages.ts';
+import { isAtOrAfter } from './raft-log.ts';
 import type { RaftState } from './raft-state.ts';
 import { NONE } from './types.ts';
 
@@ -69,9 +70,12 @@ function requestVotes(state: RaftState, type: number, term: number, context: Uin
  * continued without this candidate, and a rejoining member must refuse its vote (Rejoining.mayVoteFor). etcd members
  * neither send nor read entries in a vote request.
  */
-function pendingVoters({ log }: RaftState): Entry[] {
-  const { committed, lastIndex } = log;
-  return lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
+function pendingVoters({ log, tracker, lastLedTerm }: RaftState): Entry[] {
+  const { committed, lastIndex, lastTerm } = log;
+  const entries = lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
+  // With two voters, only this member or a later entry in its log could have committed what it appended as the leader.
+  const isPair = [...tracker.progress.keys()].filter((id) => tracker.isVoter(id)).length === 2;
+  return isPair && lastTerm === lastLedTerm ? entries.filter(({ term }) => term !== lastTerm) : entries;
 }
 
 /** The empty entry lets the leader commit the entries of earlier terms and learn the commit index (paper §8). */
@@ -90,7 +94,7 @@ export function onVoteRequest(state: RaftState, message: Message): void {
     (state.vote === NONE && state.leader === NONE) ||
     (preVote && message.term > state.term);
   const mayVote = state.rejoining?.mayVoteFor(message) !== false;
-  const granted = free && state.log.isUpToDate(message.index, message.logTerm) && mayVote && !isTooEarly;
+  const granted = free && hasEnoughLog(state, message) && mayVote && !isTooEarly;
   const response = newMessage(preVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, message.from);
   // A granted pre-vote carries the requested term. A refusal carries this member's term, for the candidate to adopt.
   response.term = granted ? message.term : state.term;
@@ -102,6 +106,15 @@ export function onVoteRequest(state: RaftState, message: Message): void {
     state.electionElapsed = 0;
     state.vote = message.from;
   } else if (!mayVote) state.rejoining?.refuse(state);
+}
+
+/**
+ * The other of two voters holds every committed entry, and a rejoining member cannot be elected in its place. So the
+ * uncommitted end of that member's log does not count.
+ */
+function hasEnoughLog({ log, rejoining }: RaftState, { from, index, logTerm }: Message): boolean {
+  if (from !== rejoining?.otherOfTwo) return log.isUpToDate(index, logTerm);
+  return isAtOrAfter({ index, term: logTerm }, { index: log.committed, term: log.termAt(log.committed) ?? 0 });
 }
 
 /** Whether a vote request must be ignored because this member hears from a live leader. */

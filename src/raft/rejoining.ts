@@ -72,6 +72,10 @@ export class Rejoining {
     this.setRole(options);
   }
 
+  get otherOfTwo(): bigint | undefined {
+    return this.#otherOfTwo;
+  }
+
   setRole({ isLearner, otherOfTwo }: RejoiningRole): void {
     const other = isLearner ? undefined : otherOfTwo;
     if (other !== this.#otherOfTwo) this.#voteTermMin = undefined;

@@ -25,7 +25,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   }),
   mutation('a candidate without all that is committed is elected', {
     file: 'src/raft/elections.ts',
-    before: 'free && state.log.isUpToDate(message.index, message.logTerm) && mayVote',
+    before: 'free && hasEnoughLog(state, message) && mayVote',
     after: 'free && mayVote',
   }),
   mutation('a member votes twice in a term', {

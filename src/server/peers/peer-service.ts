@@ -58,8 +58,8 @@ export interface PeerServiceDeps {
   readonly peerAdmission?: PeerAdmission | undefined;
   readonly streams: StreamQueries;
   readonly historyGuard: Pick<HistoryGuard, 'admits' | 'dialedBy'>;
-  /** Called with the sender of each Raft message that the guard admits. */
-  readonly onMessage: (from: bigint) => void;
+  /** Called with each Raft message that the guard admits. */
+  readonly onMessage: (message: Message) => void;
   readonly onNote: (note: ReceivedNote) => void;
   /** The lowest index at which this member accepts a requested state; undefined if it needs none. */
   readonly wantedIndexMin: () => number | undefined;
@@ -98,7 +98,7 @@ export class PeerService implements PeerHandler {
     if (this.#deps.streams.receive(message, this)) return;
     const note = noteIn(message);
     if (note !== undefined) return onNote(note);
-    onMessage(message.from);
+    onMessage(message);
     if (peerAdmission === undefined) server.node.step(message);
     else peerAdmission.take(message);
   }

@@ -13,7 +13,10 @@ const member = (id: bigint) => ({ id, peerURLs: [String(id)], isLearner: id === 
 const listAt = (appliedIndex: number, ...ids: bigint[]) => ({ members: ids.map(member), progress: { appliedIndex } });
 
 /** A member that has rejoined through the learner. A peer without a list does not respond. */
-function rejoined(lists: Map<bigint, ReturnType<typeof listAt>>) {
+function rejoined(
+  lists: Map<bigint, ReturnType<typeof listAt>>,
+  { contacts = [SELF, LEARNER], isLearner = false } = {},
+) {
   const clock = new ManualClock();
   const roles: RejoiningRole[] = [];
   const members = ([url = '']: string[]) => {
@@ -23,15 +26,15 @@ function rejoined(lists: Map<bigint, ReturnType<typeof listAt>>) {
   const deps = {
     raft: { id: SELF, isRejoining: true, setRejoiningRole: (role: RejoiningRole) => roles.push(role) },
     cluster: { members: () => [] },
-    contacts: [member(SELF), member(LEARNER)],
+    contacts: contacts.map(member),
     transport: { remoteUrls: (id: bigint) => [String(id)] },
     calls: { members },
     clock,
   };
-  const mark = { isCertain: true, isLearner: false, otherOfTwo: undefined };
+  const mark = { isCertain: true, isLearner, otherOfTwo: undefined };
   const watch = new RejoiningWatch(deps as unknown as RejoiningWatchDeps, mark);
   return async (sender: bigint): Promise<RejoiningRole | undefined> => {
-    watch.heardFrom(sender);
+    watch.heardFrom({ from: sender, type: MessageType.MsgPreVote });
     await setImmediate();
     clock.advance(1000);
     return roles.at(-1);
@@ -56,6 +59,19 @@ it('does not take a removed member for the other voter after it has seen a newer
   );
   await roleAfter(X);
   expect(await roleAfter(REMOVED)).toEqual({ isLearner: false, otherOfTwo: undefined });
+});
+
+it.each([
+  ['knows its peers', [SELF, X]],
+  ['has restarted and knows no peer', []],
+])('learns of its promotion from a vote request if it %s', async (_, contacts) => {
+  const roleAfter = rejoined(new Map([[X, listAt(20, SELF, X)]]), { contacts, isLearner: true });
+  expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
+});
+
+it('does not rely on the sender alone if it was a voter', async () => {
+  const roleAfter = rejoined(new Map([[REMOVED, listAt(10, SELF, REMOVED)]]), { contacts: [] });
+  expect(await roleAfter(REMOVED)).toBeUndefined();
 });
 
 it('makes each new other voter wait two terms for the vote', () => {

@@ -78,3 +78,13 @@ test.each([
   member.settle();
   expect(sent(member, MsgVoteResp)).toMatchObject([{ reject }]);
 });
+
+test.each([
+  ['ignores its own uncommitted entries', { index: 2, logTerm: 2 }, false],
+  ['refuses a log that lacks an entry that it has committed', { index: 0, logTerm: 0 }, true],
+])('in a vote for the other of two voters, a rolled-back member %s', (_, end, reject) => {
+  const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo: 1n, rollbackTerm: 2 });
+  for (const term of [3, 5]) member.raft.step(message(MsgVote, { from: 1n, term, ...end }));
+  member.settle();
+  expect(sent(member, MsgVoteResp)).toMatchObject([{ reject: true }, { reject }]);
+});
