@@ -1,7 +1,9 @@
 /** The findings of `quorate doctor` that a single member can provoke. */
 import { execFile } from 'node:child_process';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { afterAll, describe, expect, test, vi, type TestContext } from 'vitest';
 import { parse } from 'yaml';
 import { DAY_MS } from '../../../src/base/human-duration.ts';
@@ -15,7 +17,7 @@ import { sample } from '../../support/metrics.ts';
 import { promqlUse } from '../../support/promql.ts';
 import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { etcdBinDir, etcdIsAtLeast, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { Command, ServerKind, ServerOptions } from '../../support/server-process.ts';
 import { startBucket } from '../backup/bucket.ts';
@@ -241,13 +243,16 @@ describe('doctor', { concurrent: true }, () => {
     };
     const release = holdUploads();
     const flags = [`--backup-to=${place.url}`, '--backup-interval=100ms'];
-    const { server, client } = await start(context, 'quorate', { flags });
+    const env = { NODE_OPTIONS: `--import=${new URL('skip-a-minute.mjs', import.meta.url).href}` };
+    const { server, client } = await start(context, 'quorate', { flags, env });
     await expectSoon(server, 'backup', /^note .*is starting the backup/);
     release();
     await expectSoon(server, 'backup', /^ok .*every committed write/);
     holdUploads();
     await client.put({ key: 'k', value: '' });
     await expectSoon(server, 'backup', /^ok .*the backup is .* behind$/);
+    server.signal('SIGWINCH');
+    await expectSoon(server, 'backup', /^warning .*the backup is .* behind$/);
 
     await server.kill();
     proxy.handler = ({ method, forward }) =>
@@ -273,6 +278,40 @@ describe('doctor', { concurrent: true }, () => {
       expect(quota).toMatch(new RegExp(`^${status} .*% of .* used`));
       expect(compaction).toBe('ok [n1] --auto-compaction-retention is 1h');
     }
+  });
+
+  test('advises a defragmentation if free pages fill the quota of etcd', async (context) => {
+    const { server, client } = await start(context, 'etcd');
+    for (let i = 0; i < 30; i++) await client.put({ key: 'k', value: 'v'.repeat(100_000) });
+    await client.compact({ revision: 31, physical: true });
+    const { dbSize } = await client.status();
+    await terminate(server);
+    await server.restart([`--quota-backend-bytes=${Math.round(Number(dbSize) / 0.87)}`]);
+    const { out } = await runQuorate('doctor', `--endpoints=${server.endpoint}`);
+    expect(out).toMatch(/^WARNING +quota .*% of .* used\n +next: `etcdctl defrag` frees/m);
+  });
+
+  test('does not know the quota of etcd 3.5 without its metrics', async (context) => {
+    if (etcdBinDir() === undefined || etcdIsAtLeast('3.6')) context.skip('needs etcd 3.5: later ones report the quota');
+    const flags = [`--listen-client-http-urls=http://127.0.0.1:${await freePort()}`];
+    const { server } = await start(context, 'etcd', { flags });
+    expect((await examine(server, '--command-timeout=1s')).quota).toMatch(/^unknown \[n1\] cannot read the metrics/);
+  });
+
+  test('reports CORRUPT, and an unknown authentication if its probe gets no connection', async (context) => {
+    const { server, client } = await start(context, 'quorate');
+    const port = await freePort();
+    const { memberId } = (await client.status()).header;
+    await client.unary('etcdserverpb.Maintenance', 'Alarm', { action: 1, memberID: memberId, alarm: 2 });
+    const balancer = createServer((socket) => {
+      const upstream = connect(Number(new URL(server.clientUrl).port), '127.0.0.1');
+      pipeline(socket, upstream, socket, () => {});
+    }).listen(port, '127.0.0.1');
+    balancer.maxConnections = 1;
+    context.onTestFinished(() => void balancer.close());
+    const { alarms, authentication } = await examine({ clientUrl: `http://127.0.0.1:${port}` }, ...SHORT_TIMEOUTS);
+    expect(alarms).toMatch(/^failure .*CORRUPT/);
+    expect(authentication).toMatch(new RegExp(`^unknown .*:${port}: `, 'm'));
   });
 
   test('reports an open port, missing metrics, endpoints of two clusters, and no cluster', async (context) => {
