@@ -1,6 +1,9 @@
+import { codeOf } from '../base/thrown.ts';
+
 /** Whether the file system, or the user's quota on it, has no space left. */
 export function isNoSpace(error: Error): boolean {
-  return 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
+  const code = codeOf(error);
+  return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
 /** Whether the error, or one in its chain of causes, is such an error or a commit's NoSpaceError. */

@@ -602,7 +602,9 @@ function wholeSectors(position: number, bytes: number): number {
 }
 
 function failure(code: string, what: string): Error {
-  return Object.assign(new Error(`${code}: ${what}`), { code });
+  // Node has no name for EDQUOT.
+  const fields = code === 'EDQUOT' ? { code: 'UNKNOWN', errno: -122 } : { code };
+  return Object.assign(new Error(`${code}: ${what}`), fields);
 }
 
 function normal(path: string): string {
