@@ -82,7 +82,8 @@ async function isConfirmedNew(
     const lists = check.responses.map((response) => response.members);
     if (lists.length > 0 && !lists.flat().some(({ id }) => id === self.id)) return undefined;
     // The first contacts may all be removed before the check ends.
-    for (const { id, peerURLs } of lists.flat()) if (id !== self.id && !urls.has(id)) urls.set(id, peerURLs);
+    for (const { id, peerURLs } of newest(check.responses).flatMap((response) => response.members))
+      if (!members.some((first) => first.id === id)) urls.set(id, peerURLs);
     await wait(() =>
       logger.warn('waiting for a quorum of the other voters to confirm that this member has never run', {
         member: self.id.toString(16),

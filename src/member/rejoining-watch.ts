@@ -6,13 +6,11 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { RejoiningOptions } from '../raft/types.ts';
-import { type KnownMembers, newest, roleOf } from '../server/peers/known-members.ts';
+import { type KnownMembers, roleOf } from '../server/peers/known-members.ts';
 import type { PeerCalls, PeerTransport } from '../server/peers/peer-transport.ts';
 import type { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 
 const RETRY_MS = 200;
-/** Far more than one round of requests yields. */
-const RESPONSES_MAX = 64;
 
 export interface RejoiningWatchDeps {
   readonly raft: Raft;
@@ -31,10 +29,9 @@ export class RejoiningWatch {
   #isMarked: boolean;
   /** The disk was rolled back, and no peer has reported this member's role since. The role is not stored. */
   #needsRole: boolean;
-  /** The member was a learner when it returned, so no election or commit has counted on the log that it lost. */
-  #wasLearner: boolean;
-  /** The newest responses that the role rests on. They are kept, so that an older list never replaces a newer one. */
-  #responses: readonly KnownMembers[] = [];
+  #otherOfTwo: bigint | undefined;
+  /** The responses that the role rests on, by peer and applied index. An older list thus never replaces a newer one. */
+  readonly #responses = new Map<string, KnownMembers>();
   /** Monotonic time of the next request for the role; Infinity while one is in flight. */
   #nextRequestMs = 0;
 
@@ -42,7 +39,7 @@ export class RejoiningWatch {
     this.#deps = deps;
     this.#isMarked = mark !== undefined;
     this.#needsRole = mark?.rollbackTerm !== undefined;
-    this.#wasLearner = mark?.isLearner === true;
+    this.#otherOfTwo = mark?.isLearner === false ? mark.otherOfTwo : undefined;
   }
 
   /** See RaftOptions.onRollback. */
@@ -59,7 +56,7 @@ export class RejoiningWatch {
 
   /** Call for each Raft message: its sender may be the only current member that this one can ask. */
   heardFrom({ from, type }: Pick<Message, 'from' | 'type'>): void {
-    if (!this.#needsRole && !(isVoteRequest(type) && this.#mayRenewRole)) return;
+    if (!this.#needsRole && !(isVoteRequest(type) && this.#mayHaveOutdatedRole(from))) return;
     if (this.#deps.clock.monotonicMs() >= this.#nextRequestMs) void this.#requestRole(from);
   }
 
@@ -72,17 +69,13 @@ export class RejoiningWatch {
     if (!this.#isMarked || raft.isRejoining) return;
     this.#isMarked = false;
     this.#needsRole = false;
-    this.#wasLearner = false;
-    this.#responses = [];
+    this.#responses.clear();
     directory.remove('rejoining');
   }
 
-  /**
-   * The role decides the vote, and the membership may have changed since the peers reported it. A former voter must not
-   * rely on the sender's list alone, because the sender may have been removed.
-   */
-  get #mayRenewRole(): boolean {
-    return this.#deps.raft.isRejoining && (this.#wasLearner || this.#knownPeers().length > 0);
+  /** The membership may have changed since the peers reported the role. The candidate's list alone is no proof of that. */
+  #mayHaveOutdatedRole(candidate: bigint): boolean {
+    return this.#deps.raft.isRejoining && candidate !== this.#otherOfTwo && this.#knownPeers().length > 0;
   }
 
   #knownPeers(): Member[] {
@@ -105,9 +98,12 @@ export class RejoiningWatch {
     const isComplete = responses.length === outcomes.length;
     if (self === undefined || !raft.isRejoining || !(this.#needsRole || isComplete)) return;
     this.#needsRole = false;
-    const all = [...this.#responses, ...responses];
-    this.#responses = newest(all).slice(-RESPONSES_MAX);
-    raft.setRejoiningRole(roleOf(self, all));
+    for (const [at, response] of outcomes.entries())
+      if (response !== undefined)
+        this.#responses.set(`${urls[at]?.join()} ${response.progress?.appliedIndex}`, response);
+    const role = roleOf(self, [...this.#responses.values()]);
+    this.#otherOfTwo = role.isLearner ? undefined : role.otherOfTwo;
+    raft.setRejoiningRole(role);
   }
 }
 

@@ -4,7 +4,6 @@ import { utf8Encode } from '../base/utf8.ts';
 import { EntryType, MessageType, type Entry, type Message } from '../gen/raftpb.ts';
 import { addsVoter, isConfChangeEntry } from './conf-change.ts';
 import { newMessage } from './messages.ts';
-import { isAtOrAfter } from './raft-log.ts';
 import type { RaftState } from './raft-state.ts';
 import { NONE } from './types.ts';
 
@@ -70,12 +69,9 @@ function requestVotes(state: RaftState, type: number, term: number, context: Uin
  * continued without this candidate, and a rejoining member must refuse its vote (Rejoining.mayVoteFor). etcd members
  * neither send nor read entries in a vote request.
  */
-function pendingVoters({ log, tracker, lastLedTerm }: RaftState): Entry[] {
-  const { committed, lastIndex, lastTerm } = log;
-  const entries = lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
-  // With two voters, only this member or a later entry in its log could have committed what it appended as the leader.
-  const isPair = [...tracker.progress.keys()].filter((id) => tracker.isVoter(id)).length === 2;
-  return isPair && lastTerm === lastLedTerm ? entries.filter(({ term }) => term !== lastTerm) : entries;
+function pendingVoters({ log }: RaftState): Entry[] {
+  const { committed, lastIndex } = log;
+  return lastIndex > committed ? log.slice(committed + 1, lastIndex, Infinity).filter(addsVoter) : [];
 }
 
 /** The empty entry lets the leader commit the entries of earlier terms and learn the commit index (paper §8). */
@@ -110,11 +106,16 @@ export function onVoteRequest(state: RaftState, message: Message): void {
 
 /**
  * The other of two voters holds every committed entry, and a rejoining member cannot be elected in its place. So the
- * uncommitted end of that member's log does not count.
+ * uncommitted end of that member's log does not count, unless a membership change may have ended the pair.
  */
-function hasEnoughLog({ log, rejoining }: RaftState, { from, index, logTerm }: Message): boolean {
-  if (from !== rejoining?.otherOfTwo) return log.isUpToDate(index, logTerm);
-  return isAtOrAfter({ index, term: logTerm }, { index: log.committed, term: log.termAt(log.committed) ?? 0 });
+function hasEnoughLog({ id, log, tracker, rejoining }: RaftState, { from, index, logTerm }: Message): boolean {
+  if (log.isUpToDate(index, logTerm)) return true;
+  if (from !== rejoining?.otherOfTwo || index < log.committed) return false;
+  const hasThirdVoter = [...tracker.progress.keys()].some(
+    (each) => each !== id && each !== from && tracker.isVoter(each),
+  );
+  // A change beyond the candidate's log has not committed.
+  return !hasThirdVoter && !log.hasUnappliedChange(index);
 }
 
 /** Whether a vote request must be ignored because this member hears from a live leader. */

@@ -301,9 +301,10 @@ export class RaftLog {
     return this.#entries.slice(from - this.firstIndex, this.#committed + 1 - this.firstIndex);
   }
 
-  /** Whether an entry in memory that has not been applied is a membership change. It need not be committed. */
-  hasUnappliedChange(): boolean {
-    return this.#entries.slice(Math.max(0, this.#applied + 1 - this.firstIndex)).some(isConfChangeEntry);
+  /** Whether an unapplied entry in memory, up to `through`, is a membership change. It need not be committed. */
+  hasUnappliedChange(through = Infinity): boolean {
+    const unapplied = this.#entries.slice(Math.max(0, this.#applied + 1 - this.firstIndex));
+    return unapplied.some((entry) => entry.index <= through && isConfChangeEntry(entry));
   }
 
   setApplied(index: number): void {

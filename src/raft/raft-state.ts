@@ -53,8 +53,6 @@ export class RaftState {
   vote: bigint;
   leader: bigint = NONE;
   role: Role = 'follower';
-  /** The last term in which this member was the leader. It is not stored, so it is 0 after a restart. */
-  lastLedTerm = 0;
 
   /** Ticks since the last message from the leader or the last granted vote. On a leader: since the last quorum check. */
   electionElapsed = 0;
@@ -174,7 +172,6 @@ export class RaftState {
     assert(this.role !== 'follower', 'a follower cannot become leader', { term: this.term });
     this.#startRole('leader', this.term);
     this.leader = this.id;
-    this.lastLedTerm = this.term;
     // A leader has caught up by definition.
     this.newcomer = undefined;
     const self = this.tracker.progress.get(this.id);

@@ -66,7 +66,6 @@ describe('simulator', () => {
     [661_767, 'a member stops cleanly after a hash has met a damaged journal'],
     [662_294, 'a joining member outlasts its first contacts'],
     [663_975, 'a rejoining member with a longer log votes for the other of two voters'],
-    [668_132, 'an addition that the other of two voters never committed does not block its election'],
     [669_695, 'a learner that is promoted while it rejoins votes for the other of two voters'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();

@@ -77,7 +77,9 @@ export class MemberClient {
     // Of two that are left, one would have to be elected by another without its log.
     if (world.nodes.some(({ isImpaired }) => isImpaired)) return;
     world.roster.asked({ kind: 'remove', id, isLearner: false, peerURLs: [] });
-    const called = await this.#caller.call(MemberRemove.path, encodeMemberRemoveRequest({ ID: id }));
+    const called = await world.whileRemoving(
+      this.#caller.call(MemberRemove.path, encodeMemberRemoveRequest({ ID: id })),
+    );
     const done = this.#judge('remove', called, (change) => change.id === id);
     if (done && which === 'leader') world.marks.hit('leaderRemoved');
     if (done && replace) await this.add(false);

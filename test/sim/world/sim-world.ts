@@ -55,6 +55,7 @@ export class SimWorld implements NodeHost {
   /** For whoever starts next without data. */
   readonly joinFaults: Extract<Fault, { kind: 'powerLossInJoin' }>[] = [];
   #additions = 0;
+  #removals = 0;
   /** The newest revision that any client has been told of. */
   seenRevision = 0;
   /** Requests whose clients never learned what came of them. */
@@ -250,8 +251,19 @@ export class SimWorld implements NodeHost {
     }
   }
 
+  /** Awaits a request that may remove a voter, and so leave a pair. */
+  async whileRemoving<T>(request: Promise<T>): Promise<T> {
+    this.#removals++;
+    try {
+      return await request;
+    } finally {
+      this.#removals--;
+    }
+  }
+
   get #isUnguardedPair(): boolean {
-    return this.plan.knobs.strictReconfig !== true && this.log.reference.cluster.votersAt(Infinity).length === 2;
+    const voters = this.log.reference.cluster.votersAt(Infinity).length;
+    return this.plan.knobs.strictReconfig !== true && voters >= 2 && voters - this.#removals <= 2;
   }
 
   snapshotArrives(node: SimNode): void {

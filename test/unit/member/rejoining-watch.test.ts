@@ -61,15 +61,12 @@ it('does not take a removed member for the other voter after it has seen a newer
   expect(await roleAfter(REMOVED)).toEqual({ isLearner: false, otherOfTwo: undefined });
 });
 
-it.each([
-  ['knows its peers', [SELF, X]],
-  ['has restarted and knows no peer', []],
-])('learns of its promotion from a vote request if it %s', async (_, contacts) => {
-  const roleAfter = rejoined(new Map([[X, listAt(20, SELF, X)]]), { contacts, isLearner: true });
+it('learns of its promotion from a vote request', async () => {
+  const roleAfter = rejoined(new Map([[X, listAt(20, SELF, X)]]), { contacts: [SELF, X], isLearner: true });
   expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
 });
 
-it('does not rely on the sender alone if it was a voter', async () => {
+it('does not rely on the sender alone', async () => {
   const roleAfter = rejoined(new Map([[REMOVED, listAt(10, SELF, REMOVED)]]), { contacts: [] });
   expect(await roleAfter(REMOVED)).toBeUndefined();
 });

@@ -26,20 +26,6 @@ function cluster(size: number, voters: number): SmallCluster {
   return new SmallCluster(size, {}, () => emptyDisk(conf));
 }
 
-test.each([
-  { voters: 2, laterTerm: false, reported: 0 },
-  { voters: 2, laterTerm: true, reported: 1 },
-  { voters: 3, laterTerm: false, reported: 1 },
-])('a former leader reports an addition that may have committed without its knowledge: %o', (row) => {
-  const one = cluster(4, row.voters).elect(1);
-  expect(one.raft.proposeConfChange(v1(ConfChangeAddNode, 4n))).toBe('accepted');
-  const entries = row.laterTerm ? [entry(3, 2)] : [];
-  one.raft.step(message(MessageType.MsgApp, { from: 2n, term: 2, index: 2, logTerm: 1, entries }));
-  one.raft.step(message(MsgTimeoutNow, { from: 2n, term: 2 }));
-  one.settle();
-  expect(sent(one, MessageType.MsgVote).at(-1)?.entries).toHaveLength(row.reported);
-});
-
 describe('dissertation §4.1: one member at a time', () => {
   test('a second change waits until the first is applied', () => {
     const c = cluster(4, 3);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { MessageType } from '../../../src/gen/raftpb.ts';
 import type { RejoiningOptions } from '../../../src/raft/types.ts';
-import { Member } from './support/member.ts';
+import { confState, emptyDisk, Member } from './support/member.ts';
 import { diskWithLog, entry, message, sent } from './support/small-cluster.ts';
 
 const { MsgApp, MsgAppResp, MsgHeartbeat, MsgVote, MsgVoteResp } = MessageType;
@@ -80,11 +80,17 @@ test.each([
 });
 
 test.each([
-  ['ignores its own uncommitted entries', { index: 2, logTerm: 2 }, false],
-  ['refuses a log that lacks an entry that it has committed', { index: 0, logTerm: 0 }, true],
-])('in a vote for the other of two voters, a rolled-back member %s', (_, end, reject) => {
-  const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo: 1n, rollbackTerm: 2 });
-  for (const term of [3, 5]) member.raft.step(message(MsgVote, { from: 1n, term, ...end }));
+  ['ignores its own uncommitted entries', [1n, 3n], 2, false],
+  ['refuses a log that lacks an entry that it has committed', [1n, 3n], 0, true],
+  ['refuses a shorter log if it knows a third voter', [1n, 2n, 3n], 2, true],
+])('in a vote for the other of two voters, a rolled-back member %s', (_, voters, index, reject) => {
+  const disk = emptyDisk(confState(voters));
+  disk.entries = [entry(1, 1), entry(2, 2), entry(3, 2)];
+  disk.hardState = { term: 2, vote: 1n, commit: 1 };
+  const member = new Member(3n, disk, {
+    rejoining: { isCertain: true, isLearner: false, otherOfTwo: 1n, rollbackTerm: 2 },
+  });
+  for (const term of [3, 5]) member.raft.step(message(MsgVote, { from: 1n, term, index, logTerm: index }));
   member.settle();
   expect(sent(member, MsgVoteResp)).toMatchObject([{ reject: true }, { reject }]);
 });
