@@ -2,7 +2,7 @@
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { GenerationAge } from './ages.ts';
-import { lastRestorePoint, newestChain, type Generation } from './catalog.ts';
+import { continues, lastRestorePoint, newestChain, type Generation } from './catalog.ts';
 import { JUMP_TOLERANCE_MS } from './clock-records.ts';
 import { hasRestorePoint, type AppliedPoint, type BackedUpMember } from './member-log.ts';
 import { generationTag, generationText, type GenerationName, type RestorePoint } from './names.ts';
@@ -88,6 +88,8 @@ export class PositionFinder {
       // After a long pause the log may not reach back to the mark.
       const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
       if (end === undefined || !(isKnown || (await hasRestorePoint(this.#deps, end)))) continue;
+      // A successor without a mark is not recognised as own. A restore may still prefer it to this generation.
+      if (generations.some((later) => continues(later, generation))) return undefined;
       // Only the newest own generation may grow: lineage.ts does not look at earlier ones.
       return generation.name.key === keyId ? generation : undefined;
     }
