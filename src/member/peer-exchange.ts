@@ -236,9 +236,10 @@ function peerAdmission(
   const { memberId, logStart, applied, hardState, awaited, entries } = state;
   const hasNeverSeenLeader = hardState.term === BOOTSTRAP_TERM;
   const isRestored = state.isRestored && applied.index === logStart.index && awaited === undefined;
-  const isBootstrapping = hasNeverSeenLeader && applied.index === 0 && entries.length > 0;
+  // The bootstrap entries are applied without a leader, so a restart after that must not end the check.
+  const isBootstrapping = hasNeverSeenLeader && (applied.index > 0 || entries.length > 0);
   if (!isRestored && !isBootstrapping) return undefined;
-  const others = isRestored ? membersInDatabase(state) : membersInLog(state);
+  const others = new Map([...membersInDatabase(state), ...(isRestored ? [] : membersInLog(state))]);
   others.delete(memberId);
   if (others.size === 0) return undefined;
   const isOver = (): boolean => isRestored && deps.appliedIndex() > logStart.index;

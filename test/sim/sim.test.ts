@@ -67,6 +67,8 @@ describe('simulator', () => {
     [662_294, 'a joining member outlasts its first contacts'],
     [663_975, 'a rejoining member with a longer log votes for the other of two voters'],
     [669_695, 'a learner that is promoted while it rejoins votes for the other of two voters'],
+    [700_806, 'a leader does not resume a backup generation that a later one continues'],
+    [710_277, 'an initial member that lost its disk still checks for the loss after a restart'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });
