@@ -301,8 +301,8 @@ describe('doctor', { concurrent: true }, () => {
   test('reports CORRUPT, and an unknown authentication if its probe gets no connection', async (context) => {
     const { server, client } = await start(context, 'quorate');
     const port = await freePort();
-    const { memberId } = (await client.status()).header;
-    await client.unary('etcdserverpb.Maintenance', 'Alarm', { action: 1, memberID: memberId, alarm: 2 });
+    const memberID = (await client.status()).header.member_id;
+    await client.unary('etcdserverpb.Maintenance', 'Alarm', { action: 1, memberID, alarm: 2 });
     const balancer = createServer((socket) => {
       const upstream = connect(Number(new URL(server.clientUrl).port), '127.0.0.1');
       pipeline(socket, upstream, socket, () => {});
