@@ -11,7 +11,8 @@ test(
   'an emptied initial member is refused even if it restarts before a peer returns',
   { timeout: 60_000 },
   async () => {
-    const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate']);
+    // The database must hold the bootstrap entries before the restart.
+    const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--backend-batch-interval=10ms']);
     onTestFinished(() => cluster.stop());
     const [emptied, peer] = cluster.members as [ClusterMember, ClusterMember];
     await peer.client.put({ key: 'k', value: 'v' });
