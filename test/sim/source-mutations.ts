@@ -176,7 +176,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   mutation('a restored member listens to others before it has compared data', {
     file: 'src/member/peer-exchange.ts',
     before: 'if (!isRestored && !isBootstrapping) return undefined;',
-    after: 'if (!isBootstrapping) return undefined;',
+    after: 'if (isRestored || !isBootstrapping) return undefined;',
   }),
   mutation(
     'a founder that lost its data founds the cluster again',
