@@ -24,6 +24,7 @@ import { reloadStateMachines } from '../server/state/state-machines.ts';
 import { SnapshotInstaller } from '../snapshot/install.ts';
 import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
 import { PeerAdmission, type PeerAdmissionDeps } from '../server/peers/peer-admission.ts';
+import { membersAfter } from '../server/raft/forced-cluster.ts';
 import { membersIn } from '../server/raft/members-in-log.ts';
 
 export interface PeerExchange {
@@ -233,17 +234,29 @@ function peerAdmission(
   state: MemberState,
   deps: Omit<PeerAdmissionDeps, 'memberId' | 'others' | 'isRestored' | 'hasNeverSeenLeader' | 'isOver'>,
 ): PeerAdmission | undefined {
-  const { memberId, logStart, applied, hardState, awaited, entries } = state;
-  const hasNeverSeenLeader = hardState.term === BOOTSTRAP_TERM;
+  const { memberId, logStart, applied, hardState, awaited, entries, rejoining } = state;
+  // The term of a replaced WAL proves nothing. The rules for rejoining cover whatever such a member has lost.
+  const hasLostLog = rejoining?.isCertain === true && rejoining.discardedEnd === undefined;
+  const hasNeverSeenLeader = hardState.term === BOOTSTRAP_TERM && !hasLostLog;
   const isRestored = state.isRestored && applied.index === logStart.index && awaited === undefined;
   // The bootstrap entries are applied without a leader, so a restart after that must not end the check.
   const isBootstrapping = hasNeverSeenLeader && (applied.index > 0 || entries.length > 0);
   if (!isRestored && !isBootstrapping) return undefined;
-  const others = new Map([...membersInDatabase(state), ...(isRestored ? [] : membersInLog(state))]);
+  const others = withoutRemoved(state, [...membersInDatabase(state), ...(isRestored ? [] : membersInLog(state))]);
   others.delete(memberId);
   if (others.size === 0) return undefined;
   const isOver = (): boolean => isRestored && deps.appliedIndex() > logStart.index;
   return new PeerAdmission({ ...deps, memberId, others, isRestored, hasNeverSeenLeader, isOver });
+}
+
+/** --force-new-cluster commits removals without a leader. The check would wait forever for those members. */
+function withoutRemoved(
+  { applied, entries, hardState }: MemberState,
+  members: readonly (readonly [bigint, readonly string[]])[],
+): Map<bigint, readonly string[]> {
+  const committed = entries.filter(({ index }) => index <= hardState.commit);
+  const { voters, learners } = membersAfter({ ...applied.confState, voters: members.map(([id]) => id) }, committed);
+  return new Map(members.filter(([id]) => voters.has(id) || learners.has(id)));
 }
 
 function membersInDatabase({ cluster }: MemberState): Map<bigint, readonly string[]> {

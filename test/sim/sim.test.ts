@@ -69,6 +69,7 @@ describe('simulator', () => {
     [669_695, 'a learner that is promoted while it rejoins votes for the other of two voters'],
     [700_806, 'a leader does not resume a backup generation that a later one continues'],
     [710_277, 'an initial member that lost its disk still checks for the loss after a restart'],
+    [745_761, 'an initial member rejoins if it loses its WAL before its database holds an entry of a leader'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });
