@@ -20,7 +20,7 @@ import { missingMarks } from './world/marks.ts';
  *   npm run sim -- --mutations [--runs 5000] [--only word]   how soon each mistake is found that is put into a member
  *
  * A seed that fails is shrunk and kept as a plan; copy it to test/sim/regressions once its cause is removed.
- * With --no-shrink, a batch only lists its failing seeds.
+ * With --no-shrink, it is only listed.
  */
 const { values } = parseArgs({
   options: {
@@ -95,6 +95,7 @@ async function keep(
 ): Promise<void> {
   process.exitCode = 1;
   console.log(`${name}: ${message}`);
+  if (values['no-shrink']) return;
   const small = await shrink(plan, async (candidate) => {
     const result = await runPlan(candidate);
     return result.violation?.rule === rule;

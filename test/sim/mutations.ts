@@ -237,6 +237,13 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
+    name: 'a member leaves a temporary file behind',
+    serving: ({ state: { directory, databaseDir } }) => {
+      const path = `${databaseDir}/left.tmp`;
+      if (!directory.files.exists(path)) directory.files.open(path, 'create').close();
+    },
+  },
+  {
     name: 'reads do not ask the leader',
     serving: ({ core }) => {
       core.linearizable = () => undefined;

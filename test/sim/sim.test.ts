@@ -70,6 +70,8 @@ describe('simulator', () => {
     [700_806, 'a leader does not resume a backup generation that a later one continues'],
     [710_277, 'an initial member that lost its disk still checks for the loss after a restart'],
     [745_761, 'an initial member rejoins if it loses its WAL before its database holds an entry of a leader'],
+    [750_676, 'the pending WAL write of a killed process is no violation'],
+    [753_518, 'members that hash in turns hold on to nothing'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });

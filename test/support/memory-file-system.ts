@@ -12,6 +12,15 @@ export class PowerLoss extends Error {
   override readonly name = 'PowerLoss';
 }
 
+/** Only code of a process that has crashed can hold such a file. */
+export class StaleFile extends Error {
+  readonly code = 'EBADF';
+
+  constructor() {
+    super('EBADF: file opened before a crash');
+  }
+}
+
 export interface MemoryFileSystemOptions {
   readonly seed?: number;
   /** Whether changes of a directory may get to the disk in any order: POSIX promises no more, journals do. */
@@ -259,7 +268,7 @@ export class MemoryFileSystem implements FileSystem {
   #disk(): Disk {
     const era = this.#era;
     const check = (): void => {
-      if (era !== this.#era) throw failure('EBADF', 'file opened before a crash');
+      if (era !== this.#era) throw new StaleFile();
     };
     return {
       random: this.#random,

@@ -176,10 +176,21 @@ export class Scenario {
     return this.#until(all, this.#withinMs, 'members stay behind');
   }
 
-  /** Proposals that were lost with a leader are given up when their time is up. */
+  /**
+   * Each member must release everything at some moment. Proposals that were lost with a leader have to time out first.
+   * The moments may differ: with a slow CPU, periodic comparisons always keep one of the members hashing.
+   */
   async #idle(): Promise<void> {
-    const held = (): string | undefined =>
-      this.#world.nodes.map(({ serving }) => serving && heldBy(serving)).find((what) => what !== undefined);
+    const busy = new Set(this.#world.nodes);
+    const held = (): string | undefined => {
+      let first: string | undefined;
+      for (const node of busy) {
+        const what = node.serving && heldBy(node.serving);
+        if (what === undefined) busy.delete(node);
+        first ??= what;
+      }
+      return first;
+    };
     const deadlineMs = this.#world.nowMs + SETTLES_WITHIN_MS;
     for (let what = held(); what !== undefined; what = held()) {
       require(this.#world.nowMs < deadlineMs, 'held on to', () => what ?? '');

@@ -3,7 +3,7 @@ import { must } from '../../../src/base/assert.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Entry, Message } from '../../../src/gen/raftpb.ts';
 import type { ResponseHeader } from '../../../src/gen/rpc.ts';
-import { PowerLoss } from '../../support/memory-file-system.ts';
+import { PowerLoss, StaleFile } from '../../support/memory-file-system.ts';
 import { CommittedLog } from '../checks/committed-log.ts';
 import { LeaseBook } from '../checks/lease-book.ts';
 import { LockBook } from '../checks/lock-book.ts';
@@ -135,6 +135,8 @@ export class SimWorld implements NodeHost {
     if (error instanceof PowerLoss) return;
     const machine = this.scheduler.current?.machine;
     const node = this.nodes.find((one) => one.machine === machine);
+    // The pending promises of a killed process can settle outside its machine's events.
+    if (node === undefined && error instanceof StaleFile) return;
     if (node === undefined) this.failed(Violation.of(error));
     else if (node.process?.alive === true) node.process.crashed(error);
   }
