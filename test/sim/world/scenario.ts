@@ -185,7 +185,9 @@ export class Scenario {
     const held = (): string | undefined => {
       let first: string | undefined;
       for (const node of busy) {
-        const what = node.serving && heldBy(node.serving);
+        // A member that is down may start during the wait.
+        if (node.serving === undefined) continue;
+        const what = heldBy(node.serving);
         if (what === undefined) busy.delete(node);
         first ??= what;
       }
