@@ -4,8 +4,8 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { must } from '../base/assert.ts';
 import { messageOf } from '../base/thrown.ts';
 import type { StoredBackend } from '../mvcc/backend.ts';
-import { DiskReads } from '../platform/disk-reads.ts';
 import { memoryLimitBytes } from '../platform/memory-limit.ts';
+import { PageCache } from '../platform/page-cache.ts';
 import { WorkerClient } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -21,8 +21,6 @@ import type { PinnedFile } from '../storage/lmdb/shared-pages.ts';
 const MEMORY_BYTES_MIN = 512 * 1024 ** 2;
 /** As for reader threads. */
 const HEADROOM_BYTES = 256 * 1024 ** 2;
-/** A smaller database is cached again after a few reads. */
-const COLD_DATABASE_BYTES_MIN = 64 * 1024 ** 2;
 const RESTART_MS = 60_000;
 
 export interface StorageApi {
@@ -44,7 +42,7 @@ export class StorageThread implements TaskThread {
   readonly nextIteration = nextIteration;
   readonly #file: LmdbBackend;
   readonly #logger: Logger;
-  readonly #reads = new DiskReads();
+  readonly #cache = new PageCache(() => this.#file.sizeInUseBytes());
   /** Each holds a view of the file. */
   readonly #running = new Set<Promise<unknown>>();
   #worker: WorkerClient<StorageApi> | undefined;
@@ -57,7 +55,7 @@ export class StorageThread implements TaskThread {
   }
 
   get isCold(): boolean {
-    return this.#reads.areRecent && this.#file.sizeInUseBytes() >= COLD_DATABASE_BYTES_MIN;
+    return this.#cache.isCold;
   }
 
   /** With cached pages, no task gains 10%, and the thread costs CPU time and memory. */

@@ -5,7 +5,7 @@
 import type { CompactionScan, ScanResult } from '../../mvcc/compaction-scan.ts';
 
 export interface StorageWorker {
-  /** Whether reads of the database have recently missed the page cache. */
+  /** Whether the database exceeds the available memory, and reads have recently missed the page cache. */
   readonly isCold: boolean;
   /** Scans the next rows in the newest commit. Resolves to undefined if the thread has failed. */
   scanCompaction(scan: CompactionScan): Promise<ScanResult | undefined> | undefined;
