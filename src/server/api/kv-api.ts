@@ -178,9 +178,8 @@ export class KvApi {
   }
 
   #planRange(request: RangeRequest, permitted?: RangePlan['permitted']): RangePlan {
-    // A short range must not queue behind long ones.
-    const mayOffload = request.rangeEnd.length > 0 && this.#large.hasFreeSlot;
-    return planRange(this.#deps, request, permitted, mayOffload ? earlyOffloadKeys(this.#deps) : Infinity);
+    const earlyKeys = request.rangeEnd.length > 0 ? earlyOffloadKeys(this.#deps, this.#large) : Infinity;
+    return planRange(this.#deps, request, permitted, earlyKeys);
   }
 
   /** Returns the encoded response in segments. A read that takes several slices sees one revision throughout. */

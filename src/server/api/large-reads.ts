@@ -100,6 +100,10 @@ export class LargeReads {
     }
   }
 
+  get isIdle(): boolean {
+    return this.#running.size === 0;
+  }
+
   get hasFreeSlot(): boolean {
     return this.#running.size + this.#reservedSlots < RUNNING_MAX;
   }

@@ -11,14 +11,26 @@ import type { LargeReads } from './large-reads.ts';
 
 /** Replaces LONG_RANGE_KEYS while each key may cost a disk read. */
 const COLD_RANGE_KEYS = 16;
-/** Below kube-apiserver's page of 500. Its keys were written in random order, and only reader threads cache blocks. */
+/** Replaces LONG_RANGE_KEYS while another range is being read. Below kube-apiserver's page of 500. */
 const PAGE_KEYS = 256;
 
 export type WorkerRangeDeps = Pick<Server, 'jobs' | 'logger' | 'readers' | 'store'>;
 
-/** The size from which a short range goes to a reader thread too, if it need not queue for one. */
-export function earlyOffloadKeys({ store, storage }: Pick<Server, 'storage' | 'store'>): number {
+interface StoreState {
+  readonly store: { readonly keyCount: number };
+  readonly storage?: { readonly isCold: boolean } | undefined;
+}
+
+/** The size from which a short range goes to a reader thread too. */
+export function earlyOffloadKeys(
+  { store, storage }: StoreState,
+  large: Pick<LargeReads, 'hasFreeSlot' | 'isIdle'>,
+): number {
+  // A short range must not queue behind long ones.
+  if (!large.hasFreeSlot) return Infinity;
   if (storage?.isCold === true) return COLD_RANGE_KEYS;
+  // Under writes, one client gets its pages sooner from the main thread: each commit empties a thread's block cache.
+  if (large.isIdle) return Infinity;
   // A smaller store has not started its reader threads.
   return store.keyCount > LONG_RANGE_KEYS ? PAGE_KEYS : Infinity;
 }
