@@ -60,9 +60,13 @@ const serviceOf = async (release: string): Promise<string> =>
 const whenReady = (pod: string): Promise<string> =>
   eventually(() => inApp('wait', `pod/${pod}`, '--for=condition=Ready', '--timeout=1m'), 10 * 60_000);
 const whenLogged = (pod: string, line: RegExp): Promise<string> =>
-  eventually(
-    async () => line.exec(await inApp('logs', pod))?.[0] ?? Promise.reject(new Error(`${pod} has not logged ${line}`)),
-  );
+  eventually(async () => {
+    const log = await inApp('logs', pod);
+    const found = line.exec(log);
+    if (found !== null) return found[0];
+    const state = await inApp('get', 'pods,pvc');
+    throw new Error(`${pod} has not logged ${line}\n${state}\n${log.split('\n').slice(-40).join('\n')}`);
+  });
 const loseVolumes = (...pods: readonly string[]): Promise<string> =>
   inApp('delete', ...pods.map((pod) => `pvc/data-${pod}`), ...pods.map((pod) => `pod/${pod}`));
 const etcdctl = (flags: readonly string[], ...args: readonly string[]): Promise<string> =>
@@ -160,7 +164,8 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
     test('pods that all lose their volumes bootstrap nothing, and the backup restores them', async () => {
       await secure('put', 'last', 'value');
       await loseVolumes(...PODS);
-      for (const pod of PODS) await whenLogged(pod, /cannot join the cluster yet/);
+      // A new pod that still reaches a terminating peer joins it, and then waits for a leader.
+      for (const pod of PODS) await whenLogged(pod, /cannot join the cluster yet|since it started without data/);
       expect(await inApp('get', 'statefulset/quorate', '-o=jsonpath={.status.availableReplicas}')).toBe('0');
       await follow('restore', '--timeout=10m');
       expect(await secure('get', 'last', '--print-value-only')).toBe('value');
