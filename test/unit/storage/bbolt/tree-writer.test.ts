@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { crc32c } from '../../../../src/base/crc32c.ts';
 import { NodeFileSystem } from '../../../../src/platform/node-file-system.ts';
 import { DatabaseReader } from '../../../../src/storage/bbolt/database-reader.ts';
 import { DatabaseWriter } from '../../../../src/storage/bbolt/database-writer.ts';
@@ -12,6 +13,8 @@ import { etcdToolPath } from '../../../support/real-etcd.ts';
 
 /** Long keys make branches of two children, so that few rows make a tall tree. */
 const KEY_BYTES = 1500;
+/** Not `key`, because etcdutl 3.7 parses that bucket's keys as revisions. */
+const BUCKET = 'long-keys';
 
 function keyOf(at: number): Uint8Array {
   return Buffer.from(String(at).padStart(KEY_BYTES, '0'));
@@ -61,14 +64,14 @@ test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows reads back, with etcd
     const path = join(dir, 'db');
     const file = new NodeFileSystem().open(path, 'create');
     const writer = new DatabaseWriter(file);
-    writer.beginBucket('key');
+    writer.beginBucket(BUCKET);
     for (let at = 0; at < rows; at++) writer.add(keyOf(at), Buffer.from(`value ${at}`));
     writer.endBucket();
     writer.beginBucket('meta');
     writer.endBucket();
     writer.finish();
     const reader = new DatabaseReader(file);
-    const found = [...reader.rows(reader.buckets().get('key') as Uint8Array)];
+    const found = [...reader.rows(reader.buckets().get(BUCKET) as Uint8Array)];
     expect(found.map(({ value }) => Buffer.from(value).toString())).toEqual(
       Array.from({ length: rows }, (_, at) => `value ${at}`),
     );
@@ -77,7 +80,9 @@ test.each([1, 2, 3, 5, 8, 33, 500])('a database of %i rows reads back, with etcd
     // Checks every page.
     const status = spawnSync(etcdToolPath('etcdutl'), ['snapshot', 'status', path, '-w', 'json'], { encoding: 'utf8' });
     expect([status.stderr, status.status]).toEqual(['', 0]);
-    expect(JSON.parse(status.stdout)).toMatchObject({ totalKey: rows });
+    // etcdutl hashes each bucket's name and rows.
+    const content = [Buffer.from(BUCKET), ...found.flatMap(({ key, value }) => [key, value]), Buffer.from('meta')];
+    expect(JSON.parse(status.stdout)).toMatchObject({ hash: crc32c(0, Buffer.concat(content)) });
   } finally {
     rmSync(dir, { recursive: true });
   }
