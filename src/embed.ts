@@ -5,6 +5,7 @@ import type { ServerConfig } from './config/server-config.ts';
 import { openBackup } from './member/backup.ts';
 import type { BootstrapRecord } from './member/bootstrap-record.ts';
 import { findInitialCluster } from './bootstrap/initial-members.ts';
+import { clientLimits } from './frontend/client-limits.ts';
 import { FrontEnd } from './frontend/front-end.ts';
 import { importInThread } from './migrate/import-database.ts';
 import { openReaderThreads } from './workers/reader-threads.ts';
@@ -35,7 +36,6 @@ import { NodeClock } from './platform/node-clock.ts';
 import { volumeSpace } from './platform/volume.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
 import type { DirectoryAccess } from './ports/directory-access.ts';
-import { MEMORY_BUDGET_BYTES_MAX, MemoryBudget } from './server/callers/memory-budget.ts';
 import { openDatabase } from './storage/database/open.ts';
 import { warmIndex } from './storage/database/warm-index.ts';
 import { takeOuterLock } from './bootstrap/directory/outer-lock.ts';
@@ -94,9 +94,6 @@ export async function runServer(config: ServerConfig, deps: StartParts): Promise
 /** The released name of runServer. The package's `startServer` is the one in public-api.ts. */
 export { runServer as startServer };
 
-/** The share of available memory that slow clients and large responses may occupy. */
-const MEMORY_BUDGET_SHARE = 0.25;
-
 function ignore(): void {}
 
 async function openServer(config: ServerConfig, deps: StartParts, opened: Opened): Promise<RunningServer> {
@@ -110,11 +107,11 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   const listenerLogger = logger.child('listener');
   const names = new NameLookup();
   const tls = await secureEndpoints(config, { clock, logger, lookup: names.lookup });
-  const listeners = await Listeners.bind(config, tls.client, listenerLogger);
+  const { held, refusals } = clientLimits(clock, logger, registry, memoryLimitBytes());
+  const listeners = await Listeners.bind(config, tls.client, listenerLogger, refusals);
   opened.push(() => listeners.close());
   const transport = await transportClass(deps.transport ?? 'h2');
-  const held = new MemoryBudget(clock, Math.min(MEMORY_BUDGET_BYTES_MAX, memoryLimitBytes() * MEMORY_BUDGET_SHARE));
-  const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, held });
+  const monitoring = new Monitoring({ config, clock, logger, registry, metrics, transport, held, refusals });
   opened.push(() => monitoring.stop(0));
   listeners.openToProbes(monitoring.sinks);
   const platform = nodePlatform();
@@ -145,7 +142,13 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   await record?.add(member.state);
   const tracer = await callTracer(config, logger);
   const shared = { config, member, monitoring, clock, logger, registry, metrics, transport, held, tracer, onFatal };
-  const frontEnd = new FrontEnd({ ...shared, tls: tls.client, lookup: names.lookup, listBackup: backup?.list });
+  const frontEnd = new FrontEnd({
+    ...shared,
+    refusals,
+    tls: tls.client,
+    lookup: names.lookup,
+    listBackup: backup?.list,
+  });
   collectServerMetrics(registry, metrics, member, {
     featureGates: config.featureGates,
     etcdVersion: ETCD_COMPAT_VERSION,

@@ -31,6 +31,7 @@ import { registerWatch } from '../rpc/services/watch-service.ts';
 import type { RpcTransport } from '../rpc/transport-options.ts';
 import { ElectionApi } from '../server/api/election-api.ts';
 import type { MemoryBudget } from '../server/callers/memory-budget.ts';
+import type { Refusals } from '../server/callers/refusals.ts';
 import { KeyQueue } from '../server/api/key-queue.ts';
 import { KvApi } from '../server/api/kv-api.ts';
 import { LockApi } from '../server/api/lock-api.ts';
@@ -65,6 +66,7 @@ export interface FrontEndDeps {
   readonly metrics: EtcdMetrics;
   readonly transport: TransportClass;
   readonly held: MemoryBudget;
+  readonly refusals: Refusals;
   /** If absent, calls are not traced. */
   readonly tracer?: RpcTracer | undefined;
   /** Client TLS, for this member's client URLs and for connections to those of other members. */
@@ -230,11 +232,12 @@ function makeDispatcher(deps: FrontEndDeps, services: ServiceRegistry, source: S
     logger: logger.child('grpc'),
     metrics: new GrpcMetrics(registry, config.extensiveMetrics),
     tracer: deps.tracer,
+    refusals: deps.refusals,
     member: source,
     maxRequestBytes: config.maxRequestBytes,
     electionTimeoutMs: config.electionMs,
     warnUnaryMs: config.warningUnaryRequestMs,
-    checkRequest: checkFields,
+    checkRequest: (request) => checkFields(request, config.maxTxnOps),
     onPanic: (error) => {
       // A failed assertion is fatal, because the state may be corrupt. Any other handler error fails only its call.
       if (error instanceof AssertionError) onFatal('internal error', error);
@@ -249,6 +252,7 @@ function makeTransport(deps: FrontEndDeps, opener: Dispatcher, http: HttpHandler
     opener,
     http: http && overHttp2(http, logger.child('http')),
     held,
+    refusals: deps.refusals,
     clock,
     logger: logger.child('grpc'),
     maxConcurrentStreams: config.maxConcurrentStreams,

@@ -7,6 +7,7 @@ import type { RootLogger } from '../observability/logger.ts';
 import { noCalls } from '../rpc/no-calls.ts';
 import type { RpcTransport } from '../rpc/transport-options.ts';
 import type { MemoryBudget } from '../server/callers/memory-budget.ts';
+import type { Refusals } from '../server/callers/refusals.ts';
 import type { Sinks } from './listeners.ts';
 import type { TransportClass } from './transport-class.ts';
 
@@ -15,6 +16,7 @@ export interface HttpDeps {
   readonly logger: RootLogger;
   readonly transport: TransportClass;
   readonly held: MemoryBudget;
+  readonly refusals: Refusals;
   readonly maxConcurrentStreams: number;
   readonly webSockets?: WebSocketHandler | undefined;
 }
@@ -24,13 +26,14 @@ export class HttpOnlyServer implements Sinks {
   readonly http2: RpcTransport;
 
   constructor(handler: HttpHandler, deps: HttpDeps) {
-    const { clock, logger, held, maxConcurrentStreams, transport: Transport } = deps;
+    const { clock, logger, held, refusals, maxConcurrentStreams, transport: Transport } = deps;
     const httpLogger = logger.child('http');
-    this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, deps.webSockets);
+    this.http1 = new HttpServer(handler, httpLogger, undefined, undefined, deps.webSockets, refusals);
     this.http2 = new Transport({
       opener: noCalls,
       http: overHttp2(handler, httpLogger),
       held,
+      refusals,
       clock,
       logger: logger.child('grpc'),
       maxConcurrentStreams,

@@ -7,22 +7,24 @@ import type { Socket } from 'node:net';
 import type { ServerConfig } from '../config/server-config.ts';
 import { placeOf, type UrlAddress } from '../config/url-address.ts';
 import type { Logger } from '../ports/logger.ts';
+import { memoryLimitBytes } from '../platform/memory-limit.ts';
 import { ClientListener, type ClientListenerOptions, type ListenAddress } from '../rpc/client-listener.ts';
+import type { Refusals } from '../server/callers/refusals.ts';
 import { listenHost } from '../server/listen-host.ts';
 import type { ConnectionSink, ListenerTls } from '../rpc/connection.ts';
 
-/** Limit on connections that wait for the server to start. Further ones are closed. */
-const WAITING_MAX = 4096;
+/** The limit on connections allows this much of the available memory for each, but is at least CONNECTIONS_MIN. */
+const CONNECTION_BYTES = 128 * 1024;
+const CONNECTIONS_MIN = 16_384;
 
-/** Queues connections until open() provides their sink. */
+/** Queues connections until open() provides their sink. The listeners' limit on connections bounds the queue. */
 class Gate implements ConnectionSink {
   #sink: ConnectionSink | undefined;
   readonly #waiting = new Set<Socket>();
 
   accept(socket: Socket): void {
     if (this.#sink !== undefined) this.#sink.accept(socket);
-    else if (this.#waiting.size < WAITING_MAX) this.#keep(socket);
-    else socket.destroy();
+    else this.#keep(socket);
   }
 
   open(sink: ConnectionSink): void {
@@ -41,18 +43,13 @@ class Gate implements ConnectionSink {
   #keep(socket: Socket): void {
     this.#waiting.add(socket);
     socket.on('error', ignore);
-    socket.on('close', this.#gone);
+    socket.once('close', () => this.#waiting.delete(socket));
   }
 
   #release(socket: Socket): void {
     this.#waiting.delete(socket);
     socket.off('error', ignore);
-    socket.off('close', this.#gone);
   }
-
-  readonly #gone = (): void => {
-    for (const socket of this.#waiting) if (socket.destroyed) this.#waiting.delete(socket);
-  };
 }
 
 function ignore(): void {}
@@ -89,20 +86,27 @@ export class Listeners {
   readonly #config: ServerConfig;
   readonly #tls: ListenerTls | undefined;
   readonly #logger: Logger;
+  readonly #refusals: Refusals | undefined;
   readonly #listeners: ClientListener[] = [];
   readonly #gates = { clients: new Gates(), http: new Gates(), metrics: new Gates() };
   /** The port of each listen-client-url; 0 for a unix socket. */
   clientPorts: readonly number[] = [];
 
-  private constructor(config: ServerConfig, tls: ListenerTls | undefined, logger: Logger) {
+  private constructor(config: ServerConfig, tls: ListenerTls | undefined, logger: Logger, refusals?: Refusals) {
+    this.#refusals = refusals;
     this.#config = config;
     this.#tls = tls;
     this.#logger = logger;
   }
 
   /** `tls` is used for secure URLs. Rejects with an Error that names the URL if an address cannot be bound. */
-  static async bind(config: ServerConfig, tls: ListenerTls | undefined, logger: Logger): Promise<Listeners> {
-    const listeners = new Listeners(config, tls, logger);
+  static async bind(
+    config: ServerConfig,
+    tls: ListenerTls | undefined,
+    logger: Logger,
+    refusals?: Refusals,
+  ): Promise<Listeners> {
+    const listeners = new Listeners(config, tls, logger, refusals);
     try {
       await listeners.#bindAll();
     } catch (error) {
@@ -159,6 +163,8 @@ export class Listeners {
         ...serving,
         address: await this.#addressOf(url),
         logger: this.#logger,
+        refusals: this.#refusals,
+        connectionsMax: Math.max(CONNECTIONS_MIN, Math.floor(memoryLimitBytes() / CONNECTION_BYTES)),
         tls: urls.some(({ secure }) => secure) ? this.#tls : undefined,
         alsoPlaintext: urls.some(({ secure }) => !secure),
         reusePort: this.#config.reusePort,

@@ -15,6 +15,7 @@ import type { MetricRegistry } from '../observability/metric-registry.ts';
 import { scrapes } from '../observability/scrape-metrics.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { MemoryBudget } from '../server/callers/memory-budget.ts';
+import type { Refusals } from '../server/callers/refusals.ts';
 import { HealthFromStart } from './health.ts';
 import { HttpOnlyServer } from './http-only-server.ts';
 import type { Sinks } from './listeners.ts';
@@ -28,6 +29,7 @@ export interface MonitoringDeps {
   readonly metrics: EtcdMetrics;
   readonly transport: TransportClass;
   readonly held: MemoryBudget;
+  readonly refusals: Refusals;
 }
 
 export class Monitoring {

@@ -4,7 +4,9 @@ import http from 'node:http';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { remoteOf } from '../base/ip-address.ts';
 import type { Logger } from '../ports/logger.ts';
+import { Refusals } from '../server/callers/refusals.ts';
 import { RequestQueue } from '../server/callers/request-queue.ts';
 import type { HttpHandler, HttpRequest } from './http-message.ts';
 import { parseTarget } from './http-target.ts';
@@ -14,6 +16,8 @@ import { SafeHandler } from './safe-handler.ts';
 export const IDLE_TIMEOUT_MS = 300_000;
 /** Time limit from the first byte of a request to the end of its headers. */
 const HEADERS_TIMEOUT_MS = 20_000;
+/** The errors with which Node closes a connection whose headers are too large or too slow. */
+const HEADER_ERRORS: ReadonlySet<string> = new Set(['HPE_HEADER_OVERFLOW', 'ERR_HTTP_REQUEST_TIMEOUT']);
 
 /**
  * Limit on a request's size on the wire: a fixed allowance plus a multiple of the body size. It rejects tiny chunks: in
@@ -36,6 +40,7 @@ export class HttpServer {
   readonly #busy = new Map<Socket, number>();
   readonly #requestQueue = new RequestQueue();
   readonly #webSockets: WebSocketHandler | undefined;
+  readonly #refusals: Refusals;
   #isStopping = false;
   #onEmpty: (() => void) | undefined;
 
@@ -45,7 +50,9 @@ export class HttpServer {
     idleTimeoutMs = IDLE_TIMEOUT_MS,
     headersTimeoutMs = HEADERS_TIMEOUT_MS,
     webSockets?: WebSocketHandler,
+    refusals = new Refusals(logger),
   ) {
+    this.#refusals = refusals;
     this.#webSockets = webSockets;
     this.#handler = new SafeHandler(handler, logger);
     const options = {
@@ -74,7 +81,11 @@ export class HttpServer {
 
   accept(socket: Socket): void {
     this.#busy.set(socket, 0);
-    socket.on('error', () => socket.destroy());
+    const remote = remoteOf(socket);
+    socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+      if (code !== undefined && HEADER_ERRORS.has(code)) this.#refusals.record('headers', { remote, reason: message });
+      socket.destroy();
+    });
     socket.on('close', () => {
       this.#busy.delete(socket);
       if (this.#busy.size === 0) this.#onEmpty?.();
@@ -114,6 +125,7 @@ export class HttpServer {
     if (socket.destroyed) return;
     const before = this.#requestQueue.enter(socket, new Promise((resolve) => out.on('close', resolve)));
     if (before === false) {
+      this.#refusals.record('flood', { remote: remoteOf(socket), reason: 'too many pipelined requests' });
       socket.destroy();
       return;
     }
@@ -130,7 +142,7 @@ export class HttpServer {
     });
     if (before !== undefined) await before;
     if (out.destroyed) return;
-    const request = new NodeRequest(message, out);
+    const request = new NodeRequest(message, out, this.#refusals);
     const response = await this.#handler.handle(request);
     if (!request.isBodyRead) message.resume();
     if (this.#isStopping) out.setHeader('Connection', 'close');
@@ -181,8 +193,10 @@ class NodeRequest implements HttpRequest {
   isBodyRead = false;
   readonly #message: IncomingMessage;
   readonly #gone = new AbortController();
+  readonly #refusals: Refusals;
 
-  constructor(message: IncomingMessage, out: ServerResponse) {
+  constructor(message: IncomingMessage, out: ServerResponse, refusals: Refusals) {
+    this.#refusals = refusals;
     this.#message = message;
     this.method = message.method ?? 'GET';
     ({ path: this.path, query: this.query, search: this.search } = parseTarget(message.url ?? '/'));
@@ -218,8 +232,10 @@ class NodeRequest implements HttpRequest {
     for await (const chunk of this.#message.iterator({ destroyOnReturn: false })) {
       bytes += (chunk as Uint8Array).length;
       if (socket.bytesRead - before > CHUNKING_OVERHEAD_BYTES + CHUNKING_FACTOR * bytes) {
+        const reason = 'the body comes in chunks that are too small';
+        this.#refusals.record('flood', { remote: remoteOf(socket), reason });
         socket.destroy();
-        throw new Error('the body comes in chunks that are too small');
+        throw new Error(reason);
       }
       yield chunk as Uint8Array;
     }

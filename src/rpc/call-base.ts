@@ -1,7 +1,8 @@
 /** Base of unary and streaming calls: context, deadline, cancellation and completion. */
 
 import { WireError } from '../base/wire.ts';
-import { Code, contextCanceled, EtcdError } from '../base/etcd-error.ts';
+import { Code, contextCanceled, EtcdError, etcdError } from '../base/etcd-error.ts';
+import type { Limit } from '../server/callers/refusals.ts';
 import { tokenOf } from './admission.ts';
 import { statusOf } from './status.ts';
 import type { CallEnvironment } from './call-environment.ts';
@@ -16,6 +17,12 @@ export const SEND_BYTES_MAX = 2 ** 31 - 1;
 const SHORT_MS = 1;
 /** Metadata that marks a call forwarded by a JSON gateway. */
 const GATEWAY_HEADER = 'grpcgateway-accept';
+/** The errors with which handlers report a limit. By message, because the lock and election services drop the code. */
+const LIMIT_OF_MESSAGE: ReadonlyMap<string, Limit> = new Map([
+  [etcdError('TooManyRequests').message, 'pending-requests'],
+  [etcdError('TooManyOps').message, 'request-size'],
+  [etcdError('RequestTooLarge').message, 'request-size'],
+]);
 
 export abstract class CallBase implements RpcContext {
   readonly path: string;
@@ -85,6 +92,10 @@ export abstract class CallBase implements RpcContext {
     else this.#onCancel.push(callback);
   }
 
+  refused(limit: Limit): void {
+    this.env.refusals.record(limit, { remote: this.peerAddress, method: this.path });
+  }
+
   /** Ends the call from outside its handler: sends the status to the client and runs the cancel callbacks. */
   cancelWith({ code, message }: EtcdError): void {
     if (this.isOver) return;
@@ -116,6 +127,8 @@ export abstract class CallBase implements RpcContext {
     const tookMs = this.env.clock.monotonicMs() - this.startedMs;
     this.metrics.handled(code, tookMs / 1000);
     this.span?.end(code, message);
+    const limit = code === Code.OK ? undefined : LIMIT_OF_MESSAGE.get(message);
+    if (limit !== undefined) this.refused(limit);
     this.onFinish();
     return tookMs;
   }

@@ -2,6 +2,7 @@
 
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
+import type { Refusals } from '../server/callers/refusals.ts';
 import type { LimitedLogger } from '../server/limited-logger.ts';
 import type { DeadlineWheel } from './deadline-wheel.ts';
 import type { LeaderMonitor } from './leader-monitor.ts';
@@ -21,6 +22,7 @@ export interface CallEnvironment {
   readonly logger: Logger;
   /** Under overload every call is slow, and logging each would take a quarter of the capacity. */
   readonly slowCallLogger: LimitedLogger;
+  readonly refusals: Refusals;
   readonly metrics: RpcMetrics;
   /** undefined: calls are not traced. */
   readonly tracer: RpcTracer | undefined;

@@ -6,8 +6,9 @@
 import fs from 'node:fs';
 import net from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
+import { remoteOf } from '../base/ip-address.ts';
 import type { Logger } from '../ports/logger.ts';
-import { LimitedLogger } from '../server/limited-logger.ts';
+import { Refusals } from '../server/callers/refusals.ts';
 import type { ConnectionSink, ListenerTls } from './connection.ts';
 
 /** Start of the HTTP/2 connection preface. No HTTP/1.1 method begins like this. */
@@ -16,8 +17,8 @@ const HTTP2_PREFACE = Buffer.from('PRI ');
 const TLS_HANDSHAKE = 0x16;
 const FIRST_BYTES_TIMEOUT_MS = 300_000;
 const BACKLOG = 4096;
-/** Connection limit across all listeners. It leaves file descriptors for the WAL and the database. */
-const CONNECTIONS_MAX = Math.min(16_384, Math.max(64, openFilesMax() - 512));
+/** The file descriptors that connections may use. The rest are for the WAL and the database. */
+const DESCRIPTORS_MAX = Math.max(64, openFilesMax() - 512);
 /** Each listener may have this many connections regardless of the limit, so clients cannot lock out health probes. */
 const OWN_CONNECTIONS_MIN = 64;
 /** The open connections of all listeners, which share the process's file descriptors. */
@@ -37,6 +38,10 @@ export interface ClientListenerOptions {
   /** With `tls`, also accept plaintext connections. */
   readonly alsoPlaintext?: boolean;
   readonly logger: Logger;
+  /** Default: refusals are only logged. */
+  readonly refusals?: Refusals | undefined;
+  /** Limit on the connections of all listeners. Default: only file descriptors limit them. */
+  readonly connectionsMax?: number;
   /** SO_REUSEPORT. */
   readonly reusePort?: boolean;
 }
@@ -48,12 +53,12 @@ export class ClientListener {
   readonly #undecided = new Set<Socket>();
   /** Number of connections in `open` that this listener accepted. */
   #openHere = 0;
-  readonly #refused: LimitedLogger;
+  readonly #refusals: Refusals;
   #isClosed = false;
 
   private constructor(options: ClientListenerOptions) {
     this.#options = options;
-    this.#refused = new LimitedLogger(options.logger);
+    this.#refusals = options.refusals ?? new Refusals(options.logger);
     const { tls, alsoPlaintext = false } = options;
     const secure = tls === undefined ? undefined : this.#tlsServer(tls);
     this.#server = secure === undefined || alsoPlaintext ? this.#plainServer(secure) : secure;
@@ -89,6 +94,7 @@ export class ClientListener {
     const { http1, http2 } = this.#options;
     return tls.createServer({
       chooseProtocol: (offered) => chooseProtocol(offered, http1 !== undefined, http2 !== undefined),
+      onRejected: () => this.#refusals.add('handshake'),
       onSecure: (socket) => {
         // A handshake may complete after the listener has closed.
         if (this.#isClosed) socket.destroy();
@@ -120,15 +126,19 @@ export class ClientListener {
       open.delete(socket);
       this.#openHere--;
     });
-    if (open.size <= CONNECTIONS_MAX || this.#openHere <= OWN_CONNECTIONS_MIN) return;
+    const max = Math.min(DESCRIPTORS_MAX, this.#options.connectionsMax ?? Infinity);
+    if (open.size <= max || this.#openHere <= OWN_CONNECTIONS_MIN) return;
     const [oldest = socket] = this.#undecided;
-    this.#refused.warn('too many client connections: closing one', { limit: CONNECTIONS_MAX });
+    this.#refusals.record('connections', { remote: remoteOf(oldest), max });
     oldest.destroy();
   }
 
   #onConnection(socket: Socket, secure: net.Server | undefined): void {
     if (socket.destroyed) return;
-    const timer = setTimeout(() => socket.destroy(), FIRST_BYTES_TIMEOUT_MS).unref();
+    const timer = setTimeout(() => {
+      this.#refusals.record('handshake', { remote: remoteOf(socket), reason: 'the client sent nothing' });
+      socket.destroy();
+    }, FIRST_BYTES_TIMEOUT_MS).unref();
     const onGone = (): void => {
       socket.destroy();
       forget();

@@ -20,6 +20,8 @@ export interface ListenerTls {
    */
   createServer(options: {
     readonly chooseProtocol: (offered: readonly string[]) => string | undefined;
+    /** Called for each connection that fails or times out before onSecure. The reason is already logged. */
+    readonly onRejected?: () => void;
     readonly onSecure: (socket: TLSSocket) => void;
   }): Server;
 }

@@ -3,6 +3,7 @@
  * admission checks, enforces deadlines, and ends calls when the server stops.
  */
 
+import { Refusals } from '../server/callers/refusals.ts';
 import { LimitedLogger } from '../server/limited-logger.ts';
 import { Code, diskStalled, EtcdError, etcdError } from '../base/etcd-error.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -29,6 +30,8 @@ export interface DispatcherOptions {
   readonly metrics: RpcMetrics;
   /** If absent, calls are not traced. */
   readonly tracer?: RpcTracer | undefined;
+  /** Default: refusals are only logged. */
+  readonly refusals?: Refusals;
   readonly member: MemberState;
   /** --max-request-bytes. */
   readonly maxRequestBytes: number;
@@ -65,6 +68,7 @@ export class Dispatcher implements CallOpener {
       tracer: options.tracer,
       logger: options.logger,
       slowCallLogger: new LimitedLogger(options.logger, () => clock.monotonicMs()),
+      refusals: options.refusals ?? new Refusals(options.logger),
       deadlines: new DeadlineWheel(clock),
       leaderMonitor: new LeaderMonitor(clock, options.electionTimeoutMs, () => member.hasLeader()),
       warnUnaryMs: options.warnUnaryMs ?? Number.POSITIVE_INFINITY,

@@ -7,17 +7,18 @@ import { WireError, WireReader } from '../base/wire.ts';
 
 /** Messages up to this size are not checked: they cannot contain enough fields to matter. */
 const SMALL_BYTES = 16 * 1024;
-/** Far above the field count of any legitimate request. */
+/** Far above the field count of any legitimate request, apart from the three lists of a txn. */
 const FIELDS_MAX = 20_000;
 /** Limit on the total size of a txn, nested txns included, as a multiple of the limit for one list. */
 const NESTED_OPS_FACTOR = 32;
 
-/** Throws WireError if the message is malformed or has more than FIELDS_MAX fields. */
-export function checkFields(message: Uint8Array): void {
+/** Throws WireError if the message is malformed or has more fields than a request may have. */
+export function checkFields(message: Uint8Array, txnOpsMax = 0): void {
   if (message.length <= SMALL_BYTES) return;
+  const fieldsMax = Math.max(FIELDS_MAX, 3 * txnOpsMax);
   const reader = new WireReader(message);
   for (let fields = 0; reader.more(); fields++) {
-    if (fields > FIELDS_MAX) throw new WireError(`more than ${FIELDS_MAX} fields`);
+    if (fields > fieldsMax) throw new WireError(`more than ${fieldsMax} fields`);
     reader.skip(reader.tag());
   }
 }

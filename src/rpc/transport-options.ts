@@ -4,6 +4,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { MemoryBudget } from '../server/callers/memory-budget.ts';
 import type { HttpExchangeHandler } from '../server/callers/http-exchange.ts';
+import { Refusals } from '../server/callers/refusals.ts';
 import type { ConnectionSink } from './connection.ts';
 import type { CallOpener } from './transport.ts';
 
@@ -15,6 +16,8 @@ export interface TransportOptions {
   readonly logger: Logger;
   /** The budget for memory held on behalf of clients, shared with other components. Default: a private budget. */
   readonly held?: MemoryBudget;
+  /** Default: refusals are only logged. */
+  readonly refusals?: Refusals;
   /** --max-concurrent-streams; default: no limit but the protocol's. */
   readonly maxConcurrentStreams?: number;
   /** --grpc-keepalive-min-time; default 5 s. */
@@ -30,12 +33,14 @@ export interface TransportOptions {
 export interface ResolvedTransportOptions extends Required<TransportOptions> {}
 
 export function resolveTransportOptions(options: TransportOptions): ResolvedTransportOptions {
+  const refusals = options.refusals ?? new Refusals(options.logger);
   return {
     opener: options.opener,
     http: options.http,
     clock: options.clock,
     logger: options.logger,
-    held: options.held ?? new MemoryBudget(options.clock),
+    held: options.held ?? new MemoryBudget(options.clock, undefined, refusals),
+    refusals,
     maxConcurrentStreams: Math.min(options.maxConcurrentStreams ?? 0xffff_ffff, 0xffff_ffff),
     keepaliveMinTimeMs: options.keepaliveMinTimeMs ?? 5000,
     keepaliveIntervalMs: options.keepaliveIntervalMs ?? 7_200_000,

@@ -8,6 +8,7 @@
  * must not modify it.
  */
 
+import type { Limit } from '../server/callers/refusals.ts';
 import type { EtcdError } from '../base/etcd-error.ts';
 
 /** The remote end of a connection. */
@@ -49,6 +50,8 @@ export interface RpcContext {
    * Runs `callback` once on cancellation, immediately if already cancelled. It does not run if the call ends otherwise.
    */
   onCancel(callback: () => void): void;
+  /** Counts and logs a refusal. Not needed for TooManyRequests, TooManyOps and RequestTooLarge as the call's status. */
+  refused?(limit: Limit): void;
 }
 
 export interface RpcMetadata {

@@ -65,6 +65,8 @@ export interface WatchSink {
   sendSegments(segments: readonly Uint8Array[]): void;
   /** Bytes taken and not yet handed to the network. */
   readonly backlogBytes: number;
+  /** A watch was refused because of the limit on watches or on their keys. */
+  overLimit?(): void;
 }
 
 /**

@@ -185,6 +185,7 @@ export class WatchStream implements WatcherStream, SendingStream {
     const { registry, watchersMax, keyBytesMax } = this.#host;
     const keyBytes = key.length + request.rangeEnd.length;
     if (registry.size >= watchersMax || registry.keyBytes + keyBytes > keyBytesMax) {
+      this.#sink.overLimit?.();
       return 'etcdserver: too many requests';
     }
     return undefined;

@@ -44,6 +44,8 @@ export interface TlsEndpointOptions {
 
 export interface TlsListenerOptions {
   readonly chooseProtocol?: ((offered: readonly string[]) => string | undefined) | undefined;
+  /** Called for each rejected connection. */
+  readonly onRejected?: () => void;
   readonly onSecure: (socket: TLSSocket) => void;
 }
 
@@ -76,7 +78,7 @@ export class TlsEndpoint {
   }
 
   /** Returns a server that is not listening yet. The settings must name a server certificate. */
-  createServer({ chooseProtocol, onSecure }: TlsListenerOptions): Server {
+  createServer({ chooseProtocol, onSecure, onRejected }: TlsListenerOptions): Server {
     const { settings, side, logger } = this.#options;
     const limited = new LimitedLogger(logger);
     return createTlsServer({
@@ -87,6 +89,7 @@ export class TlsEndpoint {
       whyRefused: (socket) => this.#whyRefused(socket),
       onSecure,
       onRejected: (socket, remote, error) => {
+        onRejected?.();
         const certificate = socket?.destroyed === false ? socket.getPeerX509Certificate() : undefined;
         limited.warn(`rejected connection on ${side} endpoint`, {
           'remote-addr': remote,

@@ -1,5 +1,6 @@
 /** Interfaces between an HTTP/2 connection and its streams, which carry gRPC calls or plain HTTP requests. */
 
+import type { Limit } from '../../server/callers/refusals.ts';
 import type { Peer } from '../transport.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { ResponseEncoder } from './response-encoder.ts';
@@ -39,6 +40,8 @@ export interface StreamOwner {
   queued(): void;
   /** The stream's memory use changed by `byBytes`, which may be negative. */
   memoryChanged(byBytes: number): void;
+  /** Counts and logs a refusal. */
+  refused(limit: Limit, reason: string): void;
   /** The stream is closed: both sides have finished, or one has reset it. */
   over(stream: ConnectionStream): void;
 }

@@ -1,10 +1,12 @@
 /** The timers that close a connection: handshake timeout, keepalive and idle timeout. */
 
 import type { Clock } from '../../ports/clock.ts';
+import type { Limit } from '../../server/callers/refusals.ts';
 import type { ResolvedTransportOptions } from '../transport-options.ts';
 import { Keepalive } from './keepalive.ts';
 
-const HANDSHAKE_TIMEOUT_MS = 10_000;
+/** As in grpc-go. */
+const HANDSHAKE_TIMEOUT_MS = 120_000;
 
 export interface TimedConnection {
   /** Time at which the last byte was received. */
@@ -15,6 +17,7 @@ export interface TimedConnection {
   sendPing(): void;
   goAway(): void;
   destroy(): void;
+  refused(limit: Limit, reason: string): void;
 }
 
 export class ConnectionTimers {
@@ -29,7 +32,9 @@ export class ConnectionTimers {
     this.#connection = connection;
     this.#options = options;
     this.#clock = options.clock;
-    this.#cancelHandshakeTimer = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () => connection.destroy());
+    this.#cancelHandshakeTimer = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () =>
+      this.#drop('handshake', 'no HTTP/2 preface'),
+    );
     if (options.idleTimeoutMs < Infinity) this.#watchIdleness();
   }
 
@@ -43,7 +48,7 @@ export class ConnectionTimers {
       timeoutMs,
       lastReceivedMs: () => this.#connection.lastReceivedMs(),
       sendPing: () => this.#connection.sendPing(),
-      onSilence: () => this.#connection.destroy(),
+      onSilence: () => this.#drop('keepalive', `no response within ${timeoutMs} ms`),
     });
   }
 
@@ -51,6 +56,11 @@ export class ConnectionTimers {
     this.#cancelHandshakeTimer();
     this.#keepalive?.stop();
     this.#cancelIdleTimer?.();
+  }
+
+  #drop(limit: Limit, reason: string): void {
+    this.#connection.refused(limit, reason);
+    this.#connection.destroy();
   }
 
   /** Polls twice per timeout, so that requests need not reset a timer. */

@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net';
 import { Code } from '../../base/etcd-error.ts';
 import type { Holder } from '../../server/callers/memory-budget.ts';
+import type { Limit } from '../../server/callers/refusals.ts';
 import { peerOf } from '../connection.ts';
 import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
 import { isPlainHttp } from '../plain-http.ts';
@@ -12,7 +13,7 @@ import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
 import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
 import { ConnectionTimers } from './connection-timers.ts';
 import type { TimedConnection } from './connection-timers.ts';
-import { FloodGuard, calm } from './flood-guard.ts';
+import { FloodGuard } from './flood-guard.ts';
 import { FrameParser } from './frame-parser.ts';
 import type { FrameSink } from './frame-parser.ts';
 import { ReadScheduler } from './read-scheduler.ts';
@@ -194,6 +195,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#owner.writeScheduler.add(this);
   }
 
+  get remote(): string {
+    return this.peer.address;
+  }
+
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -209,13 +214,11 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   }
 
   evict(): void {
-    if (this.#isClosed) return;
-    const { logger } = this.#owner.options;
-    logger.warn('closing a gRPC connection because the memory budget for clients is exhausted', {
-      remote: this.peer.address,
-      bytes: this.#heldBytes,
-    });
-    this.#fail(calm('too much memory held'));
+    if (!this.#isClosed) this.#goAwayNow(ErrorCode.EnhanceYourCalm, 'too much memory held');
+  }
+
+  refused(limit: Limit, reason: string): void {
+    this.#owner.options.refusals.record(limit, { remote: this.remote, reason });
   }
 
   over(stream: ConnectionStream): void {
@@ -410,7 +413,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.#lastStreamId = streamId;
     if (headers.isTooLarge) this.#refuse(streamId, isEnd, TOO_LARGE);
     else if (headers.fault !== undefined) this.#resetStream(streamId, ErrorCode.ProtocolError);
-    else if (this.#streams.size >= this.#streamsMax) this.#resetStream(streamId, ErrorCode.RefusedStream);
+    else if (this.#streams.size >= this.#streamsMax) this.#refuseStream(streamId);
     else if (headers.refusal === undefined) this.#openStream(streamId, isEnd, headers);
     else if (!this.#isForHttp(headers)) this.#refuse(streamId, isEnd, headers.refusal);
     else this.#openExchange(streamId, isEnd, headers);
@@ -435,7 +438,13 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if (isEnd) stream.endOfRequest();
   }
 
+  #refuseStream(streamId: number): void {
+    this.refused('streams', `${this.#streamsMax} streams are open`);
+    this.#resetStream(streamId, ErrorCode.RefusedStream);
+  }
+
   #refuse(streamId: number, isEnd: boolean, refusal: Refusal): void {
+    if (refusal === TOO_LARGE) this.refused('headers', refusal.message);
     const length = this.encoder.refusal(refusal);
     this.writer.headers(streamId, Flag.EndHeaders | Flag.EndStream, this.encoder.block, length);
     if (!isEnd) this.#resetStream(streamId, ErrorCode.NoError);
@@ -520,16 +529,17 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
 
   /** Sends GOAWAY with the error, then closes the connection. */
   #fail(error: unknown): void {
-    const { logger } = this.#owner.options;
-    let code: ErrorCode = ErrorCode.InternalError;
-    let text = '';
     if (error instanceof ConnectionError) {
-      ({ code, message: text } = error);
-      logger.debug('closing a gRPC connection', { remote: this.peer.address, code, reason: text });
-    } else {
-      const stack = error instanceof Error ? error.stack : String(error);
-      logger.error('gRPC connection failed', { remote: this.peer.address, error: stack });
+      this.refused(error.code === ErrorCode.EnhanceYourCalm ? 'flood' : 'protocol', error.message);
+      this.#goAwayNow(error.code, error.message);
+      return;
     }
+    const stack = error instanceof Error ? error.stack : String(error);
+    this.#owner.options.logger.error('gRPC connection failed', { remote: this.remote, error: stack });
+    this.#goAwayNow(ErrorCode.InternalError, '');
+  }
+
+  #goAwayNow(code: ErrorCode, text: string): void {
     this.writer.goaway(this.#lastStreamId, code, text);
     this.writer.flushTo(this.#socket);
     this.#end();

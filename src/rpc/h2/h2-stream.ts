@@ -1,6 +1,6 @@
 /** One gRPC call as an HTTP/2 stream: its state, its send and receive windows, and its frames. */
 
-import type { EtcdError } from '../../base/etcd-error.ts';
+import { Code, type EtcdError } from '../../base/etcd-error.ts';
 import { parseGrpcTimeout } from '../grpc-timeout.ts';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
 import { BufferList } from '../transport.ts';
@@ -268,6 +268,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
 
   /** Ends the call because of a transport-level error. */
   #fail(error: EtcdError): void {
+    if (error.code === Code.ResourceExhausted) this.#owner.refused('request-size', error.message);
     const receiver = this.#receiver;
     this.sendStatus(error.code, error.message);
     this.#receiver = undefined;

@@ -159,6 +159,10 @@ class CallSink implements WatchSink {
     return this.#call.backlogBytes;
   }
 
+  overLimit(): void {
+    this.#call.ctx.refused?.('watches');
+  }
+
   send(bytes: Uint8Array): void {
     this.#call.send(bytes);
   }

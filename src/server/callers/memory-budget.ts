@@ -3,9 +3,12 @@
  * Above the limit, the stalled connections that hold the most are closed. A client that keeps reading is not evicted.
  */
 import type { Clock } from '../../ports/clock.ts';
+import { Refusals } from './refusals.ts';
 
 /** A user of the budget, usually a connection. */
 export interface Holder {
+  /** The client's address, if known. */
+  readonly remote?: string;
   readonly heldBytes: number;
   /** Total bytes released so far: read by the client, or no longer needed. */
   readonly releasedBytes: number;
@@ -26,6 +29,7 @@ const SMALL_HOLDER_DIVISOR = 4;
 export class MemoryBudget {
   readonly max: number;
   readonly #clock: Clock;
+  readonly #refusals: Refusals;
   /** Each holder's releasedBytes at the last check; undefined before its first check. */
   readonly #holders = new Map<Holder, number | undefined>();
   /** Bytes that belong to holders, and bytes that belong to none. */
@@ -33,7 +37,8 @@ export class MemoryBudget {
   #otherBytes = 0;
   #isPolling = false;
 
-  constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX) {
+  constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX, refusals = new Refusals()) {
+    this.#refusals = refusals;
     this.#clock = clock;
     this.max = max;
   }
@@ -100,6 +105,7 @@ export class MemoryBudget {
     const bytesMin = this.#heldBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
     for (const holder of stalled) {
       if (this.#heldBytes <= this.max * EVICTION_TARGET_SHARE || holder.heldBytes < bytesMin) return;
+      this.#refusals.record('memory', { remote: holder.remote, bytes: holder.heldBytes });
       holder.evict();
     }
   }

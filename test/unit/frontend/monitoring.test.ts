@@ -9,6 +9,7 @@ import type { RootLogger } from '../../../src/observability/logger.ts';
 import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
+import { Refusals } from '../../../src/server/callers/refusals.ts';
 import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { http } from '../../support/http.ts';
 
@@ -30,7 +31,16 @@ beforeEach(async () => {
   const metrics = createEtcdMetrics(registry);
   const clock = new NodeClock();
   const held = new MemoryBudget(clock);
-  monitoring = new Monitoring({ config, clock, logger: quiet, registry, metrics, transport: H2Transport, held });
+  monitoring = new Monitoring({
+    config,
+    clock,
+    logger: quiet,
+    registry,
+    metrics,
+    transport: H2Transport,
+    held,
+    refusals: new Refusals(),
+  });
   listener = createServer((socket) => monitoring.sinks.http1.accept(socket)).listen(0, '127.0.0.1');
   await once(listener, 'listening');
 });
