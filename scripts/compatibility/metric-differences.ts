@@ -47,6 +47,11 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate, which queues the writes of each connection under overload.',
   },
   {
+    names: ['quorate_client_refusals_total', 'quorate_client_memory_bytes'],
+    kind: 'additional',
+    reason: 'Only in quorate, which limits the memory and connections of clients.',
+  },
+  {
     names: ['quorate_disk_stalled', 'quorate_disk_stalls_total', 'quorate_disk_slower_than_peers'],
     kind: 'additional',
     reason:
