@@ -8,6 +8,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import { RequestQueue } from '../server/callers/request-queue.ts';
 import { listenHost } from '../server/listen-host.ts';
+import { LISTEN_BACKLOG, tuneSocket } from '../server/socket-options.ts';
 import { BodyEndedError } from './body-reader.ts';
 import { HttpFailure, respondError } from './http-response.ts';
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
@@ -115,7 +116,7 @@ export class PeerServer {
       'path' in address ? address : { port: address.port, host: await listenHost(address, all), reusePort };
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
-      server.listen(target, resolve);
+      server.listen({ ...target, backlog: LISTEN_BACKLOG }, resolve);
     });
   }
 
@@ -124,10 +125,11 @@ export class PeerServer {
     const onConnection = (socket: Socket): void => this.#accept(socket);
     const server = address.secure
       ? must(tls, `TLS for ${address.url}`).createServer({ onSecure: onConnection })
-      : net.createServer({ noDelay: true, allowHalfOpen: true }, onConnection);
+      : net.createServer({ allowHalfOpen: true }, onConnection);
     server.maxConnections = CONNECTIONS_MAX + HANDSHAKES_MAX;
     // With TLS this is the underlying socket, so handshakes in progress are tracked too.
     server.on('connection', (socket: Socket) => {
+      tuneSocket(socket);
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
     });

@@ -9,6 +9,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { remoteOf } from '../base/ip-address.ts';
 import type { Logger } from '../ports/logger.ts';
 import { Refusals } from '../server/callers/refusals.ts';
+import { LISTEN_BACKLOG, tuneSocket } from '../server/socket-options.ts';
 import type { ConnectionSink, ListenerTls } from './connection.ts';
 
 /** Start of the HTTP/2 connection preface. No HTTP/1.1 method begins like this. */
@@ -16,7 +17,6 @@ const HTTP2_PREFACE = Buffer.from('PRI ');
 /** First byte of a TLS connection: the record type of a handshake. */
 const TLS_HANDSHAKE = 0x16;
 const FIRST_BYTES_TIMEOUT_MS = 300_000;
-const BACKLOG = 4096;
 /** The file descriptors that connections may use. The rest are for the WAL and the database. */
 const DESCRIPTORS_MAX = Math.max(64, openFilesMax() - 512);
 /** Each listener may have this many connections regardless of the limit, so clients cannot lock out health probes. */
@@ -62,7 +62,10 @@ export class ClientListener {
     const { tls, alsoPlaintext = false } = options;
     const secure = tls === undefined ? undefined : this.#tlsServer(tls);
     this.#server = secure === undefined || alsoPlaintext ? this.#plainServer(secure) : secure;
-    this.#server.prependListener('connection', (socket: Socket) => this.#count(socket));
+    this.#server.prependListener('connection', (socket: Socket) => {
+      tuneSocket(socket);
+      this.#count(socket);
+    });
   }
 
   /** Rejects with the system error (such as EADDRINUSE) if the address cannot be bound. */
@@ -87,7 +90,7 @@ export class ClientListener {
 
   /** `secure` receives the connections that begin with a TLS handshake. */
   #plainServer(secure: net.Server | undefined): net.Server {
-    return net.createServer({ noDelay: true }, (socket) => this.#onConnection(socket, secure));
+    return net.createServer((socket) => this.#onConnection(socket, secure));
   }
 
   #tlsServer(tls: ListenerTls): net.Server {
@@ -108,7 +111,7 @@ export class ClientListener {
     if ('path' in address) removeStaleSocket(address.path);
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
-      this.#server.listen({ ...address, backlog: BACKLOG, reusePort }, () => {
+      this.#server.listen({ ...address, backlog: LISTEN_BACKLOG, reusePort }, () => {
         this.#server.off('error', reject);
         this.#server.on('error', (error) =>
           this.#options.logger.warn('client listener failed', { error: error.message }),

@@ -9,6 +9,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { receivedError, type Code } from '../base/etcd-error.ts';
 import { splitZone } from '../base/ip-address.ts';
 import type { Clock } from '../ports/clock.ts';
+import { ADDRESS_ATTEMPT_MS, tuneSocket } from '../server/socket-options.ts';
 
 export interface UnaryClientOptions {
   readonly clock: Clock;
@@ -76,7 +77,8 @@ export class UnaryClient {
     if (known !== undefined && !known.session.closed && !known.session.destroyed) return known;
     const { tls, lookup } = this.#options;
     const secure = origin.startsWith('https:') ? { ...tls?.(), ALPNProtocols: ['h2'] } : {};
-    const session = http2.connect(origin, { ...secure, ...zoned, ...(lookup && { lookup }) });
+    const dialing = { autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS, ...(lookup && { lookup }) };
+    const session = http2.connect(origin, { ...secure, ...zoned, ...dialing }, (_, socket) => tuneSocket(socket));
     session.unref();
     const pooled: PooledSession = { session, calls: 0, cancelIdle: () => {} };
     // Each call has its own error listener.

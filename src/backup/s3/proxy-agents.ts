@@ -10,10 +10,12 @@ import { connect, isIP, type Socket } from 'node:net';
 import { unescape } from 'node:querystring';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
+import { ADDRESS_ATTEMPT_MS, tuneSocket } from '../../server/socket-options.ts';
 import { proxyFor, type Destination } from './proxy-rules.ts';
 
-/** The defaults of the AWS SDK. */
-const POOL = { keepAlive: true, maxSockets: 50 } as const;
+const DIALING = { autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS } as const;
+/** The pool has the defaults of the AWS SDK. `keepAlive` also turns on TCP keepalive. */
+const POOL = { keepAlive: true, maxSockets: 50, ...DIALING } as const;
 
 export interface AgentOptions {
   readonly environment: NodeJS.ProcessEnv;
@@ -119,9 +121,10 @@ function connectTo({ protocol, hostname, port }: URL, ca: Buffer | undefined): S
   const host = hostname.replace(/^\[(.*)\]$/, '$1');
   const socket =
     protocol === 'http:'
-      ? connect({ host, port: Number(port || 80) })
-      : connectTls({ host, port: Number(port || 443), ca, ...(isIP(host) === 0 && { servername: host }) });
-  return socket.setNoDelay();
+      ? connect({ ...DIALING, host, port: Number(port || 80) })
+      : connectTls({ ...DIALING, host, port: Number(port || 443), ca, ...(isIP(host) === 0 && { servername: host }) });
+  tuneSocket(socket);
+  return socket;
 }
 
 function authorization({ username, password }: URL): Record<string, string> {
