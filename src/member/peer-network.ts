@@ -11,9 +11,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import { BlockList, isIP } from 'node:net';
 import type { Logger } from '../ports/logger.ts';
-
-/** Short, so that an unresponsive peer does not delay start-up for long. */
-const DIAL_MS = 1000;
+import { requestMs } from './raft-settings.ts';
 
 export interface PeerNetworkDeps {
   readonly clock: Clock;
@@ -26,6 +24,8 @@ export interface PeerNetworkDeps {
 export function httpPeerNetwork(config: ServerConfig, deps: PeerNetworkDeps): PeerNetwork {
   const { clock, logger, metrics, tls, names } = deps;
   const localAddress = memberLocalAddress(config, logger.child('peer'));
+  // Both as in etcd: they grow with the election timeout, which an operator raises for a distant cluster.
+  const timeouts = { dialMs: 1000 + config.electionMs, responseMs: requestMs(config) };
   return {
     transport: ({ id, clusterId, peerURLs }) =>
       new HttpPeerTransport({
@@ -37,10 +37,10 @@ export function httpPeerNetwork(config: ServerConfig, deps: PeerNetworkDeps): Pe
         localAddress,
         logger: logger.child('peer'),
         metrics: metrics.network,
-        timing: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
+        timing: { ...timeouts, readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
         reusePort: config.reusePort,
       }),
-    calls: (clusterId) => new HttpPeerCalls({ clock, tls, names, localAddress, clusterId, dialMs: DIAL_MS }),
+    calls: (clusterId) => new HttpPeerCalls({ clock, tls, names, localAddress, clusterId, ...timeouts }),
   };
 }
 

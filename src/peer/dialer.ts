@@ -2,8 +2,9 @@
 import { asError } from '../base/thrown.ts';
 import http, { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import https from 'node:https';
-import { isIP } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import type { Clock } from '../ports/clock.ts';
+import { KEEPALIVE_IDLE_MS, tuneSocket } from '../server/socket-options.ts';
 import { NameLookup } from './name-lookup.ts';
 import type { PeerAddress } from './peer-address.ts';
 import type { PeerTls } from './peer-tls.ts';
@@ -36,7 +37,7 @@ export class Connections {
   readonly https: https.Agent;
 
   constructor(max: number) {
-    const options = { keepAlive: true, maxSockets: max, maxFreeSockets: max };
+    const options = { keepAlive: true, keepAliveMsecs: KEEPALIVE_IDLE_MS, maxSockets: max, maxFreeSockets: max };
     this.http = new http.Agent(options);
     // A resumed TLS session would keep using certificates that may have been replaced.
     this.https = new https.Agent({ ...options, maxCachedSessions: 0 });
@@ -79,10 +80,18 @@ export class Dialer {
     this.#origin = localAddress === undefined ? {} : { localAddress, family: isIP(localAddress) };
   }
 
-  /** Opens a request with a connect timeout. The caller must handle 'error' and end the request. */
-  request(address: PeerAddress, options: RequestOptions): ClientRequest {
+  /**
+   * Opens a request, and calls `onConnected` once it has an established connection. The caller must handle 'error' and
+   * end the request.
+   */
+  request(address: PeerAddress, options: RequestOptions, onConnected: () => void = () => {}): ClientRequest {
     const { method, path, headers, connections } = options;
-    const common = { ...target(address, this.#origin), method, path, headers, lookup: this.#names.lookup };
+    // Node abandons an address when it tries the next one, so each must get most of the dial timeout.
+    const dialing = {
+      lookup: this.#names.lookup,
+      autoSelectFamilyAttemptTimeout: Math.ceil(this.#timing.dialMs * 0.75),
+    };
+    const common = { ...target(address, this.#origin), ...dialing, method, path, headers };
     const request = address.secure
       ? https.request({ ...common, ...this.#tls?.dialOptions(), agent: connections?.https ?? false })
       : http.request({ ...common, agent: connections?.http ?? false });
@@ -90,19 +99,38 @@ export class Dialer {
       request.once('error', (error) => this.#tls?.dialFailed?.(error, address));
     }
     request.once('socket', (socket) => {
-      if (!socket.connecting) return;
-      const cancel = this.#clock.after(this.#timing.dialMs, () => {
-        request.destroy(new Error(`no connection after ${this.#timing.dialMs} ms`));
-      });
-      socket.once(address.secure ? 'secureConnect' : 'connect', cancel);
-      socket.once('close', cancel);
+      const connected = (): void => {
+        tuneSocket(socket);
+        onConnected();
+      };
+      if (socket.connecting) this.#timeDial(request, socket, address, connected);
+      else connected();
     });
     return request;
   }
 
+  /** Times each phase of a dial on its own, so that a slow phase does not use up the time of the next. */
+  #timeDial(request: ClientRequest, socket: Socket, address: PeerAddress, onConnected: () => void): void {
+    const { lookupMs, dialMs, handshakeMs } = this.#timing;
+    let cancel = (): void => {};
+    const expect = (what: string, withinMs: number): void => {
+      cancel();
+      cancel = this.#clock.after(withinMs, () => request.destroy(new Error(`no ${what} after ${withinMs} ms`)));
+    };
+    if ('host' in address && isIP(address.host) === 0) expect(`address for ${address.host}`, lookupMs);
+    else expect('connection', dialMs);
+    socket.on('connectionAttempt', () => expect('connection', dialMs));
+    if (address.secure) socket.once('connect', () => expect('TLS handshake', handshakeMs));
+    socket.once(address.secure ? 'secureConnect' : 'connect', () => {
+      cancel();
+      onConnected();
+    });
+    socket.once('close', () => cancel());
+  }
+
   /**
-   * Sends `body` and reads the complete response. Rejects if the connection fails, if the exchange takes longer than
-   * the dial timeout plus `responseMs`, or if `signal` is aborted.
+   * Sends `body` and reads the complete response. Rejects if the connection fails, if the exchange on it takes longer
+   * than `responseMs`, or if `signal` is aborted.
    */
   async exchange(
     address: PeerAddress,
@@ -129,12 +157,12 @@ export class Dialer {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const headers = { ...options.headers, 'Content-Length': body.length };
-      const request = this.request(address, { ...options, headers });
+      let cancel = (): void => {};
+      const request = this.request(address, { ...options, headers }, () => {
+        cancel = this.#clock.after(responseMs, () => request.destroy(new Error(`no answer after ${responseMs} ms`)));
+      });
       const abort = (): void => void request.destroy(new Error('stopped'));
       signal?.addEventListener('abort', abort);
-      const cancel = this.#clock.after(this.#timing.dialMs + responseMs, () => {
-        request.destroy(new Error(`no answer after ${responseMs} ms`));
-      });
       const release = (): void => {
         cancel();
         signal?.removeEventListener('abort', abort);

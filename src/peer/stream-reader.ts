@@ -59,17 +59,18 @@ export class StreamReader {
       this.#ended('no usable URL');
       return;
     }
-    const request = context.dialer.request(address, {
-      method: 'GET',
+    const options = {
+      method: 'GET' as const,
       path: `/raft/stream/${kind}/${hexId(context.self.id)}`,
       headers: { ...requestHeaders(context.self), 'X-Raft-To': hexId(peer) },
+    };
+    const { readMs } = context.timing;
+    const request = context.dialer.request(address, options, () => {
+      request.setTimeout(readMs, () => request.destroy(new Error(`nothing came for ${readMs} ms`)));
     });
     this.#request = request;
     let reason = 'the peer closed the stream';
     let response: IncomingMessage | undefined;
-    request.setTimeout(context.timing.readMs, () => {
-      request.destroy(new Error(`nothing came for ${context.timing.readMs} ms`));
-    });
     let code = '';
     request.on('error', (error: NodeJS.ErrnoException) => {
       reason = error.message;

@@ -1,8 +1,12 @@
 /** Timeouts and intervals of the peer transport, in milliseconds. */
 
 export interface PeerTiming {
-  /** Connect timeout. A lost peer must not block a dial for longer than an election. */
+  /** Timeout for resolving a name. The resolver waits 5 s for each dead name server before it asks the next. */
+  readonly lookupMs: number;
+  /** Timeout for the TCP connection to one address. As in etcd, a member uses its election timeout plus a second. */
   readonly dialMs: number;
+  /** Timeout for the TLS handshake of a dial. */
+  readonly handshakeMs: number;
   /** Idle timeout of an incoming stream (raft-read-timeout). */
   readonly readMs: number;
   /** A connection is closed if a write makes no progress for this long (raft-write-timeout). */
@@ -12,7 +16,7 @@ export interface PeerTiming {
   /** Between two dials of a stream. */
   readonly redialMs: number;
   readonly probeMs: number;
-  /** Timeout for the response to a request. */
+  /** Timeout for the response to a request, from the time at which its connection is established. */
   readonly responseMs: number;
   /** Idle timeout of a snapshot transfer, on both sides. It is long, because the receiver may be waiting for its disk. */
   readonly snapshotStallMs: number;
@@ -23,7 +27,9 @@ export interface PeerTiming {
 }
 
 export const DEFAULT_TIMING: PeerTiming = {
+  lookupMs: 30_000,
   dialMs: 2000,
+  handshakeMs: 10_000,
   readMs: 5000,
   writeMs: 5000,
   heartbeatMs: 5000 / 3,

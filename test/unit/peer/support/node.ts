@@ -21,7 +21,9 @@ export const CLUSTER = 0xc1n;
 
 /** So short that a test sees every timeout. */
 export const FAST: PeerTiming = {
+  lookupMs: 5000,
   dialMs: 500,
+  handshakeMs: 500,
   readMs: 300,
   writeMs: 300,
   heartbeatMs: 50,

@@ -1,0 +1,67 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, expect, test } from 'vitest';
+import { EMPTY } from '../../../src/base/bytes.ts';
+import { Dialer } from '../../../src/peer/dialer.ts';
+import { NameLookup } from '../../../src/peer/name-lookup.ts';
+import { parsePeerAddress } from '../../../src/peer/peer-address.ts';
+import { DEFAULT_TIMING } from '../../../src/peer/timing.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const cleanups: (() => void)[] = [];
+afterEach(() => {
+  for (const cleanup of cleanups.splice(0)) cleanup();
+});
+
+async function listen(server: Server): Promise<number> {
+  server.on('connection', (socket: Socket) => cleanups.push(() => socket.destroy()));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  cleanups.push(() => server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+/** A dialer whose clock and name server the test controls. */
+function manualDialer() {
+  const clock = new ManualClock();
+  const { promise: asked, resolve } = Promise.withResolvers<() => void>();
+  const names = new NameLookup((_name, _options, callback) =>
+    resolve(() => callback(null, [{ address: '127.0.0.1', family: 4 }])),
+  );
+  const dialer = new Dialer({ clock, names, timing: DEFAULT_TIMING });
+  const get = (url: string) =>
+    dialer.exchange(parsePeerAddress(url)!, { method: 'GET', path: '/', headers: {} }, EMPTY, 5000);
+  return { clock, asked, get };
+}
+
+test('a slow name server uses up neither the dial timeout nor the response timeout', async () => {
+  const port = await listen(createServer((_, response) => response.end('ok')));
+  const { clock, asked, get } = manualDialer();
+  const response = get(`http://peer.test:${port}`);
+  const respond = await asked;
+  await sleep(10);
+  clock.advance(15_000);
+  respond();
+  expect((await response).status).toBe(200);
+  await expect.poll(() => clock.hasTimers).toBe(false);
+});
+
+test('a name server that never responds fails the dial, with the name in the error', async () => {
+  const { clock, asked, get } = manualDialer();
+  const response = get('http://peer.test:1');
+  await asked;
+  await sleep(10);
+  clock.advance(DEFAULT_TIMING.lookupMs);
+  await expect(response).rejects.toThrow('no address for peer.test after 30000 ms');
+});
+
+test('the TLS handshake has a timeout of its own', async () => {
+  const { promise: hello, resolve } = Promise.withResolvers<unknown>();
+  const port = await listen(createTcpServer((socket) => socket.once('data', resolve)));
+  const { clock, get } = manualDialer();
+  const response = get(`https://127.0.0.1:${port}`);
+  await hello;
+  clock.advance(DEFAULT_TIMING.handshakeMs);
+  await expect(response).rejects.toThrow('no TLS handshake after 10000 ms');
+});
