@@ -15,6 +15,7 @@ import {
 import type { Member } from '../membership/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import { PeerCallError, type PeerCalls, type PeerMembers, type PeerVersions } from '../server/peers/peer-transport.ts';
+import { CallWindow, WINDOW_MAX } from './call-window.ts';
 import { Connections, Dialer, type PeerResponse } from './dialer.ts';
 import {
   APPLY_TIMEOUT,
@@ -46,7 +47,8 @@ export interface PeerCallsOptions {
   readonly longResponseMs?: number | undefined;
 }
 
-const CONNECTIONS_PER_MEMBER_MAX = 8;
+/** A full window of lease requests leaves connections for the other calls. */
+const CONNECTIONS_PER_MEMBER_MAX = WINDOW_MAX + 64;
 /** A LeaseTimeToLive response may list every key of the lease. The limit is that of etcd 3.7.5. */
 const LEASE_RESPONSE_BYTES_MAX = 100 << 20;
 
@@ -66,6 +68,9 @@ export class HttpPeerCalls implements PeerCalls {
   readonly #options: PeerCallsOptions;
   readonly #dialer: Dialer;
   readonly #connections = new Connections(CONNECTIONS_PER_MEMBER_MAX);
+  /** By the URLs of the member. No window is idle. */
+  readonly #windows = new Map<string, CallWindow>();
+  #isClosed = false;
   readonly #responseMs: number;
   readonly #longResponseMs: number;
 
@@ -151,7 +156,7 @@ export class HttpPeerCalls implements PeerCalls {
   }
 
   renewLease(urls: readonly string[], id: bigint): Promise<number> {
-    return this.#call(urls, {
+    return this.#forward(urls, {
       method: 'POST',
       path: '/leases',
       headers: { 'Content-Type': 'application/protobuf' },
@@ -166,7 +171,7 @@ export class HttpPeerCalls implements PeerCalls {
   }
 
   leaseTimeToLive(urls: readonly string[], request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
-    return this.#call(urls, {
+    return this.#forward(urls, {
       method: 'POST',
       path: '/leases/internal',
       headers: { 'Content-Type': 'application/protobuf' },
@@ -194,7 +199,21 @@ export class HttpPeerCalls implements PeerCalls {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#connections.close();
+  }
+
+  /** For calls that clients cause, in any number. */
+  async #forward<T>(urls: readonly string[], call: Call<T>): Promise<T> {
+    const key = urls.join();
+    const window = this.#windows.get(key) ?? new CallWindow(this.#options.clock);
+    this.#windows.set(key, window);
+    const send = (): Promise<T> => (this.#isClosed ? Promise.reject(etcdError('Stopped')) : this.#call(urls, call));
+    try {
+      return await window.run(send, this.#responseMs);
+    } finally {
+      if (window.isIdle && this.#windows.get(key) === window) this.#windows.delete(key);
+    }
   }
 
   async #call<T>(urls: readonly string[], call: Call<T>): Promise<T> {

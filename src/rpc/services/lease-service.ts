@@ -44,17 +44,24 @@ export function registerLease(
   registry.bidi(LeaseKeepAlive.path, (call) => serveKeepAlive(call, leases, onBadMessage));
 }
 
-/** Responds in request order. As in etcd, a request that waits for an expired lease delays the requests behind it. */
+/** As in etcd, a request that waits for an expired lease delays the responses behind it. */
 function serveKeepAlive(call: StreamCall, leases: LeaseApi, onBadMessage: () => void): void {
-  let last: Promise<void> = Promise.resolve();
-  let waiting = 0;
-  let halfClosed = false;
-  const endWhenIdle = (): void => {
-    if (halfClosed && waiting === 0) call.end();
+  let isHalfClosed = false;
+  let isPaused = false;
+  const changed = (): void => {
+    const mustPause = renewals.isSaturated || call.backlogBytes > KEEP_ALIVE_BACKLOG_BYTES;
+    if (mustPause !== isPaused) {
+      isPaused = mustPause;
+      if (mustPause) call.pauseReading();
+      else call.resumeReading();
+    }
+    if (isHalfClosed && renewals.isIdle) call.end();
   };
-  const respond = async (ID: bigint): Promise<void> => {
-    call.send(encodeLeaseKeepAliveResponse(await leases.keepAlive(call.ctx, ID)));
-  };
+  const renewals = leases.openRenewals(call.ctx, {
+    respond: (response) => call.send(encodeLeaseKeepAliveResponse(response)),
+    fail: (error) => call.fail(statusOf(error)),
+    changed,
+  });
   const read = (bytes: Uint8Array): bigint => {
     try {
       return decodeLeaseKeepAliveRequest(bytes).ID;
@@ -63,24 +70,10 @@ function serveKeepAlive(call: StreamCall, leases: LeaseApi, onBadMessage: () => 
       throw error;
     }
   };
-  call.onMessage((bytes) => {
-    const ID = read(bytes);
-    waiting++;
-    if (waiting > 1 || call.backlogBytes > KEEP_ALIVE_BACKLOG_BYTES) call.pauseReading();
-    last = last
-      .then(() => respond(ID))
-      .catch((error: unknown) => call.fail(statusOf(error)))
-      .finally(() => {
-        waiting--;
-        if (waiting === 0 && call.backlogBytes <= KEEP_ALIVE_BACKLOG_BYTES) call.resumeReading();
-        endWhenIdle();
-      });
-  });
-  call.onDrain(() => {
-    if (waiting === 0) call.resumeReading();
-  });
+  call.onMessage((bytes) => renewals.add(read(bytes)));
+  call.onDrain(changed);
   call.onHalfClose(() => {
-    halfClosed = true;
-    endWhenIdle();
+    isHalfClosed = true;
+    changed();
   });
 }

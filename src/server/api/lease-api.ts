@@ -19,6 +19,7 @@ import {
 import { TTL_SECONDS_MAX } from '../../lease/lessor.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
+import { RenewalSlots, RenewalStream, type RenewalSink } from './renewal-stream.ts';
 
 /** Between two attempts to reach the leader. */
 const RETRY_MS = 50;
@@ -53,6 +54,7 @@ export type LeaseApiDeps = Pick<
 export class LeaseApi {
   readonly #core: ServerCore;
   readonly #deps: LeaseApiDeps;
+  readonly #renewalSlots = new RenewalSlots();
 
   constructor(deps: LeaseApiDeps) {
     this.#core = deps.core;
@@ -77,6 +79,13 @@ export class LeaseApi {
   async revoke(caller: Caller, request: LeaseRevokeRequest): Promise<LeaseRevokeResponseInit> {
     await this.#deps.authenticator.requireUser(caller);
     return this.#core.propose(caller, received('leaseRevoke', encodeLeaseRevokeRequest(request)));
+  }
+
+  /** Serves the renewals of one keep-alive stream. */
+  openRenewals(caller: Caller, sink: RenewalSink): RenewalStream {
+    const { clock } = this.#deps;
+    const slots = this.#renewalSlots;
+    return new RenewalStream({ caller, sink, slots, clock, renew: (ID) => this.keepAlive(caller, ID) });
   }
 
   /**
@@ -122,12 +131,16 @@ export class LeaseApi {
   }
 
   #timeToLive(request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponseInit> {
-    const { lessor, store, node, applyLoop } = this.#deps;
+    const { store } = this.#deps;
     const header = this.#core.header(store.currentRev);
-    // An entry that another member has acknowledged may be committed but not yet applied here.
-    const isCaughtUp = applyLoop.appliedIndex >= node.commitIndex;
-    if (!lessor.primary || !isCaughtUp) return this.#timeToLiveOfLeader(request);
+    if (!this.#isCurrentLeader) return this.#timeToLiveOfLeader(request);
     return this.#timeToLiveHere(request).then((found) => ({ header, ID: request.ID, ...(found ?? { TTL: -1 }) }));
+  }
+
+  /** An entry that another member has acknowledged may be committed but not yet applied here. */
+  get #isCurrentLeader(): boolean {
+    const { lessor, node, applyLoop } = this.#deps;
+    return lessor.primary && applyLoop.appliedIndex >= node.commitIndex;
   }
 
   /**
@@ -159,7 +172,9 @@ export class LeaseApi {
    * leader.
    */
   async timeToLiveAsLeader(request: LeaseTimeToLiveRequest): Promise<LeaseDetails | undefined> {
-    await this.#catchUp();
+    // As for this member's own clients, reading a known lease costs no round trip to the quorum.
+    const isKnown = this.#isCurrentLeader && this.#deps.lessor.has(request.ID) && !this.#core.isUnavailable;
+    if (!isKnown) await this.#catchUp();
     if (!this.#deps.lessor.primary) throw etcdError('LeaderChanged');
     return this.#timeToLiveHere(request);
   }
