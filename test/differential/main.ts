@@ -12,6 +12,7 @@ import { caseText, type Failure, generate, type Pair, replay, shrinkFailure } fr
  *
  *   node test/differential/main.ts --ops 100000 --seed 7              etcd and quorate
  *   node test/differential/main.ts --ops 20000 --second etcd          etcd and etcd: is the comparison itself sound?
+ *   node test/differential/main.ts --ops 2000 --round-trip 40         at a follower of three members, 40 ms apart
  *   node test/differential/main.ts --replay case.json                 a case that was printed before
  */
 const { values } = parseArgs({
@@ -21,12 +22,15 @@ const { values } = parseArgs({
     first: { type: 'string', default: 'etcd' },
     second: { type: 'string', default: 'quorate' },
     restarts: { type: 'boolean', default: false },
+    'round-trip': { type: 'string' },
     replay: { type: 'string' },
     'shrink-seconds': { type: 'string', default: '180' },
   },
 });
 
-const pair: Pair = [values.first as ServerKind, values.second as ServerKind];
+const roundTripMs = values['round-trip'] === undefined ? undefined : Number(values['round-trip']);
+if (roundTripMs !== undefined && !(roundTripMs >= 0)) throw new Error('--round-trip must be a number of milliseconds');
+const pair: Pair = [values.first as ServerKind, values.second as ServerKind, roundTripMs];
 const count = Number(values.ops);
 const seed = Number(values.seed);
 
@@ -38,7 +42,7 @@ process.exitCode = await withBundle(async () => {
 });
 
 async function generated(): Promise<Failure | undefined> {
-  console.log(`${pair.join(' and ')}: ${count} operations, seed ${seed}`);
+  console.log(`${pair[0]} and ${pair[1]}: ${count} operations, seed ${seed}`);
   const began = Date.now();
   let told = began;
   return generate({
@@ -72,5 +76,6 @@ async function report(found: Failure): Promise<void> {
   console.log(
     `${small.operations.length} operations are left: ${small.error.message}\n${small.operations.length <= 60 ? text : ''}`,
   );
-  console.log(`replay with: --first ${pair[0]} --second ${pair[1]} --replay ${file}`);
+  const network = roundTripMs === undefined ? '' : ` --round-trip ${roundTripMs}`;
+  console.log(`replay with: --first ${pair[0]} --second ${pair[1]}${network} --replay ${file}`);
 }

@@ -5,7 +5,8 @@ import { Runner } from './runner.ts';
 import { shrink } from './shrink.ts';
 import { Side } from './side.ts';
 
-export type Pair = readonly [ServerKind, ServerKind];
+/** The two kinds of server, and the latency between members if each side is a cluster. */
+export type Pair = readonly [first: ServerKind, second: ServerKind, roundTripMs?: number | undefined];
 
 export interface Failure {
   readonly operations: readonly Operation[];
@@ -46,8 +47,8 @@ async function run(
   count: number,
   onProgress: (done: number) => void,
 ): Promise<Failure | undefined> {
-  const [a, b] = await Promise.all(pair.map((kind) => Side.start(kind)));
-  if (!a || !b) throw new Error('two sides are needed');
+  const [first, second, roundTripMs] = pair;
+  const [a, b] = await Promise.all([Side.start(first, roundTripMs), Side.start(second, roundTripMs)]);
   let done = 0;
   try {
     const runner = new Runner(a, b);

@@ -3,6 +3,7 @@ import { RawClient, RpcError } from '../support/raw-client.ts';
 import { startEtcd } from '../support/real-etcd.ts';
 import { startQuorate } from '../support/quorate-process.ts';
 import type { ServerKind, ServerProcess } from '../support/server-process.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { type Answer, normaliseAnswer } from './normalise.ts';
 import { RPCS, type RpcName } from './operation.ts';
 import { WatchTrack } from './watch-track.ts';
@@ -11,15 +12,22 @@ import { WatchTrack } from './watch-track.ts';
 export class Side {
   readonly server: ServerProcess;
   readonly #streams = new Map<number, WatchTrack>();
+  readonly #cluster: TestCluster | undefined;
   #client: RawClient;
 
-  private constructor(server: ServerProcess) {
+  private constructor(server: ServerProcess, cluster?: TestCluster) {
+    this.#cluster = cluster;
     this.server = server;
     this.#client = new RawClient(server.endpoint);
   }
 
-  static async start(kind: ServerKind): Promise<Side> {
-    return new Side(await (kind === 'etcd' ? startEtcd() : startQuorate()));
+  /** With a round trip, the side is a follower among three members that are so far apart. */
+  static async start(kind: ServerKind, roundTripMs?: number): Promise<Side> {
+    if (roundTripMs === undefined) return new Side(await (kind === 'etcd' ? startEtcd() : startQuorate()));
+    const cluster = await TestCluster.start([kind, kind, kind], [], { link: { roundTripMs } });
+    const [follower] = await cluster.followers();
+    if (follower === undefined) throw new Error('the cluster has no follower');
+    return new Side(follower.server, cluster);
   }
 
   async call(rpc: RpcName, request: Plain): Promise<Answer> {
@@ -52,7 +60,7 @@ export class Side {
   async stop(): Promise<void> {
     this.#closeStreams();
     this.#client.close();
-    await this.server.stop();
+    await (this.#cluster ?? this.server).stop();
   }
 
   #closeStreams(): void {

@@ -31,6 +31,7 @@ const args = yargs(process.argv.slice(2))
     network: { choices: ['proxy', 'namespaces'] as const, default: 'proxy' as const, describe: 'cluster: the links' },
     mixed: { type: 'string', describe: 'cluster: what the first members run, such as etcd,/path/to/an/older/quorate' },
     'peer-tls': { type: 'boolean', default: false, describe: 'cluster: TLS between the members' },
+    'round-trip': { type: 'number', describe: 'cluster: the latency between members, in ms' },
     'heartbeat-interval': { type: 'number', default: 100, describe: 'cluster: in ms' },
     'election-timeout': { type: 'number', default: 1000, describe: 'cluster: in ms' },
     megabytes: { type: 'number', default: 200, describe: 'operators: the size of the data' },
@@ -68,7 +69,8 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
     create: () => {
       const { network, peerTls, heartbeatInterval: heartbeatMs, electionTimeout: electionMs } = args;
       const mixed = args.mixed?.split(',');
-      return new ClusterFaults({ kind, mixed, members: members ?? 3, only, network, peerTls, heartbeatMs, electionMs });
+      const timing = { heartbeatMs, electionMs, roundTripMs: args.roundTrip };
+      return new ClusterFaults({ kind, mixed, members: members ?? 3, only, network, peerTls, ...timing });
     },
   },
   operators: { defaultRounds: 20, isQuorateOnly: true, create: () => new OperatorFaults(args) },

@@ -30,6 +30,8 @@ export interface ClusterFaultOptions extends Pick<
   'kind' | 'mixed' | 'members' | 'heartbeatMs' | 'electionMs' | 'peerTls'
 > {
   readonly network: 'proxy' | 'namespaces';
+  /** The latency between members. Only the proxy network has one. */
+  readonly roundTripMs?: number | undefined;
   /** Names of faults. Default: all that this machine can inject. */
   readonly only?: readonly string[] | undefined;
   /** Faults per round. */
@@ -53,6 +55,8 @@ export class ClusterFaults implements FaultType {
 
   constructor(options: ClusterFaultOptions) {
     const { kind, network, only } = options;
+    if (network !== 'proxy' && options.roundTripMs !== undefined)
+      throw new Error('a round trip needs the proxy network');
     const conditions = network === 'proxy' ? PROXY_CONDITIONS : NAMESPACE_CONDITIONS;
     const { possible, missing } = possibleFaults(
       { kind, network: { kind: network, conditions } },
@@ -90,7 +94,7 @@ async function play(
   history: History,
   { directory, random, note }: Round,
 ): Promise<Ledger> {
-  const network = options.network === 'proxy' ? new ProxyNetwork(random) : new NamespaceNetwork();
+  const network = options.network === 'proxy' ? new ProxyNetwork(random, options.roundTripMs) : new NamespaceNetwork();
   const smallVolume = plan.steps.some(({ fault }) => fault === 'disk-full');
   const cluster = await FaultCluster.start({ ...options, network, directory, smallVolume });
   const traffic = new Traffic(cluster, history, plan.seed * 1000 + plan.round, plan.compacts);

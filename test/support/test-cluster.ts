@@ -1,8 +1,10 @@
+import type { ChannelCredentials } from '@grpc/grpc-js';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { initialCluster } from '../../scripts/cluster/member-process.ts';
 import { Cluster, type MemberStatus } from './cluster.ts';
 import { freePort } from './free-port.ts';
+import { Link, type LinkOptions } from './network/link.ts';
 import { startQuorate } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
 import { startEtcd } from './real-etcd.ts';
@@ -26,6 +28,10 @@ export interface Founder {
 export interface ClusterOptions {
   /** With https, the flags must name the certificates. */
   readonly peerScheme?: 'http' | 'https';
+  /** Client URLs are https, and the members' clients use these. The flags must name the certificates. */
+  readonly credentials?: ChannelCredentials;
+  /** The network between the members. Default: direct connections. */
+  readonly link?: LinkOptions;
   /** Applies to each start of a member. */
   readonly readyTimeoutMs?: number;
   /** Each member appends its output to NAME.log here. */
@@ -44,6 +50,8 @@ export class TestCluster extends Cluster<ClusterMember> {
   readonly members: ClusterMember[] = [];
   readonly #flags: readonly string[];
   readonly #options: ClusterOptions;
+  /** By advertised peer URL: the link behind it, and the URL on which the member listens. */
+  readonly #links = new Map<string, { readonly link: Link; readonly listenPeerUrl: string }>();
   #names = 0;
   #metadata: Readonly<Record<string, string>> = {};
 
@@ -78,11 +86,22 @@ export class TestCluster extends Cluster<ClusterMember> {
   async stop(): Promise<void> {
     for (const { client } of this.members) client.close();
     await Promise.all(this.members.map(({ server }) => server.stop()));
+    await Promise.all(this.peerLinks.map((link) => link.close()));
   }
 
   /** A peer URL for a member that is yet to be added. */
   async newPeerUrl(): Promise<string> {
-    return `${this.#options.peerScheme ?? 'http'}://127.0.0.1:${await freePort()}`;
+    const urlOf = (port: number): string => `${this.#options.peerScheme ?? 'http'}://127.0.0.1:${port}`;
+    const port = await freePort();
+    if (this.#options.link === undefined) return urlOf(port);
+    const link = await Link.open(port, this.#options.link);
+    this.#links.set(urlOf(link.port), { link, listenPeerUrl: urlOf(port) });
+    return urlOf(link.port);
+  }
+
+  /** One for each member, with the connections that the others open to it. */
+  get peerLinks(): Link[] {
+    return [...this.#links.values()].map(({ link }) => link);
   }
 
   /** Starts a member that has already been added. */
@@ -141,17 +160,19 @@ export class TestCluster extends Cluster<ClusterMember> {
     dataDir?: string,
   ): Promise<ClusterMember> {
     const flags = [...this.#flags, ...(this.#options.flagsOf?.(kind) ?? [])];
-    const { readyTimeoutMs, logDir } = this.#options;
+    const { readyTimeoutMs, logDir, credentials } = this.#options;
+    const listenPeerUrl = this.#links.get(peerUrl)?.listenPeerUrl ?? peerUrl;
     const options = {
       name,
-      member: { peerUrl, initialCluster: initial, state },
+      member: { peerUrl, listenPeerUrl, initialCluster: initial, state },
+      isSecure: credentials !== undefined,
       flags,
       ...(readyTimeoutMs !== undefined && { readyTimeoutMs }),
       ...(logDir !== undefined && { logPath: join(logDir, `${name}.log`) }),
       ...(dataDir !== undefined && { dataDir }),
     };
     const server = await (kind === 'etcd' ? startEtcd(options) : startQuorate(options, this.#options.quorate));
-    const client = new RawClient(server.endpoint);
+    const client = new RawClient(server.endpoint, {}, credentials);
     client.metadata = this.#metadata;
     return { server, client, name, peerUrl, id: await this.#idOf(client, peerUrl) };
   }

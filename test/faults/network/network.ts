@@ -1,18 +1,7 @@
+import type { LinkCondition } from '../../support/network/flow.ts';
 import type { Command } from '../../support/server-process.ts';
 
-/** The faults of one direction of a link. */
-export interface LinkCondition {
-  /** `hold`: nothing passes until it is lifted. `drop`: what is sent meanwhile is lost, and with it the connection in the end. */
-  readonly blocked?: 'hold' | 'drop';
-  readonly delayMs?: number;
-  /** The maximum random extra delay of a chunk. Chunks stay in order. */
-  readonly jitterMs?: number;
-  readonly bytesPerSecond?: number;
-  /** The probability that TCP must retransmit a chunk, which delays it and all later ones. */
-  readonly lossChance?: number;
-}
-
-export const CLEAR: LinkCondition = {};
+export { CLEAR, type LinkCondition } from '../../support/network/flow.ts';
 
 /** The addresses of a member. */
 export interface Address {

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Random } from '../../../src/base/random.ts';
 import { freePort } from '../../support/free-port.ts';
+import { Flow } from '../../support/network/flow.ts';
 import type { Command } from '../../support/server-process.ts';
 import { dialerOf } from './dialer.ts';
-import { Flow } from './flow.ts';
 import { type Address, CLIENTS, type LinkCondition, type Network } from './network.ts';
 
 export const PROXY_CONDITIONS: ReadonlySet<keyof LinkCondition> = new Set([
@@ -33,6 +33,7 @@ export class ProxyNetwork implements Network {
   readonly kind = 'proxy';
   readonly conditions = PROXY_CONDITIONS;
   readonly #random: Random;
+  readonly #roundTripMs: number;
   readonly #places = new Map<string, Place>();
   readonly #flows = new Map<string, Flow>();
   readonly #connections = new Set<Connection>();
@@ -40,7 +41,9 @@ export class ProxyNetwork implements Network {
   readonly #sockets = new Set<Socket>();
   #closed = false;
 
-  constructor(random: Random) {
+  /** `roundTripMs` is the latency between members without faults. */
+  constructor(random: Random, roundTripMs = 0) {
+    this.#roundTripMs = roundTripMs;
     this.#random = random;
   }
 
@@ -126,8 +129,8 @@ export class ProxyNetwork implements Network {
     this.#track(far);
     far.on('error', () => near.resetAndDestroy());
     this.#remember(connection);
-    there.join(near, far);
-    back.join(far, near);
+    there.join(near, far, true);
+    back.join(far, near, false);
     near.resume();
   }
 
@@ -148,7 +151,7 @@ export class ProxyNetwork implements Network {
     const name = `${from} ${to}`;
     let flow = this.#flows.get(name);
     if (flow === undefined) {
-      flow = new Flow(this.#random);
+      flow = new Flow(this.#random, from === CLIENTS || to === CLIENTS ? 0 : this.#roundTripMs / 2);
       this.#flows.set(name, flow);
     }
     return flow;
