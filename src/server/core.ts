@@ -156,17 +156,20 @@ export class ServerCore {
 
   /**
    * Like propose(), for this member's own requests. With `ownTerm`, rejects with NotLeader unless this member is the
-   * leader of that term. Pass it for decisions that become wrong once another member leads.
+   * leader of that term. Pass it for decisions that become wrong once another member leads. A lease checkpoint is
+   * always such a decision: the next leader has taken the lease's expiry from the checkpoints before its term.
    */
   async proposeInternal(proposal: Proposal, ownTerm?: number): Promise<AnyResponse | undefined> {
-    return this.#submit(this.#deps.authenticator.self(), proposal, undefined, ownTerm);
+    const { authenticator, node } = this.#deps;
+    const term = ownTerm ?? (proposal.kind === 'leaseCheckpoint' ? node.term : undefined);
+    return this.#submit(authenticator.self(), proposal, undefined, term);
   }
 
   /** Proposes a membership change. Resolves once it is applied; rejects with the reason if it is refused. */
-  async proposeConfChange(change: Omit<ConfChange, 'id'>): Promise<void> {
+  async proposeConfChange(change: Omit<ConfChange, 'id'>, caller?: Caller): Promise<void> {
     const { node, proposals, clock } = this.#deps;
     const id = this.#admit();
-    const outcome = proposals.add(id, { kind: 'none' }, clock.monotonicMs(), EMPTY);
+    const outcome = proposals.add(id, { kind: 'none' }, clock.monotonicMs(), EMPTY, undefined, caller);
     node.proposeConfChange({ ...change, id });
     await outcome;
   }

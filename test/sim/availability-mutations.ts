@@ -21,6 +21,18 @@ export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
     '',
   ),
   mutation(
+    'a write is proposed after its client has given up',
+    'src/server/raft/proposals.ts',
+    'if (!isLate && caller?.cancelled !== true) return',
+    'return',
+  ),
+  mutation(
+    'a deposed leader repeats a write without a deadline',
+    'src/server/raft/proposal-queue.ts',
+    "route === 'accepted' || this.#missedElections.hasAnyAfter(sentTerm)",
+    'false',
+  ),
+  mutation(
     'a flush does not wait for the WAL',
     'src/server/state/flusher.ts',
     'if (log.isDurable(flush.appliedIndex)) return',

@@ -6,6 +6,7 @@ import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { amidLosses } from './losses.ts';
 import type { Action, ClientPlan, Fault, Knobs, Operation, Plan, TxnStep } from './plan.ts';
+import { withImpatientClients } from './workload/patience.ts';
 import { withProposalPaths } from './world/proposal-paths.ts';
 
 const KEYS = ['a', 'b', 'b\0', 'c', 'ca', 'd'];
@@ -75,7 +76,11 @@ class Generator {
     return (
       withDiskFaultAlone(plan) ??
       amidReadErrors(
-        amidDamage(amidHungDisks(amidLosses(amidLargeWrites(amidUnsyncedApplies(withProposalPaths(plan)))))),
+        amidDamage(
+          amidHungDisks(
+            amidLosses(amidLargeWrites(amidUnsyncedApplies(withProposalPaths(withImpatientClients(plan))))),
+          ),
+        ),
       )
     );
   }

@@ -14,6 +14,8 @@ export interface Plan {
 export interface Knobs {
   /** Some forwarded proposals arrive late, and some members treat them as etcd does (world/proposal-paths.ts). */
   readonly variesProposalPaths?: boolean;
+  /** Some writes are cancelled or reach their deadline (workload/patience.ts). */
+  readonly clientsGiveUp?: boolean;
   /** Set in runs with damage. `ignoresNotes`: the members treat each other's requests for a state as etcd members do. */
   readonly damage?: { readonly scrubMs: number; readonly ignoresNotes: boolean };
   /** How many members there are. */

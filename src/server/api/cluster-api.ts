@@ -58,7 +58,7 @@ export class ClusterApi {
     if (limits.strictReconfigCheck) checkAddition(cluster, isLearner, (other) => this.#isActive(other));
     cluster.checkChange({ kind: 'add', member }, limits.learnersMax);
     const type = isLearner ? ConfChangeType.ConfChangeAddLearnerNode : ConfChangeType.ConfChangeAddNode;
-    await this.#core.proposeConfChange({ type, nodeId: id, context: encodeMember(member) });
+    await this.#core.proposeConfChange({ type, nodeId: id, context: encodeMember(member) }, caller);
     return { ...this.#members(), member: memberMessage(member) };
   }
 
@@ -72,7 +72,10 @@ export class ClusterApi {
         isConnected: (other) => this.#isActive(other, 0),
       });
     }
-    await this.#core.proposeConfChange({ type: ConfChangeType.ConfChangeRemoveNode, nodeId: id, context: EMPTY });
+    await this.#core.proposeConfChange(
+      { type: ConfChangeType.ConfChangeRemoveNode, nodeId: id, context: EMPTY },
+      caller,
+    );
     return this.#members();
   }
 
@@ -84,7 +87,7 @@ export class ClusterApi {
     const { isLearner } = this.#require(request.ID);
     const member: Member = { id: request.ID, name: '', peerURLs, clientURLs: [], isLearner };
     const type = ConfChangeType.ConfChangeUpdateNode;
-    await this.#core.proposeConfChange({ type, nodeId: member.id, context: encodeMember(member) });
+    await this.#core.proposeConfChange({ type, nodeId: member.id, context: encodeMember(member) }, caller);
     return this.#members();
   }
 

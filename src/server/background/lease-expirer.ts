@@ -13,6 +13,8 @@ const PERIOD_MS = 500;
 /** Revocations proposed at once. They share one WAL append and sync; the next round starts once they are applied. */
 const REVOKES_PER_ROUND = 1000;
 const CHECKPOINTS_PER_ENTRY = 1000;
+/** Enough to checkpoint the most leases that a cluster can hold within the default interval of 5 minutes. */
+const CHECKPOINT_ENTRIES_PER_PERIOD = 4;
 
 export type LeaseExpirerDeps = Pick<Server, 'core' | 'clock' | 'disk' | 'lessor' | 'limits' | 'logger' | 'node'>;
 
@@ -33,7 +35,7 @@ export class LeaseExpirer {
     this.#cancel = this.#deps.clock.after(PERIOD_MS, () => {
       this.start();
       void this.#revokeExpired();
-      this.#checkpoint();
+      for (let entry = 0; entry < CHECKPOINT_ENTRIES_PER_PERIOD; entry++) if (!this.#checkpoint()) break;
     });
   }
 
@@ -83,21 +85,22 @@ export class LeaseExpirer {
       const { term } = this.#deps.node;
       await this.#core.proposeInternal(received('leaseRevoke', encodeLeaseRevokeRequest({ ID })), term);
     } catch (error) {
-      // LeaseNotFound: a client revoked it first. After any other error, the lessor returns the lease again for a
-      // retry.
-      if (isEtcdError(error, 'LeaseNotFound')) return;
+      // A client revoked it first, or the next leader decides. After any other error, the lessor returns the lease again.
+      if (isEtcdError(error, 'LeaseNotFound') || isEtcdError(error, 'NotLeader')) return;
       this.#deps.logger.warn('failed to revoke lease', { 'lease-id': ID.toString(16), error: String(error) });
     }
   }
 
-  #checkpoint(): void {
+  /** Returns whether more checkpoints may be due. */
+  #checkpoint(): boolean {
     const { lessor, clock, logger, node } = this.#deps;
-    if (!this.#isPrimary()) return;
+    if (!this.#isPrimary()) return false;
     const due = lessor.checkpointsDue(clock.monotonicMs(), CHECKPOINTS_PER_ENTRY);
-    if (due.length === 0) return;
+    if (due.length === 0) return false;
     const checkpoints = due.map(({ id, remainingTtlSeconds }) => ({ ID: id, remainingTTL: remainingTtlSeconds }));
     this.#core.proposeInternal(composed({ leaseCheckpoint: { checkpoints } }), node.term).catch((error: unknown) => {
       logger.warn('failed to checkpoint leases', { error: String(error) });
     });
+    return due.length === CHECKPOINTS_PER_ENTRY;
   }
 }

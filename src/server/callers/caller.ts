@@ -5,6 +5,8 @@ export interface Caller {
   readonly commonName: string | undefined;
   /** True once the client no longer waits for the response. */
   readonly cancelled: boolean;
+  /** The monotonic time at which the client gives up, if it has named one. `cancelled` follows a little later. */
+  readonly deadlineMs?: number | undefined;
   /** The address from which the connection came. */
   readonly peerAddress?: string;
   /** Identical for the calls that share a write queue. */

@@ -1,39 +1,67 @@
 /**
  * Passes proposals to Raft once a leader can take them, and again if a leader change has lost them.
  *
- * Invariant: of all attempts at one proposal, only the last can commit (docs/raft.md, "Retried proposals"). Raft binds
- * an attempt to its term. Once an entry of a later term is applied without it, the attempt is lost for good.
+ * Invariants (docs/raft.md, "Retried proposals"):
+ * - Of all attempts at one proposal, only the last can commit. Raft binds an attempt to its term. Once an entry of a
+ *   later term is applied without it, the attempt is lost for good.
+ * - No attempt begins once the member knows that the client has given up. It could overwrite that client's next write.
  */
 import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { MessageType, type ConfChange, type Message } from '../../gen/raftpb.ts';
+import type { Clock } from '../../ports/clock.ts';
 import { payloadBytes } from '../../raft/raft-log.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { NONE, type ProposalOutcome } from '../../raft/types.ts';
-import type { Proposals } from './proposals.ts';
+import { SELF } from '../callers/caller.ts';
+import type { MissedElections } from './missed-elections.ts';
+import type { LostAttempt, Proposals, Route } from './proposals.ts';
 
-type Proposal =
-  | { readonly id: bigint; readonly data: Uint8Array; readonly ownTerm?: number | undefined }
-  | { readonly id: bigint; readonly change: ConfChange };
+interface NormalProposal {
+  readonly id: bigint;
+  readonly data: Uint8Array;
+  readonly ownTerm?: number | undefined;
+}
 
-/** Limits on the forwarded proposals that are held during a leadership transfer. */
+type Proposal = NormalProposal | { readonly id: bigint; readonly change: ConfChange };
+
+/** Proposals share a message until it has this size. Peers drop messages beyond a count, whatever their size. */
+const BATCH_BYTES = 256 * 1024;
+/** Limits on the forwarded messages that are held during a leadership transfer. */
 const HELD_MAX = 4096;
 const HELD_BYTES_MAX = 64 * 1024 ** 2;
 /** Transient outcomes: the proposal is retried until it times out. */
-const TRANSIENT: ReadonlySet<ProposalOutcome> = new Set(['no-leader', 'transferring', 'conf-change-pending']);
+const TRANSIENT: ReadonlySet<ProposalOutcome> = new Set([
+  'no-leader',
+  'transferring',
+  'conf-change-pending',
+  'too-much-uncommitted',
+]);
+
+export interface ProposalQueueDeps {
+  readonly raft: Raft;
+  readonly clock: Clock;
+  readonly proposals: Proposals;
+  readonly missedElections: MissedElections;
+}
 
 export class ProposalQueue {
   readonly #raft: Raft;
+  readonly #clock: Clock;
   readonly #proposals: Proposals;
+  readonly #missedElections: MissedElections;
   /** Bounded by the limit on pending proposals. */
   #queued: Proposal[] = [];
   /** Forwarded proposals that arrived during a leadership transfer, which Raft would drop. */
   readonly #held: Message[] = [];
   #heldBytes = 0;
+  #heldSinceMs = 0;
   #appliedTerm = 0;
 
-  constructor(raft: Raft, proposals: Proposals) {
+  constructor({ raft, clock, proposals, missedElections }: ProposalQueueDeps) {
     this.#raft = raft;
+    this.#clock = clock;
     this.#proposals = proposals;
+    this.#missedElections = missedElections;
   }
 
   add(proposal: Proposal): void {
@@ -44,53 +72,88 @@ export class ProposalQueue {
   hold(message: Message): boolean {
     if (message.type !== MessageType.MsgProp || !this.#raft.isTransferring) return false;
     if (this.#held.length >= HELD_MAX || this.#heldBytes >= HELD_BYTES_MAX) return false;
+    if (this.#held.length === 0) this.#heldSinceMs = this.#clock.monotonicMs();
     this.#held.push(message);
     this.#heldBytes += payloadBytes(message.entries);
     return true;
   }
 
-  dropExpired(): void {
-    this.#queued = this.#queued.filter(({ id }) => this.#proposals.has(id));
+  dropAbandoned(nowMs: number): void {
+    this.#queued = this.#queued.filter(({ id }) => this.#proposals.checkAwaited(id, nowMs));
+    if (nowMs - this.#heldSinceMs >= this.#proposals.timeoutMs) this.#takeHeld();
   }
 
-  /** Queues the proposals that were lost with the terms before `appliedTerm`. Returns whether there are any. */
+  /** Queues or fails the proposals that were lost with the terms before `appliedTerm`. Returns whether it queued any. */
   retryLost(appliedTerm: number): boolean {
     if (appliedTerm === this.#appliedTerm) return false;
     this.#appliedTerm = appliedTerm;
-    const lost = this.#proposals.takeLost(appliedTerm);
-    this.#queued = [...lost, ...this.#queued];
-    return lost.length > 0;
+    const repeated: Proposal[] = [];
+    for (const lost of this.#proposals.takeLost(appliedTerm)) {
+      if (lost.route === 'own-term') this.#proposals.fail(lost.id, etcdError('NotLeader'));
+      else if (this.#mayBeAbandoned(lost)) this.#proposals.fail(lost.id, etcdError('TimeoutDueToLeaderFail'));
+      else repeated.push(lost);
+    }
+    this.#queued = [...repeated, ...this.#queued];
+    return repeated.length > 0;
   }
 
   submit(): void {
     const raft = this.#raft;
     if (raft.leader === NONE || raft.isTransferring) return;
-    for (const message of this.#held.splice(0)) raft.step(message);
-    this.#heldBytes = 0;
+    for (const message of this.#takeHeld()) raft.step(message);
     if (this.#queued.length === 0) return;
     const queued = this.#queued;
     this.#queued = [];
-    for (const proposal of queued) if (this.#proposals.has(proposal.id)) this.#submit(proposal);
+    const nowMs = this.#clock.monotonicMs();
+    let batch: NormalProposal[] = [];
+    let batchBytes = 0;
+    for (const proposal of queued) {
+      if (!this.#proposals.checkAwaited(proposal.id, nowMs)) continue;
+      if ('change' in proposal || batchBytes >= BATCH_BYTES) {
+        this.#submitBatch(batch);
+        batch = [];
+        batchBytes = 0;
+      }
+      if ('change' in proposal) this.#noteOutcome(proposal, raft.proposeConfChange(proposal.change));
+      else if (!this.#isOwnTerm(proposal.ownTerm)) this.#proposals.fail(proposal.id, etcdError('NotLeader'));
+      else {
+        batch.push(proposal);
+        batchBytes += proposal.data.length;
+      }
+    }
+    this.#submitBatch(batch);
   }
 
-  #submit(proposal: Proposal): void {
-    const raft = this.#raft;
-    const proposals = this.#proposals;
-    const isNormal = 'data' in proposal;
-    if (isNormal && !this.#isOwnTerm(proposal.ownTerm)) return proposals.fail(proposal.id, etcdError('NotLeader'));
-    const outcome = isNormal ? raft.propose([proposal.data]) : raft.proposeConfChange(proposal.change);
+  #submitBatch(batch: readonly NormalProposal[]): void {
+    if (batch.length === 0) return;
+    const outcome = this.#raft.propose(batch.map(({ data }) => data));
+    for (const proposal of batch) this.#noteOutcome(proposal, outcome);
+  }
+
+  #noteOutcome(proposal: Proposal, outcome: ProposalOutcome): void {
     if (outcome === 'accepted' || outcome === 'forwarded') {
-      if (isNormal && proposal.ownTerm === undefined) proposals.markSent(proposal.id, raft.term);
+      if ('change' in proposal) return;
+      const route: Route = proposal.ownTerm === undefined ? outcome : 'own-term';
+      this.#proposals.markSent(proposal.id, this.#raft.term, route);
     } else if (TRANSIENT.has(outcome)) this.#queued.push(proposal);
-    else proposals.fail(proposal.id, droppedError(outcome));
+    else this.#proposals.fail(proposal.id, new EtcdError(Code.Unknown, 'raft proposal dropped'));
+  }
+
+  /**
+   * A member that was cut off may not have heard a cancellation, and only a deadline would tell it that the client has
+   * left. A leader whose own entry is lost was cut off from its quorum.
+   */
+  #mayBeAbandoned({ caller, route, sentTerm }: LostAttempt): boolean {
+    if (caller === undefined || caller === SELF || caller.deadlineMs !== undefined) return false;
+    return route === 'accepted' || this.#missedElections.hasAnyAfter(sentTerm);
+  }
+
+  #takeHeld(): Message[] {
+    this.#heldBytes = 0;
+    return this.#held.splice(0);
   }
 
   #isOwnTerm(term: number | undefined): boolean {
     return term === undefined || (this.#raft.role === 'leader' && this.#raft.term === term);
   }
-}
-
-function droppedError(outcome: ProposalOutcome): EtcdError {
-  if (outcome === 'too-much-uncommitted') return etcdError('TooManyRequests');
-  return new EtcdError(Code.Unknown, 'raft proposal dropped');
 }

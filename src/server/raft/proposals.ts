@@ -1,11 +1,15 @@
 /** Proposals of this member that wait for their entry to be applied. */
 import { assert, must } from '../../base/assert.ts';
-import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
+import { Code, contextCanceled, EtcdError, etcdError } from '../../base/etcd-error.ts';
 import { Queue } from '../../base/queue.ts';
 import type { AnyResponse } from '../../apply/applier.ts';
 import type { Command } from '../../apply/command.ts';
 import type { RequestHeader } from '../../gen/raft-internal.ts';
 import type { Caller } from '../callers/caller.ts';
+
+/** Shared, because thousands of clients may give up at once, and a stack trace would be most of the cost. */
+const CANCELED = contextCanceled();
+const DEADLINE_EXCEEDED = new EtcdError(Code.DeadlineExceeded, 'context deadline exceeded');
 
 /** A decoded log entry. */
 export interface ReadEntry {
@@ -29,6 +33,14 @@ interface Waiting extends ReadEntry {
   readonly reject: (error: Error) => void;
 }
 
+/** How an attempt entered Raft: at this member as the leader, through the leader, or as a leader's own decision. */
+export type Route = 'accepted' | 'forwarded' | 'own-term';
+
+export interface LostAttempt extends Pick<Waiting, 'id' | 'data' | 'caller'> {
+  readonly sentTerm: number;
+  readonly route: Route;
+}
+
 interface Slot {
   readonly id: bigint;
   readonly startMs: number;
@@ -36,6 +48,7 @@ interface Slot {
   waiting: Waiting | undefined;
   /** The only term in which the current attempt can commit. Set only while that attempt is known to be unapplied. */
   sentTerm: number | undefined;
+  route: Route;
   /** Its end in the sequence of admitted writes (write-admission.ts). 0 if it was not admitted. */
   offset: number;
 }
@@ -50,7 +63,7 @@ export class Proposals {
   #bytes = 0;
   #failures = 0;
   #endedOffset = 0;
-  readonly #timeoutMs: number;
+  readonly timeoutMs: number;
 
   /**
    * Called for every proposal that was applied or failed. `isApplied` is true even if applying it returned an error.
@@ -60,7 +73,7 @@ export class Proposals {
     ((kind: Command['kind'], startMs: number, isApplied: boolean, endMs: number | undefined) => void) | undefined;
 
   constructor(timeoutMs: number) {
-    this.#timeoutMs = timeoutMs;
+    this.timeoutMs = timeoutMs;
   }
 
   get size(): number {
@@ -97,7 +110,7 @@ export class Proposals {
     caller?: Caller,
   ): Promise<AnyResponse | undefined> {
     const before = this.#slots.size;
-    const slot: Slot = { id, startMs: nowMs, waiting: undefined, sentTerm: undefined, offset: 0 };
+    const slot: Slot = { id, startMs: nowMs, waiting: undefined, sentTerm: undefined, route: 'forwarded', offset: 0 };
     this.#slots.set(id, slot);
     assert(this.#slots.size > before, 'proposal id used twice', { id });
     this.#queue.push(slot);
@@ -111,15 +124,30 @@ export class Proposals {
     return this.#slots.has(id);
   }
 
+  /**
+   * Whether the proposal is pending, and its result is still awaited. Fails it if its client has given up. One that has
+   * timed out is left to expire().
+   */
+  checkAwaited(id: bigint, nowMs: number): boolean {
+    const waiting = this.#slots.get(id)?.waiting;
+    if (waiting === undefined) return false;
+    const { caller, startMs } = waiting;
+    const isLate = (caller?.deadlineMs ?? Infinity) <= nowMs;
+    if (!isLate && caller?.cancelled !== true) return nowMs < startMs + this.timeoutMs;
+    this.fail(id, isLate ? DEADLINE_EXCEEDED : CANCELED);
+    return false;
+  }
+
   markAdmitted(id: bigint, offset: number): void {
     must(this.#slots.get(id), 'admitted proposal').offset = offset;
   }
 
-  /** Records that Raft has bound a repeatable proposal to `term`. */
-  markSent(id: bigint, term: number): void {
+  /** Records that Raft has bound an attempt to `term`. */
+  markSent(id: bigint, term: number, route: Route): void {
     const slot = this.#slots.get(id);
     assert(slot !== undefined && slot.sentTerm === undefined, 'a proposal has two live attempts', { id });
     slot.sentTerm = term;
+    slot.route = route;
   }
 
   /** Call for every entry that is applied. Its proposal may be settled much later, and must not be repeated meanwhile. */
@@ -134,14 +162,14 @@ export class Proposals {
   }
 
   /** Returns the proposals that can never commit now that an entry of `appliedTerm` is applied, each attempt once. */
-  takeLost(appliedTerm: number): { readonly id: bigint; readonly data: Uint8Array }[] {
-    const lost: Waiting[] = [];
+  takeLost(appliedTerm: number): LostAttempt[] {
+    const lost: LostAttempt[] = [];
     for (const slot of this.#slots.values()) {
-      if (slot.sentTerm === undefined || slot.sentTerm >= appliedTerm) continue;
+      const { id, sentTerm, route } = slot;
+      if (sentTerm === undefined || sentTerm >= appliedTerm) continue;
       slot.sentTerm = undefined;
-      const waiting = must(slot.waiting, 'pending proposal');
-      // A client that has given up may have written again through another member.
-      if (waiting.caller?.cancelled !== true) lost.push(waiting);
+      const { data, caller } = must(slot.waiting, 'pending proposal');
+      lost.push({ id, data, caller, sentTerm, route });
     }
     return lost;
   }
@@ -193,7 +221,7 @@ export class Proposals {
     let expired = 0;
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const isWaiting = next.waiting !== undefined;
-      if (isWaiting && next.startMs + this.#timeoutMs > nowMs) break;
+      if (isWaiting && next.startMs + this.timeoutMs > nowMs) break;
       this.#queue.shift();
       if (!isWaiting) continue;
       expired++;

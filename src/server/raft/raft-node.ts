@@ -22,6 +22,7 @@ import type { ApplyLoop } from '../state/apply-loop.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
 import type { DurableLog } from './durable-log.ts';
+import { MissedElections } from './missed-elections.ts';
 import { Outbox } from './outbox.ts';
 import { ProposalQueue } from './proposal-queue.ts';
 import type { Proposals } from './proposals.ts';
@@ -68,6 +69,7 @@ export class RaftNode {
   readonly #queue: ProposalQueue;
   readonly #leaderListeners = new Set<() => void>();
   readonly #acknowledgements = new Acknowledgements();
+  readonly #missedElections = new MissedElections();
   readonly #reads: ReadIndexBatcher;
   readonly #fastFailover: FastFailover;
   readonly #commitCoalescer: CommitCoalescer;
@@ -90,7 +92,7 @@ export class RaftNode {
   constructor(deps: RaftNodeDeps) {
     this.#deps = deps;
     this.#outbox = new Outbox((messages) => this.#send(messages));
-    this.#queue = new ProposalQueue(deps.raft, deps.proposals);
+    this.#queue = new ProposalQueue({ ...deps, missedElections: this.#missedElections });
     this.admission = new WriteAdmission({
       ...deps,
       propose: (write) => this.#queue.add(write),
@@ -261,6 +263,7 @@ export class RaftNode {
   /** Processes a peer's message, or drops it before start(). Messages of one event-loop iteration share a Ready. */
   step(message: Message): void {
     if (this.#stopped || this.#partners === undefined) return;
+    this.#missedElections.noteMessage(message);
     if (!this.#queue.hold(message)) this.#deps.raft.step(message);
     this.#schedule();
   }
@@ -281,7 +284,7 @@ export class RaftNode {
 
   /**
    * Queues a proposal. All proposals of one event-loop iteration are appended together. One that a leader change has
-   * lost is proposed again.
+   * lost is proposed again, unless its client may have given up.
    *
    * With `ownTerm`, the proposal is appended only while this member is the leader of that term, and otherwise fails
    * with NotLeader. It is never forwarded or repeated. If it commits, it precedes every entry of a later term, so what the
@@ -376,7 +379,7 @@ export class RaftNode {
       if (this.isLeader && !this.isSoleVoter && nowMs - this.#lastTickMs > 2 * tickMs) this.#lateHeartbeats++;
       this.#lastTickMs = nowMs;
       proposals.expire(nowMs, this.#running().timeoutError);
-      this.#queue.dropExpired();
+      this.#queue.dropAbandoned(nowMs);
       this.admission.tick();
       this.#reads.tick(nowMs);
       this.#armTick();
@@ -409,6 +412,7 @@ export class RaftNode {
 
   #process(ready: Ready): void {
     if (ready.softState !== undefined) this.#noteSoftState(ready.softState);
+    this.#missedElections.noteReady(ready);
     this.#send(ready.messages);
     this.#write(ready);
     this.#deps.onLogProgress?.();

@@ -1,7 +1,7 @@
 /** Calls a member, notes when what happened, and judges what every call has in common. */
 import type { EtcdError } from '../../../src/base/etcd-error.ts';
 import { etcdError } from '../../../src/base/etcd-error.ts';
-import type { Outcome } from '../world/sim-network.ts';
+import type { Outcome, Patience } from '../world/sim-network.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { SimWorld } from '../world/sim-world.ts';
 import { require } from '../world/violation.ts';
@@ -124,12 +124,13 @@ export class Caller {
     });
   }
 
-  async call(path: string, request: Uint8Array): Promise<Called> {
+  async call(path: string, request: Uint8Array, patience?: Patience): Promise<Called> {
     const { world } = this;
     const { reference } = world.log;
     const window = this.window();
     const { node } = this;
     const outcome = await world.network.call(node, path, request, {
+      patience,
       arrived: () => {
         window.arrivedMs = world.nowMs;
         window.arrivedIndex = reference.index;

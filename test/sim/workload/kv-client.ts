@@ -22,6 +22,7 @@ import { withTag } from '../model/tags.ts';
 import type { Action, PutAction, RangeAction, TxnAction } from '../plan.ts';
 import { require } from '../world/violation.ts';
 import type { Called, Caller, Window } from './caller.ts';
+import { patienceOf } from './patience.ts';
 import {
   deleteRequest,
   fillRequest,
@@ -203,7 +204,7 @@ export class KvClient {
     const { world, name } = this.#caller;
     world.log.invoked(tag, request);
     world.line(`${name} asks #${tag} ${path.slice(path.lastIndexOf('/') + 1)}`);
-    const called = await this.#caller.call(path, request);
+    const called = await this.#caller.call(path, request, patienceOf(world.plan, tag));
     const { outcome } = called;
     const answer = outcome.kind === 'reply' ? text(outcome.bytes) : undefined;
     const said = outcome.kind === 'error' ? outcome.error.message : (answer ?? outcome.kind);

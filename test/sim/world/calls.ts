@@ -12,12 +12,13 @@ export class SimContext implements RpcContext {
   readonly metadata = NO_METADATA;
   readonly token = undefined;
   readonly commonName = undefined;
-  readonly deadlineMs = undefined;
+  readonly deadlineMs: number | undefined;
   cancelled = false;
   readonly #callbacks: (() => void)[] = [];
 
-  constructor(path: string) {
+  constructor(path: string, deadlineMs?: number) {
     this.path = path;
+    this.deadlineMs = deadlineMs;
   }
 
   /** One write queue per method, so that writes overtake each other. */

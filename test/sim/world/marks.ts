@@ -108,6 +108,7 @@ export const CLUSTER_MARKS = [
   'clientMoved',
   'endedBetweenApplyAndSync',
   'proposalRetried',
+  'clientGaveUp',
   'proposalOutlivesTerm',
   'boundProposalAtEtcd',
   'damage',

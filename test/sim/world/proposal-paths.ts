@@ -25,13 +25,6 @@ export function withProposalPaths(plan: Plan): Plan {
 
 /** Call for each process before its member starts. */
 export function followProposals(member: LocalMember, { knobs }: Plan, random: SeededRandom, marks: Marks): void {
-  const { proposals } = member.server;
-  const takeLost = proposals.takeLost.bind(proposals);
-  proposals.takeLost = (term) => {
-    const lost = takeLost(term);
-    if (lost.length > 0) marks.hit('proposalRetried', lost.length);
-    return lost;
-  };
   if (knobs.variesProposalPaths !== true) return;
   if (random.below(3) === 0) behaveAsEtcd(member, marks);
   delayProposals(member, random, marks);

@@ -2,17 +2,21 @@
  * What goes between machines. So far between clients and members only: every message takes its time, those of one stream
  * stay in order, and a connection breaks when the process at its end dies.
  */
+import { must } from '../../../src/base/assert.ts';
 import { EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { DEFAULT_WATCH_HUB_OPTIONS } from '../../../src/watch/watch-hub.ts';
 import { SimContext, SimStream } from './calls.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
+import type { SimClock } from './sim-clock.ts';
 import type { SimNode, SimProcess } from './sim-node.ts';
 import { Violation } from './violation.ts';
 
 /** How a client learns that nobody listens, or nobody does any more. */
 const BROKEN_AFTER_MS = 5;
+/** A member's timer for a deadline fires this late. */
+const DEADLINE_LATE_MS = 100;
 const NOTHING: Uint8Array = new Uint8Array(0);
 
 export type Outcome =
@@ -23,8 +27,17 @@ export type Outcome =
   /** Whatever came of it. */
   | { readonly kind: 'unknown' };
 
+/** Both times count from the arrival of the request. */
+export interface Patience {
+  /** The timeout that the request names. */
+  readonly deadlineMs?: number;
+  /** When the client stops waiting. */
+  readonly giveUpMs?: number;
+}
+
 /** What the caller is told while a unary call is under way. */
 export interface CallWatcher {
+  readonly patience?: Patience | undefined;
   /** It reached the server. */
   arrived(): void;
   /** The server has answered; the answer is on its way. */
@@ -100,6 +113,18 @@ export class SimNetwork {
     });
   }
 
+  #contextOf(process: SimProcess, path: string, patience: Patience | undefined, onGiveUp: () => void): SimContext {
+    const { deadlineMs, giveUpMs } = patience ?? {};
+    const clock = must(process.member, 'serving member').server.clock as SimClock;
+    const arrivedMs = clock.monotonicOf(this.#scheduler.nowMs);
+    const context = new SimContext(path, deadlineMs === undefined ? undefined : arrivedMs + deadlineMs);
+    if (giveUpMs === undefined) return context;
+    this.#scheduler.after(giveUpMs, 'client gives up', onGiveUp);
+    const noticedMs = giveUpMs + (deadlineMs === undefined ? this.#delayMs : DEADLINE_LATE_MS);
+    this.#scheduler.after(noticedMs, 'call is cancelled', () => context.cancel(), process.node.machine);
+    return context;
+  }
+
   #serve(
     process: SimProcess,
     path: string,
@@ -108,7 +133,11 @@ export class SimNetwork {
     resolve: (outcome: Outcome) => void,
   ): void {
     let over = false;
-    const context = new SimContext(path);
+    const context = this.#contextOf(process, path, watcher.patience, () => {
+      if (over) return;
+      this.#marks.hit('clientGaveUp');
+      resolve({ kind: 'unknown' });
+    });
     const forget = process.onDeath(() => {
       if (over) return;
       over = true;

@@ -4,6 +4,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import type { Entry, Message } from '../../../src/gen/raftpb.ts';
 import type { ResponseHeader } from '../../../src/gen/rpc.ts';
 import { PowerLoss, StaleFile } from '../../support/memory-file-system.ts';
+import { checkAbandonedWrites } from '../checks/abandoned-writes.ts';
 import { CommittedLog } from '../checks/committed-log.ts';
 import { LeaseBook } from '../checks/lease-book.ts';
 import { LockBook } from '../checks/lock-book.ts';
@@ -192,7 +193,9 @@ export class SimWorld implements NodeHost {
     if (divergence !== undefined) return;
     this.raftLogs.opened(process);
     this.incidents.opened(process);
-    followProposals(must(process.member, 'opened member'), this.plan, this.#random, this.marks);
+    const member = must(process.member, 'opened member');
+    checkAbandonedWrites(member, this);
+    followProposals(member, this.plan, this.#random, this.marks);
   }
 
   closed(process: SimProcess): void {

@@ -67,6 +67,34 @@ describe('a leader that stood still while another took over', () => {
   });
 });
 
+test('a renewal during a leadership transfer does not forward its checkpoint', async () => {
+  const cluster = await withLease();
+  const old = cluster.member(1);
+  old.lessor.checkpoint(LEASE, 1);
+  cluster.paused.add(2n);
+  old.node.transferLeader(2n);
+  const outcome = old.leases.renewAsLeader(LEASE).catch(String);
+  await cluster.advance(200);
+  cluster.wake(2, 200, 'kept');
+  await cluster.advance(300);
+  expect(await outcome).toContain('not leader');
+  expect([old.node.leader, cluster.member(2).kinds()]).toEqual([2n, ['leaseGrant']]);
+});
+
+test('10,000 leases that expire together are revoked in 10 round trips', async () => {
+  const cluster = new ClusterRig(3);
+  await cluster.elect(1);
+  const { lessor, clock, server } = cluster.member(1);
+  for (let id = 1n; id <= 10_000n; id++) lessor.grant(id, 2, clock.monotonicMs());
+  await cluster.advance(1600);
+  const expirer = new LeaseExpirer(server);
+  expirer.start();
+  // The first check is after 500 ms, and a round takes up to 60 ms here.
+  await cluster.advance(500 + 10 * 60);
+  expirer.stop();
+  expect(lessor.size).toBe(0);
+});
+
 test('a leader that leads renews without waiting longer than one round', async () => {
   const cluster = await withLease();
   const renewed = cluster.member(1).leases.keepAlive(SELF, LEASE);

@@ -6,7 +6,7 @@ import { utf8Encode } from '../../../src/base/utf8.ts';
 import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
 import { ConfChangeType } from '../../../src/gen/raftpb.ts';
 import { encodePutRequest, type PutRequest } from '../../../src/gen/rpc.ts';
-import { SELF } from '../../../src/server/callers/caller.ts';
+import { type Caller, SELF } from '../../../src/server/callers/caller.ts';
 import { ClusterRig, ELECTION_MS, type NodeRig, REQUEST_MS } from './support/node-rig.ts';
 
 function putRequest(key: string): PutRequest {
@@ -25,10 +25,10 @@ interface Outcome {
 }
 
 /** Proposes a put; the outcome fills in when it is known. */
-function put(member: NodeRig, key: string): Outcome {
+function put(member: NodeRig, key: string, caller: Caller = SELF): Outcome {
   const request = putRequest(key);
   const outcome = { text: 'waiting' };
-  const done = member.core.propose(SELF, received('put', encodePutRequest(request)));
+  const done = member.core.propose(caller, received('put', encodePutRequest(request)));
   watch(done, outcome);
   return outcome;
 }
@@ -194,16 +194,18 @@ describe('after a leader change', () => {
     expect([outcome.text, keysOf(cluster.member(3))]).toEqual(['waiting', []]);
   });
 
-  test.each<[string, (member: NodeRig) => Promise<unknown>]>([
+  test.each<[string, (member: NodeRig) => Promise<unknown>, string]>([
     [
       "a decision of the leader's term",
       ({ core, node }) => core.proposeInternal(received('put', encodePutRequest(putRequest('k'))), node.term),
+      'not leader',
     ],
     [
       'a membership change',
       ({ core }) => core.proposeConfChange({ type: ConfChangeType.ConfChangeRemoveNode, nodeId: 3n, context: EMPTY }),
+      'request timed out',
     ],
-  ])('%s is not repeated', async (_name, propose) => {
+  ])('%s is not repeated', async (_name, propose, error) => {
     const outcome = { text: 'waiting' };
     const [cluster] = await failOver((rig) => {
       watch(propose(rig.member(1)), outcome);
@@ -211,7 +213,48 @@ describe('after a leader change', () => {
     });
     cluster.cutOff.clear();
     await cluster.advance(REQUEST_MS);
-    expect(outcome.text).toContain('request timed out');
+    expect(outcome.text).toContain(error);
+  });
+
+  test('5,000 pending writes are repeated, although the link holds only 1,000 messages', async () => {
+    let outcomes: Outcome[] = [];
+    const [cluster] = await failOver((rig) => {
+      outcomes = [2, 3].flatMap((id) => Array.from({ length: 5000 }, () => put(rig.member(id), 'k', { ...SELF })));
+      return { text: '' };
+    });
+    expect(new Set(outcomes.map(({ text }) => text))).toEqual(new Set(['ok']));
+    expect(keysOf(cluster.member(2))).toHaveLength(10_000);
+  });
+});
+
+describe('a write whose client may have given up', () => {
+  test.each(['cancelled', 'past its deadline'])('is not proposed once it is %s', async (state) => {
+    const cluster = new ClusterRig(3);
+    const member = cluster.member(2);
+    const caller = { ...SELF, deadlineMs: member.clock.monotonicMs() + (state === 'cancelled' ? 5000 : 210) };
+    const outcome = put(member, 'old', caller);
+    await cluster.advance(200);
+    caller.cancelled = state === 'cancelled';
+    await cluster.elect(3);
+    expect([outcome.text, keysOf(member)]).toEqual([expect.stringContaining('context'), []]);
+  });
+
+  test.each([
+    ['leader', undefined, []],
+    ['follower', undefined, []],
+    ['leader', 60_000, ['old']],
+    ['follower', 60_000, ['old']],
+  ])('at a %s that was cut off, with deadline %s, is repeated as %j', async (role, deadlineMs, keys) => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(role === 'leader' ? 1 : 3);
+    cluster.cutOff.add(1n);
+    const outcome = put(cluster.member(1), 'old', { ...SELF, deadlineMs });
+    if (role === 'follower') cluster.member(3).node.transferLeader(2n);
+    await cluster.advance(3 * ELECTION_MS);
+    cluster.cutOff.clear();
+    await cluster.advance(ELECTION_MS);
+    expect(outcome.text).toContain(deadlineMs === undefined ? 'possibly due to previous leader failure' : 'ok');
+    expect(keysOf(cluster.member(2))).toEqual(keys);
   });
 });
 

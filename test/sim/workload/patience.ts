@@ -1,0 +1,23 @@
+/** How long the client of a write waits for the response. */
+import { SeededRandom } from '../../../src/base/random.ts';
+import type { Plan } from '../plan.ts';
+import type { Patience } from '../world/sim-network.ts';
+
+const PLAN_SEED = 19_000_013;
+/** Longer than any run. */
+const DISTANT_MS = 86_400_000;
+
+/** Clients give up in one plan of four. The rest of the plan does not depend on it. */
+export function withImpatientClients(plan: Plan): Plan {
+  if (new SeededRandom(plan.seed + PLAN_SEED).below(4) !== 0) return plan;
+  return { ...plan, knobs: { ...plan.knobs, clientsGiveUp: true } };
+}
+
+/** Depends only on the plan and the request's tag. */
+export function patienceOf({ seed, knobs }: Plan, tag: number): Patience {
+  const random = new SeededRandom(seed * 1009 + tag);
+  const hasDeadline = random.below(2) === 0;
+  if (knobs.clientsGiveUp !== true || random.below(2) === 0) return hasDeadline ? { deadlineMs: DISTANT_MS } : {};
+  const afterMs = 1 + random.below(2 * knobs.electionMs);
+  return { giveUpMs: afterMs, ...(hasDeadline && { deadlineMs: afterMs }) };
+}
