@@ -133,6 +133,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     backup: backup?.makeWriter,
     restorer: await restorer(config, logger),
     askRecord: record && (() => record.initialClusterState()),
+    checkBackup: checkBackup(config, logger),
     backupSource: backupSource(config),
     findInitialCluster: (startConfig) => findInitialCluster(startConfig, { clock, logger }),
   });
@@ -202,6 +203,15 @@ async function restorer(config: ServerConfig, logger: RootLogger): Promise<DataS
     cleanUp: () => removeInterrupted(config),
     restore: async (leaveMember) =>
       restoreAtStart(config, restoreFrom, await directoryAccess(), logger.child('restore'), leaveMember),
+  };
+}
+
+/** Loads the backup code only for a member that is about to bootstrap. */
+function checkBackup({ backup, dataDir }: ServerConfig, logger: RootLogger): DataSources['checkBackup'] {
+  if (backup === undefined) return undefined;
+  return async (cluster) => {
+    const { checkBackupUnused } = await import('./restore/bootstrap-guard.ts');
+    await checkBackupUnused({ dataDir, url: backup.to, logger: logger.child('bootstrap') }, cluster);
   };
 }
 

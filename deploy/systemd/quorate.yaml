@@ -8,6 +8,7 @@ listen-peer-urls: https://10.0.0.11:2380
 initial-advertise-peer-urls: https://10.0.0.11:2380
 initial-cluster: q1=https://10.0.0.11:2380,q2=https://10.0.0.12:2380,q3=https://10.0.0.13:2380
 initial-cluster-token: control-plane
+# Change this to `existing` once the cluster runs. Otherwise members that lose their disks may start an empty cluster.
 initial-cluster-state: new
 # Serves health checks and metrics without TLS, for local probes and Prometheus.
 listen-metrics-urls: http://10.0.0.11:2381,http://127.0.0.1:2381

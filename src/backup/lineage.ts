@@ -9,8 +9,8 @@
  * - A later generation continues the member's history if it extends the same log (after a key rotation or a gap), or if it belongs to a
  *   restored cluster. A listing does not say what a cluster was restored from, so every restored one counts.
  */
-import { lastRestorePoint, type Generation } from './catalog.ts';
-import type { Mark, RestorePoint } from './names.ts';
+import { lastRestorePoint, latestChain, newestChain, type Chain, type Generation } from './catalog.ts';
+import { generationTag, type Mark, type RestorePoint } from './names.ts';
 
 /** The member's data before it starts. */
 export interface LocalHistory {
@@ -93,6 +93,44 @@ export async function findConflict(
   return undefined;
 }
 
+/** Which of a stopped member's data and a backup holds the newer state. `unknown`: neither is seen to continue the other. */
+export interface Comparison {
+  readonly newer: 'backup' | 'directory' | 'unknown';
+  /** The backup's state that was compared. */
+  readonly chain: Chain;
+}
+
+/** Considers only what can be restored, and resolves to undefined if that is nothing. */
+export async function compareWithBackup(
+  generations: readonly Generation[],
+  local: LocalHistory & { readonly clusterId: bigint },
+  superseded: Superseded,
+): Promise<Comparison | undefined> {
+  const chains = generations.flatMap((generation) => newestChain(generation) ?? []);
+  const newest = latestChain(chains);
+  if (newest === undefined) return undefined;
+  const span = spanOf(restorablePart(newest)) as Span;
+  // Without marks, a relation rests on positions alone, which only one cluster's log can order.
+  const isComparable = span.marks.length > 0 || hasClusterTag(newest.generation, local.clusterId);
+  const relation = isComparable ? await relationOf(span, local) : 'unknown';
+  if (relation === 'contained') return { newer: 'directory', chain: newest };
+  if (relation === 'ahead') return { newer: 'backup', chain: newest };
+  const context = { superseded, isAutomaticRestore: false, writesHere: true };
+  const conflict = await findConflict(chains.map(restorablePart), local, context);
+  const ahead = chains.find(({ generation }) => generation.text === conflict?.generation);
+  if (ahead !== undefined) return { newer: 'backup', chain: ahead };
+  return { newer: span.end.index <= (superseded[span.text] ?? -1) ? 'directory' : 'unknown', chain: newest };
+}
+
+/** Also true for 1 in 65,536 generations of other clusters. False for those that release 0.2.0 began. */
+export function hasClusterTag({ name }: Generation, clusterId: bigint): boolean {
+  return name.tag.startsWith(generationTag(clusterId, ''));
+}
+
+function restorablePart({ generation, end }: Chain): Generation {
+  return { ...generation, logs: generation.logs.filter((log) => log.end.index <= end.index) };
+}
+
 function conflictKind(
   { text, start, end }: Span,
   relation: Relation,
@@ -115,7 +153,7 @@ function conflictKind(
  * A bootstrapped cluster starts at revision 1, gains at most one revision per entry, and gains none from its first three entries (membership,
  * election, member attributes). A restore keeps or raises the revision and restarts the index at 1.
  */
-function beginsRestored({ index, revision }: Pick<RestorePoint, 'index' | 'revision'>): boolean {
+export function beginsRestored({ index, revision }: Pick<RestorePoint, 'index' | 'revision'>): boolean {
   return revision > Math.max(1, index - 2);
 }
 

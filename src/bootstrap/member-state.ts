@@ -32,10 +32,11 @@ import { defragAtStart } from './defrag-at-start.ts';
 import { keepEtcdOut } from '../migrate/etcd-aside.ts';
 import { forceLog, noteForced } from './forced-start.ts';
 import { checkIdentity } from '../migrate/foreign-data.ts';
-import { listedInitialCluster, type FindInitialCluster } from './initial-members.ts';
+import { listedInitialCluster, type FindInitialCluster, type InitialCluster } from './initial-members.ts';
 import { importHere, type ImportDatabase } from '../migrate/import-database.ts';
 import { openLogAtSnapshot, openLogWithoutState } from './awaited-snapshot.ts';
 import { beginsAtFirstEntry, lostDatabase } from './lost-database.ts';
+import { plannedCluster, type PlannedCluster } from './planned-cluster.ts';
 import { openChecked } from './repair/checked-open.ts';
 import { KnownPeers, type KnownCluster } from './repair/known-peers.ts';
 import type { BackupSource } from './repair/repair.ts';
@@ -144,6 +145,8 @@ export interface DataSources {
   readonly restorer?: Restorer | undefined;
   /** --bootstrap-configmap. Its result replaces --initial-cluster-state. */
   readonly askRecord?: (() => Promise<ServerConfig['initialClusterState']>) | undefined;
+  /** --backup-to. Rejects if the cluster must not be bootstrapped. */
+  readonly checkBackup?: ((cluster: PlannedCluster) => Promise<void>) | undefined;
 }
 
 export interface StateDeps extends RepairOptions, DataSources {
@@ -179,6 +182,8 @@ class Start {
   readonly #walProgress = new WriteProgress();
   #config: ServerConfig & StartConfig;
   #done = new Set<Action>();
+  /** Found once, because discovery may wait for the other members. */
+  #initialCluster: Promise<InitialCluster> | undefined;
   /** Set by `check` or `repair`. */
   #repairFiles: RepairFiles | undefined;
   /** Set by `open-database`. */
@@ -249,6 +254,8 @@ class Start {
       case 'ask-record':
         this.#config = { ...this.#config, initialClusterState: await must(this.#deps.askRecord, 'record')() };
         return;
+      case 'check-backup':
+        return this.#checkBackup();
       case 'create':
         return this.#directory.create();
       case 'upgrade':
@@ -277,6 +284,17 @@ class Start {
     this.#closeDatabase();
     this.#traces.keep();
     await must(this.#deps.restorer, 'restorer').restore(() => this.#lock.leaveMember());
+  }
+
+  async #checkBackup(): Promise<void> {
+    const { checkBackup, config, network } = this.#deps;
+    await must(checkBackup, 'backup')(plannedCluster(await this.#findInitialCluster(), config.name, network));
+  }
+
+  #findInitialCluster(): Promise<InitialCluster> {
+    const config = this.#config;
+    this.#initialCluster ??= this.#deps.findInitialCluster?.(config) ?? Promise.resolve(listedInitialCluster(config));
+    return this.#initialCluster;
   }
 
   async #convert(step: 'upgrade' | 'migrate'): Promise<void> {
@@ -374,7 +392,7 @@ class Start {
     const database = must(this.#database, 'open database');
     const repairFiles = must(this.#repairFiles, 'checked files');
     const { applied } = database;
-    const findInitialCluster = this.#deps.findInitialCluster ?? (() => Promise.resolve(listedInitialCluster(config)));
+    const findInitialCluster: FindInitialCluster = () => this.#findInitialCluster();
     const logDeps = { options: this.#walOptions(), directory, config, applied, network, findInitialCluster };
     const { opened, indexMin } = await this.#openLog(step, logDeps, found);
     return closeOnFailure(opened.log, async () => {
@@ -466,6 +484,7 @@ function startConfigOf(deps: StateDeps): ServerConfig & StartConfig {
     hasRestoreFrom: deps.restorer !== undefined,
     isAlone: config.initialCluster.length === 1 && config.discovery === undefined,
     hasBootstrapRecord: deps.askRecord !== undefined,
+    checksBackup: deps.checkBackup !== undefined,
     hasBackup: deps.backupSource !== undefined,
     installAtOnce: deps.installAtOnce === true,
     alwaysVerifies: deps.onLoss !== undefined,

@@ -37,6 +37,8 @@ export type Action =
   | 'restore'
   /** Asks --bootstrap-configmap whether this member has run before. */
   | 'ask-record'
+  /** Refuses to bootstrap a cluster whose data is in --backup-to. */
+  | 'check-backup'
   | 'create'
   | 'upgrade'
   | 'migrate'
@@ -67,6 +69,7 @@ export interface StartConfig extends Pick<
   /** The flags name no other member, and no discovery. */
   readonly isAlone?: boolean;
   readonly hasBootstrapRecord?: boolean;
+  readonly checksBackup?: boolean;
   /** The member's own backup can repair it. */
   readonly hasBackup?: boolean;
   /** For a copy of a directory, whose member never runs. */
@@ -87,12 +90,18 @@ function planWithoutData(state: StartState, config: StartConfig): StartStep | un
   if (config.hasRestoreFrom && !done.has('clean-up')) return { kind: 'clean-up' };
   const hasData = state.hasWal || state.hasSnapshotFiles || state.etcdDatabase === 'data';
   if (hasData || config.initialClusterState === 'existing') return undefined;
-  const restores = config.hasRestoreFrom && config.isAlone && !done.has('restore');
-  const asks = config.hasBootstrapRecord && !done.has('ask-record');
-  if (!restores && !asks) return undefined;
-  if (database === undefined || appliedIndex === 0) return { kind: restores ? 'restore' : 'ask-record' };
+  const kind = stepBeforeBootstrap(done, config);
+  if (kind === undefined) return undefined;
+  if (database === undefined || appliedIndex === 0) return { kind };
   // A failed start leaves an empty database. One of format 1 is upgraded first.
   return database === DATABASE_FILE && appliedIndex === undefined ? { kind: 'open-database' } : undefined;
+}
+
+/** These come before any file is created, so that a refusal leaves the directory empty for a restore. */
+function stepBeforeBootstrap(done: StartState['done'], config: StartConfig): Action | undefined {
+  if (config.hasRestoreFrom && config.isAlone && !done.has('restore')) return 'restore';
+  if (config.hasBootstrapRecord && !done.has('ask-record')) return 'ask-record';
+  return config.checksBackup && !done.has('check-backup') ? 'check-backup' : undefined;
 }
 
 function planFiles(state: StartState, config: StartConfig): StartStep {
@@ -128,7 +137,9 @@ function planLog(state: StartState, config: StartConfig): StartStep {
   if (snapshot !== undefined) return { kind: 'await-snapshot' };
   if (state.hasWal) return { kind: forces ? 'force' : 'reopen' };
   if (appliedIndex !== 0) return refuse(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
-  return { kind: config.initialClusterState === 'existing' ? 'join' : 'bootstrap' };
+  if (config.initialClusterState === 'existing') return { kind: 'join' };
+  // Leftover files may have passed for data until now.
+  return { kind: config.checksBackup && !state.done.has('check-backup') ? 'check-backup' : 'bootstrap' };
 }
 
 /** Whether a repair has set the database aside. */

@@ -6,7 +6,6 @@
  * name to its cluster ID. Each member also records the peers that have served, which may predate the ConfigMap.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { redactUrl } from '../backup/redact-url.ts';
 import { messageOf } from '../base/thrown.ts';
 import type { OpenedLog } from '../bootstrap/open-log.ts';
 import type { ServerConfig } from '../config/server-config.ts';
@@ -14,6 +13,7 @@ import type { Member } from '../membership/member.ts';
 import { ConfigMap } from '../platform/config-map.ts';
 import { sha1 } from '../platform/sha1.ts';
 import type { Logger } from '../ports/logger.ts';
+import { usedBackupError } from '../restore/bootstrap-guard.ts';
 import { listWithin } from '../restore/list-within.ts';
 import { BOOTSTRAP_TERM, bootstrap } from '../server/raft/bootstrap.ts';
 
@@ -112,8 +112,6 @@ export class BootstrapRecord {
     if (backup === undefined) return;
     const generations = await this.#retrying('list the backup', () => listWithin(backup.to, LIST_TIMEOUT_MS));
     if (generations.length === 0) return;
-    throw new Error(
-      `${dataDir} has no data, but the backup at ${redactUrl(backup.to)} holds an earlier cluster: restore it, or choose another --backup-to`,
-    );
+    throw usedBackupError(dataDir, backup.to, 'restore it, or choose another --backup-to');
   }
 }

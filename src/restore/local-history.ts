@@ -41,7 +41,7 @@ function mayWriteKey({ type, data }: Entry): boolean {
   }
 }
 
-async function hasMark(log: DurableLog, { index, hash }: Mark): Promise<boolean | undefined> {
+export async function hasMark(log: Pick<DurableLog, 'read'>, { index, hash }: Mark): Promise<boolean | undefined> {
   try {
     const reader = log.read(index - 1);
     for (;;) {

@@ -7,6 +7,7 @@ import { keyId, readBackupKey, type BackupKey } from '../backup/key.ts';
 import { supersede } from '../backup/lineage.ts';
 import { openObjectStore } from '../backup/open-store.ts';
 import { redactUrl } from '../backup/redact-url.ts';
+import { findShadowing, shadowingText } from '../backup/shadowing.ts';
 import { messageOf } from '../base/thrown.ts';
 import { IncompleteBackup, restoreBackup, type Restored } from './restore-backup.ts';
 import { removeUnfinished } from './restore.ts';
@@ -48,6 +49,13 @@ export async function restoreAtStart(
       `the backup at ${url} is incomplete: it lists objects but no snapshot. ` +
         'Check that the store lists all objects; to start with an empty cluster, use an empty backup destination',
     );
+  }
+  const shadowing = findShadowing(generations);
+  if (shadowing !== undefined) {
+    logger.warn('restoring a generation that began empty, although an earlier one holds data', {
+      problem: shadowingText(shadowing),
+      'to-get-that-data': `quorate restore --generation=${shadowing.shadowed.generation.text}`,
+    });
   }
   const startMs = performance.now();
   logger.info('there are no data: restoring them from the backup', { from: url });

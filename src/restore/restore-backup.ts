@@ -12,6 +12,7 @@ import {
   readObject,
   type BackupSource,
 } from '../backup/read-chain.ts';
+import { findShadowing, type Shadowing } from '../backup/shadowing.ts';
 import { clockWarnings, highestRevision, otherChoices, type Target } from '../backup/target.ts';
 import { type Member, decodeMember } from '../membership/member.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
@@ -46,6 +47,8 @@ export interface RestoreBackupOptions extends Omit<
   readonly keyFor?: (generation: Generation) => BackupKey | undefined;
   /** For which causes an older state than the requested one is restored, with a warning. Default: `missing` only. */
   readonly tolerated?: readonly Shortfall['cause'][];
+  /** Called before the download if the chosen generation began empty beside an earlier one with data. Throws to refuse. */
+  readonly onShadowing?: (shadowing: Shadowing) => void;
   /** Sees the objects of each attempt before they are read. Rejects to refuse. */
   readonly beforeDownload?: (chain: Chain) => Promise<void>;
   /** Sees the voters of the restored state before the data directory changes. Throws to refuse. */
@@ -141,6 +144,8 @@ async function restoreOnce(
   if (chain === undefined || (shortfall !== undefined && !tolerated.includes(shortfall.cause))) {
     throw new IncompleteBackup(shortfall?.text ?? '', chain && stateOf(chain, target));
   }
+  const shadowing = findShadowing(generations.filter(({ text }) => text.startsWith(target.generation ?? '')));
+  if (shadowing?.newest.generation.text === chain.generation.text) options.onShadowing?.(shadowing);
   const key = keyOfGeneration(chain.generation, options);
   await options.beforeDownload?.(chain);
   const { file, hasHash, revision, timeMs, voters } = await assemble(options, { store, key, signal }, chain, work);

@@ -5,6 +5,7 @@ import { keyId, readBackupKey, type BackupKey } from '../../backup/key.ts';
 import type { ObjectStore } from '../../backup/object-store.ts';
 import { openObjectStore } from '../../backup/open-store.ts';
 import { redactUrl } from '../../backup/redact-url.ts';
+import { shadowingText, type Shadowing } from '../../backup/shadowing.ts';
 import type { Target } from '../../backup/target.ts';
 import { COMMANDS } from '../../config/commands.ts';
 import type { DirectoryAccess } from '../../ports/directory-access.ts';
@@ -112,7 +113,8 @@ function restoring(
             const exact = args['exact'] === true;
             const keys = keyOptions(keysOf(args));
             exitOnSignal();
-            const restored = await restoreBackup({ ...member, ...keys, store, target, exact, access: await access() });
+            const options = { ...member, ...keys, store, target, exact, onShadowing: askForGeneration };
+            const restored = await restoreBackup({ ...options, access: await access() });
             for (const warning of restored.warnings) output.error(`Warning: ${warning}`);
             if (target.timeMs !== undefined && target.timeMs > Date.now()) {
               const time = new Date(target.timeMs).toISOString();
@@ -124,6 +126,14 @@ function restoring(
       );
     },
   };
+}
+
+function askForGeneration(shadowing: Shadowing): never {
+  const { newest, shadowed } = shadowing;
+  throw new Error(
+    `${shadowingText(shadowing)}: choose --generation=${shadowed.generation.text} for the earlier data, ` +
+      `or --generation=${newest.generation.text} for the newest state`,
+  );
 }
 
 /** Also names the alternative generations, in case the operator meant one of them. */

@@ -97,6 +97,7 @@ function inspection(
       yargs
         .options({
           ...DIRECTORY_OPTIONS,
+          backup: { type: 'string', describe: 'a backup URL, as in --backup-to, to compare with the newest directory' },
           'write-out': { ...WRITE_OUT_OPTION, choices: ['table', 'json'], defaultDescription: 'table' },
         })
         .strict(),
@@ -104,7 +105,10 @@ function inspection(
       let allReadable = true;
       const exitCode = await guarded(output, async () => {
         const { inspect, inspectionText } = await import('./inspect.ts');
-        const inspection = await inspect(directoriesOf(args), await access());
+        const backupUrl = 'backup' in args ? text(args, 'backup') : undefined;
+        // An unset shell variable must not skip the comparison.
+        if (backupUrl === '') throw new BadArguments('--backup is empty');
+        const inspection = await inspect(directoriesOf(args), await access(), backupUrl);
         allReadable = inspection.directories.every(({ found }) => typeof found !== 'string');
         return inspectionText(inspection, text(args, 'write-out') === 'json' ? 'json' : 'table');
       });

@@ -1,4 +1,4 @@
-/** `inspect`: compares the data directories of stopped members and finds the newest. */
+/** `inspect`: compares the data directories of stopped members, and their backup, and finds the newest. */
 import { messageOf } from '../../base/thrown.ts';
 import { join } from 'node:path';
 import type { DirectoryAccess, DirectoryPaths, DirectorySummary } from '../../ports/directory-access.ts';
@@ -6,6 +6,7 @@ import { withTemporaryDirectory } from '../temporary-files.ts';
 import { textTable } from '../write-out.ts';
 import { nextStart, type NextStart } from '../../offline/next-start.ts';
 import { safeText } from '../../base/key-text.ts';
+import { backupJson, backupLines, compareBackup, type InspectedBackup } from './inspect-backup.ts';
 
 export interface InspectedDirectory {
   readonly dir: string;
@@ -18,9 +19,17 @@ export interface Inspection {
   readonly directories: readonly InspectedDirectory[];
   /** More than one where they are equally new; none if any is unreadable, or if they belong to different clusters. */
   readonly newest: readonly string[];
+  /** Set if a backup was given. It is compared with the newest directory. */
+  readonly backup?: InspectedBackup | undefined;
 }
 
-export async function inspect(dirs: readonly DirectoryPaths[], access: DirectoryAccess): Promise<Inspection> {
+const BACKUP_HINT = 'a continuous backup may be newer than these directories: compare it with --backup URL';
+
+export async function inspect(
+  dirs: readonly DirectoryPaths[],
+  access: DirectoryAccess,
+  backupUrl?: string,
+): Promise<Inspection> {
   const directories: InspectedDirectory[] = [];
   for (const { dataDir: dir, walDir } of dirs) {
     const found = await withTemporaryDirectory('inspect', (temporary) =>
@@ -28,7 +37,12 @@ export async function inspect(dirs: readonly DirectoryPaths[], access: Directory
     ).catch(messageOf);
     directories.push({ dir, found, start: nextStart(dir, walDir) });
   }
-  return { directories, newest: newestOf(directories) };
+  const newest = newestOf(directories);
+  if (backupUrl === undefined) return { directories, newest };
+  const at = directories.findIndex(({ dir }) => dir === newest[0]);
+  const [paths, found] = [dirs[at], directories[at]?.found];
+  const survivor = paths !== undefined && typeof found === 'object' ? { ...paths, ...found } : undefined;
+  return { directories, newest, backup: await compareBackup(backupUrl, survivor) };
 }
 
 /** Compares logs as a Raft election does: the later last term wins, then the higher index. */
@@ -43,8 +57,16 @@ function newestOf(directories: readonly InspectedDirectory[]): readonly string[]
     .map(({ dir }) => dir);
 }
 
-export async function inspectionText({ directories, newest }: Inspection, format: 'table' | 'json'): Promise<string> {
-  if (format === 'json') return JSON.stringify({ directories: directories.map(asJson), newest });
+export async function inspectionText(inspection: Inspection, format: 'table' | 'json'): Promise<string> {
+  const { directories, newest, backup } = inspection;
+  if (format === 'json') {
+    const overall = backup?.newer === 'backup' ? [backup.url] : backup?.newer === 'unknown' ? [] : newest;
+    return JSON.stringify({
+      directories: directories.map(asJson),
+      newest: overall,
+      backup: backup && backupJson(backup),
+    });
+  }
   const head = ['DIRECTORY', 'MEMBER', 'CLUSTER', 'TERM', 'INDEX', 'COMMITTED', 'REVISION', 'MEMBERS'];
   const rows = directories.flatMap(({ dir, found }) => (typeof found === 'string' ? [] : [[dir, ...cells(found)]]));
   const problems = directories.flatMap(({ found }) => (typeof found === 'string' ? [found] : []));
@@ -52,7 +74,8 @@ export async function inspectionText({ directories, newest }: Inspection, format
     ...(rows.length > 0 ? [await textTable(head, rows)] : []),
     ...problems,
     ...directories.map(startLine),
-    verdict(newest, rows.length, problems.length),
+    ...(backup === undefined ? [BACKUP_HINT] : backupLines(backup)),
+    (backup && backupVerdict(backup, newest)) ?? verdict(newest, rows.length, problems.length),
   ].join('\n');
 }
 
@@ -64,6 +87,17 @@ function cells(found: DirectorySummary): string[] {
   const { name, memberId, clusterId, term, index, commitIndex, revision, members } = found;
   const who = name === '' ? memberId : `${name} (${memberId})`;
   return [who, clusterId, ...[term, index, commitIndex, revision].map(String), members.join(', ')];
+}
+
+/** undefined if the verdict on the directories stands. */
+function backupVerdict({ newer, chain }: InspectedBackup, [dir]: readonly string[]): string | undefined {
+  if (dir === undefined || newer === 'directory') return undefined;
+  if (newer === 'backup')
+    return `newest: the backup, which is ahead of ${dir}: use \`quorate restore --generation=${chain.generation.text}\``;
+  return (
+    `cannot tell whether the backup or ${dir} is newer: neither is seen to continue the other, and revisions do not ` +
+    'order states across a restore. Check the URL, and compare the data'
+  );
 }
 
 function verdict(newest: readonly string[], readable: number, unreadable: number): string {

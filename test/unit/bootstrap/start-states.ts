@@ -110,6 +110,7 @@ const network: PeerNetwork = {
 };
 /** The backup is empty. test/integration/backup/interrupted-restore.test.ts covers a real restore. */
 const restorer = { cleanUp: () => {}, restore: () => Promise.resolve() };
+const checkBackup = (): Promise<void> => Promise.resolve();
 const askRecord = (): Promise<'existing'> => Promise.resolve('existing');
 
 export interface StartCase {
@@ -140,6 +141,11 @@ export const START_STATES: Readonly<Record<string, StartCase>> = {
     flags: THREE,
     deps: { askRecord, network },
     steps: 'ask-record check open-database join',
+  },
+  'empty, with an unused backup destination': {
+    parts: [noDatabaseDir],
+    deps: { checkBackup },
+    steps: 'check-backup create check open-database bootstrap',
   },
   'an unused database, with a backup': {
     parts: [databaseAt(0)],

@@ -1,0 +1,105 @@
+/** A recovery must not hide the data that the backup holds. */
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
+import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
+import { BackupPlace } from './backup-place.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+async function startCluster(size: number): Promise<{ backup: BackupPlace; cluster: TestCluster }> {
+  const backup = await BackupPlace.make();
+  const flags = [`--backup-to=${backup.url}`, '--backup-interval=100ms'];
+  const cluster = await TestCluster.start(
+    Array.from({ length: size }, () => 'quorate'),
+    flags,
+    { readyTimeoutMs: 60_000 },
+  );
+  onTestFinished(async () => {
+    await cluster.stop();
+    await backup.remove();
+  });
+  return { backup, cluster };
+}
+
+async function putAndBackUp({ client }: ClusterMember, backup: BackupPlace): Promise<number> {
+  const { header } = await vi.waitFor(() => client.put({ key: 'k', value: 'v' }), 30_000);
+  await backup.untilHolds(header.revision);
+  return Number(header.revision);
+}
+
+async function stop({ server }: ClusterMember): Promise<void> {
+  server.signal('SIGTERM');
+  await server.exited();
+}
+
+async function emptyDisk({ server }: ClusterMember): Promise<void> {
+  await rm(server.dataDir, { recursive: true });
+  await mkdir(server.dataDir);
+}
+
+test('inspect compares a survivor with the backup, and a member without data refuses to bootstrap', async () => {
+  const { backup, cluster } = await startCluster(3);
+  const [first, second, lagging] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+  await putAndBackUp(first, backup);
+  await stop(lagging);
+  const revision = await putAndBackUp(first, backup);
+
+  // A running peer passes the guard, so the check for a second bootstrap decides.
+  await stop(second);
+  await emptyDisk(second);
+  await expect(second.server.restart()).rejects.toThrow('has already been bootstrapped');
+  await stop(first);
+
+  const inspect = ({ server }: ClusterMember, ...flags: string[]): Promise<string> =>
+    quorateOutput('inspect', server.dataDir, ...flags);
+  expect(await inspect(lagging)).toContain('compare it with --backup');
+  expect(await inspect(lagging, '--backup', backup.url)).toMatch(/^newest: the backup.*--generation=g00000001-/m);
+  expect(JSON.parse(await inspect(lagging, '--backup', backup.url, '-w', 'json'))).toMatchObject({
+    newest: [backup.url],
+    backup: { newer: 'backup', revision },
+  });
+  expect((await inspect(first, '--backup', backup.url)).split('\n').at(-1)).toBe(`newest: ${first.server.dataDir}`);
+  await expect(inspect(lagging, '--backup', `${backup.url}-typo`)).rejects.toThrow('no backup found');
+
+  await emptyDisk(second);
+  await expect(second.server.restart()).rejects.toThrow(/holds an earlier cluster.*quorate restore.*token.*existing/);
+  await second.server.exited();
+  // The refusal leaves the directory ready for the restore.
+  const restored = await quorateOutput('restore', '--from', backup.url, '--data-dir', second.server.dataDir);
+  expect(restored).toContain(`Revision ${revision} `);
+});
+
+test('a cluster that began empty while the backup was unreachable is not restored silently', async () => {
+  const { backup, cluster } = await startCluster(1);
+  const [member] = cluster.members as [ClusterMember];
+  const revision = await putAndBackUp(member, backup);
+  await stop(member);
+  await emptyDisk(member);
+
+  const folder = join(backup.dir, 'backup');
+  await rename(folder, `${folder}.away`);
+  await writeFile(folder, '');
+  await member.server.restart();
+  await stop(member);
+  await rm(folder);
+  await rename(`${folder}.away`, folder);
+  await member.server.restart();
+  await expect.poll(() => backup.lines(), { timeout: 30_000 }).toHaveLength(2);
+  const [earlier, newest] = (await backup.lines()).map(({ generation }) => generation);
+
+  const drill = ['drill', backup.url, `--endpoints=${member.server.endpoint}`];
+  const drilled = await runQuorate(...drill);
+  expect([drilled.exitCode, drilled.out]).toEqual([2, expect.stringContaining(`the earlier ${earlier} holds data`)]);
+  await quorateOutput(...drill, `--generation=${newest}`);
+  await stop(member);
+
+  await expect(backup.restore()).rejects.toThrow(`choose --generation=${earlier}`);
+  await backup.restore(`--generation=${earlier}`);
+  await backup.restore(`--at-revision=${revision}`);
+
+  await emptyDisk(member);
+  await member.server.restart([`--restore-from=${backup.url}`]);
+  expect(member.server.logTail()).toContain('restoring a generation that began empty');
+});
