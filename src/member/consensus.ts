@@ -63,6 +63,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     raft,
     log,
     clock,
+    logger: logger.child('admission'),
     proposals,
     requestIds,
     tickMs: config.heartbeatMs,

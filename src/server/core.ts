@@ -29,13 +29,6 @@ import type { Readers } from './state/readers.ts';
 import type { StorageWorker } from './state/storage-worker.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
 
-/** Limits on this member's pending proposals, by count and by bytes. Beyond them, connections with a queue are refused. */
-const PROPOSALS_MAX = 65_536;
-const PROPOSAL_BYTES_MAX = 512 * 1024 ** 2;
-/** The limits are higher by these factors for other connections, and for requests that bypass the queues. */
-const UNQUEUED_FACTOR = 1.125;
-const URGENT_FACTOR = 1.25;
-
 /**
  * How much larger an empty database is than etcd's, because it has more tables. The quota excludes this overhead, which
  * could otherwise exhaust a quota of a few pages permanently.
@@ -244,15 +237,9 @@ export class ServerCore {
 
   /** Returns the new proposal's ID. `client` is undefined for a request that bypasses the queues. */
   #admit(client?: Caller): bigint {
-    const { node, proposals, requestIds } = this.#deps;
-    const { admission } = node;
+    const { node, requestIds } = this.#deps;
     if (this.#stopping) throw etcdError('Stopped');
-    const used = Math.max(proposals.size / PROPOSALS_MAX, proposals.bytes / PROPOSAL_BYTES_MAX);
-    const isRefused =
-      client === undefined
-        ? used >= URGENT_FACTOR
-        : used >= (admission.hasQueue(client) ? 1 : UNQUEUED_FACTOR) || admission.isOverloading(client);
-    if (isRefused) throw admission.refuse();
+    node.admission.check(client);
     return requestIds.next();
   }
 
@@ -265,14 +252,16 @@ export class ServerCore {
 
   #submit(who: AuthInfo, proposal: Proposal, caller?: Caller, ownTerm?: number): Promise<AnyResponse | undefined> {
     const { limits, node, proposals, clock } = this.#deps;
-    const client = this.#isUrgent(proposal as Command) ? undefined : caller;
+    const command = proposal as Command;
+    const client = this.#isUrgent(command) ? undefined : caller;
     const id = this.#admit(client);
     const header = { ID: id, username: who.username, authRevision: who.revision };
     const data = encodeProposal(proposal, header);
     if (data.length > limits.requestBytesMax) throw etcdError('RequestTooLarge');
-    const outcome = proposals.add(id, proposal as Command, clock.monotonicMs(), data, header, caller);
+    const startMs = clock.monotonicMs();
+    const outcome = proposals.add(id, command, startMs, data, header, caller);
     if (client === undefined) node.propose(id, data, ownTerm);
-    else node.proposeFairly(id, data, client);
+    else node.proposeFairly({ id, data, command, caller: client, startMs });
     return outcome;
   }
 }

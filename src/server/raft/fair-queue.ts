@@ -1,5 +1,5 @@
 /**
- * One FIFO queue per connection, served round-robin by bytes (deficit round-robin).
+ * One FIFO queue per connection, served round-robin by cost (deficit round-robin).
  *
  * Times are on the caller's clock, which should stand still while no item can be served. A stall then does not look
  * like overload.
@@ -9,12 +9,17 @@ import { Queue } from '../../base/queue.ts';
 
 /** What a connection may send per round. */
 const QUANTUM_BYTES = 16 * 1024;
-/** A queue's rate is estimated only once its oldest item has waited this long. */
-const SAMPLE_MS_MIN = 500;
+/**
+ * A costly item goes in its connection's next turn once the others have sent this much. It would otherwise wait until
+ * every one of them had sent as much as the item costs.
+ */
+const OVERTAKEN_BYTES_MAX = 2 * 1024 ** 2;
+/** A queue's rate is estimated only once its oldest item has waited this long. It is low while a burst still arrives. */
+const SAMPLE_MS_MIN = 2000;
 
 interface Queued<T> {
   readonly item: T;
-  /** What the item had to wait for when it was added: its queue, itself, and the bytes in flight. */
+  /** What the item had to wait for when it was added: its queue and itself. */
   readonly aheadBytes: number;
 }
 
@@ -25,13 +30,23 @@ interface Flow<T> {
   bytes: number;
   /** What the connection may still send in this round. */
   deficitBytes: number;
+  /** FairQueue's #sentBytes when the connection last sent an item, or began to queue. */
+  sentAtBytes: number;
 }
 
-export class FairQueue<T extends { readonly costBytes: number; readonly sinceMs: number }> {
+export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs: number }> {
   readonly #flows = new Map<unknown, Flow<T>>();
   /** The same flows, in the order of service. */
   readonly #round = new Queue<Flow<T>>();
+  readonly #costOf: (item: T) => number;
   #size = 0;
+  /** The cost of all items served so far. */
+  #sentBytes = 0;
+
+  /** An item's cost may change while it waits. */
+  constructor(costOf: (item: T) => number) {
+    this.#costOf = costOf;
+  }
 
   get size(): number {
     return this.#size;
@@ -41,24 +56,26 @@ export class FairQueue<T extends { readonly costBytes: number; readonly sinceMs:
     return this.#flows.has(connection);
   }
 
-  /** `inFlightBytes`: what has left the queues of all connections and is not complete yet. */
-  push(connection: unknown, item: T, inFlightBytes: number): void {
+  push(connection: unknown, item: T): void {
     let flow = this.#flows.get(connection);
     if (flow === undefined) {
-      flow = { connection, items: new Queue(), bytes: 0, deficitBytes: QUANTUM_BYTES };
+      flow = { connection, items: new Queue(), bytes: 0, deficitBytes: QUANTUM_BYTES, sentAtBytes: this.#sentBytes };
       this.#flows.set(connection, flow);
       this.#round.push(flow);
     }
-    flow.bytes += item.costBytes;
-    flow.items.push({ item, aheadBytes: flow.bytes + inFlightBytes });
+    flow.bytes += item.sizeBytes;
+    flow.items.push({ item, aheadBytes: flow.bytes });
     this.#size++;
   }
 
   shift(): T | undefined {
     for (let flow = this.#round.peek(); flow !== undefined; flow = this.#round.peek()) {
       const { item } = oldestOf(flow);
-      if (item.costBytes <= flow.deficitBytes) {
-        flow.deficitBytes -= item.costBytes;
+      const costBytes = this.#costOf(item);
+      if (costBytes <= flow.deficitBytes || this.#sentBytes - flow.sentAtBytes >= OVERTAKEN_BYTES_MAX) {
+        flow.deficitBytes = Math.max(0, flow.deficitBytes - costBytes);
+        this.#sentBytes += costBytes;
+        flow.sentAtBytes = this.#sentBytes;
         this.#removeOldest(flow);
         if (flow.items.size === 0) this.#round.shift();
         return item;
@@ -70,13 +87,16 @@ export class FairQueue<T extends { readonly costBytes: number; readonly sinceMs:
     return undefined;
   }
 
-  /** How long a new item would wait, at the rate at which the connection's oldest item has advanced. 0 if unknown. */
+  /**
+   * How long a new item would wait, at the rate at which the connection's oldest item has advanced. 0 if unknown.
+   * `inFlightBytes`: what every item waits for besides its queue.
+   */
   delayMs(connection: unknown, nowMs: number, inFlightBytes: number): number {
     const flow = this.#flows.get(connection);
     if (flow === undefined) return 0;
     const { item, aheadBytes } = oldestOf(flow);
     const waitedMs = nowMs - item.sinceMs;
-    return waitedMs < SAMPLE_MS_MIN ? 0 : (waitedMs * (flow.bytes + inFlightBytes)) / aheadBytes;
+    return waitedMs < SAMPLE_MS_MIN ? 0 : (waitedMs * (flow.bytes + inFlightBytes)) / (aheadBytes + inFlightBytes);
   }
 
   /** Removes items from the front of each queue as long as `isStale` returns true. */
@@ -89,7 +109,7 @@ export class FairQueue<T extends { readonly costBytes: number; readonly sinceMs:
   }
 
   #removeOldest(flow: Flow<T>): void {
-    flow.bytes -= oldestOf(flow).item.costBytes;
+    flow.bytes -= oldestOf(flow).item.sizeBytes;
     flow.items.shift();
     this.#size--;
     if (flow.items.size === 0) this.#flows.delete(flow.connection);

@@ -6,6 +6,7 @@ import type { AnyResponse } from '../../apply/applier.ts';
 import type { Command } from '../../apply/command.ts';
 import type { RequestHeader } from '../../gen/raft-internal.ts';
 import type { Caller } from '../callers/caller.ts';
+import type { ApplyCost } from './apply-costs.ts';
 
 /** Shared, because thousands of clients may give up at once, and a stack trace would be most of the cost. */
 const CANCELED = contextCanceled();
@@ -41,6 +42,14 @@ export interface LostAttempt extends Pick<Waiting, 'id' | 'data' | 'caller'> {
   readonly route: Route;
 }
 
+/** How a client's write left its queue (write-admission.ts). */
+interface Admission {
+  /** Its end in the sequence of admitted writes. */
+  readonly offset: number;
+  readonly atMs: number;
+  readonly applyCost: ApplyCost;
+}
+
 interface Slot {
   readonly id: bigint;
   readonly startMs: number;
@@ -49,8 +58,7 @@ interface Slot {
   /** The only term in which the current attempt can commit. Set only while that attempt is known to be unapplied. */
   sentTerm: number | undefined;
   route: Route;
-  /** Its end in the sequence of admitted writes (write-admission.ts). 0 if it was not admitted. */
-  offset: number;
+  admission: Admission | undefined;
 }
 
 export class Proposals {
@@ -63,6 +71,7 @@ export class Proposals {
   #bytes = 0;
   #failures = 0;
   #endedOffset = 0;
+  #latencyMs = 0;
   readonly timeoutMs: number;
 
   /**
@@ -100,6 +109,11 @@ export class Proposals {
     return this.#endedOffset;
   }
 
+  /** How long the latest applied write of a client took from its admission. */
+  get latencyMs(): number {
+    return this.#latencyMs;
+  }
+
   /** The promise settles when the entry with this ID is applied or times out. `header` is the one encoded in `data`. */
   add(
     id: bigint,
@@ -110,7 +124,14 @@ export class Proposals {
     caller?: Caller,
   ): Promise<AnyResponse | undefined> {
     const before = this.#slots.size;
-    const slot: Slot = { id, startMs: nowMs, waiting: undefined, sentTerm: undefined, route: 'forwarded', offset: 0 };
+    const slot: Slot = {
+      id,
+      startMs: nowMs,
+      waiting: undefined,
+      sentTerm: undefined,
+      route: 'forwarded',
+      admission: undefined,
+    };
     this.#slots.set(id, slot);
     assert(this.#slots.size > before, 'proposal id used twice', { id });
     this.#queue.push(slot);
@@ -138,8 +159,8 @@ export class Proposals {
     return false;
   }
 
-  markAdmitted(id: bigint, offset: number): void {
-    must(this.#slots.get(id), 'admitted proposal').offset = offset;
+  markAdmitted(id: bigint, admission: Admission): void {
+    must(this.#slots.get(id), 'admitted proposal').admission = admission;
   }
 
   /** Records that Raft has bound an attempt to `term`. */
@@ -188,8 +209,19 @@ export class Proposals {
     return undefined;
   }
 
-  /** A caller that has just read the clock can pass `nowMs`. */
-  settle(id: bigint, response: AnyResponse | undefined, error: EtcdError | undefined, nowMs?: number): void {
+  /** A caller that has just applied the entry passes the current time, and how long applying took. */
+  settle(
+    id: bigint,
+    response: AnyResponse | undefined,
+    error: EtcdError | undefined,
+    nowMs?: number,
+    applyMs = 0,
+  ): void {
+    const admission = this.#slots.get(id)?.admission;
+    if (admission !== undefined && nowMs !== undefined) {
+      this.#latencyMs = nowMs - admission.atMs;
+      admission.applyCost.noteApplied(applyMs);
+    }
     const waiting = this.#take(id);
     if (waiting === undefined) return;
     this.onEnded?.(waiting.command.kind, waiting.startMs, true, nowMs);
@@ -237,7 +269,7 @@ export class Proposals {
     this.#slots.delete(id);
     slot.waiting = undefined;
     this.#bytes -= waiting.data.length;
-    this.#endedOffset = Math.max(this.#endedOffset, slot.offset);
+    this.#endedOffset = Math.max(this.#endedOffset, slot.admission?.offset ?? 0);
     return waiting;
   }
 }

@@ -2,7 +2,7 @@
  * Drives the Raft core: feeds it proposals, messages and ticks, and processes each Ready. Log writes are asynchronous,
  * so the entries that arrive during one sync share the next (group commit).
  */
-import { WriteAdmission } from './write-admission.ts';
+import { WriteAdmission, type ClientWrite } from './write-admission.ts';
 import { assert, must } from '../../base/assert.ts';
 import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
 import {
@@ -14,10 +14,10 @@ import {
   type SnapshotMetadata,
 } from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
 import { isSoleVoter } from '../../raft/configuration.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { NONE, type RaftStatus, type Ready, type SoftState } from '../../raft/types.ts';
-import type { Caller } from '../callers/caller.ts';
 import type { ApplyLoop } from '../state/apply-loop.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
@@ -34,6 +34,7 @@ export interface RaftNodeDeps {
   readonly raft: Raft;
   readonly log: DurableLog;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly proposals: Proposals;
   readonly requestIds: RequestIds;
   /** How long one tick lasts (heartbeat-interval). */
@@ -296,8 +297,8 @@ export class RaftNode {
   }
 
   /** As propose(), for a write that shares the capacity with those of other connections. */
-  proposeFairly(id: bigint, data: Uint8Array, caller: Caller): void {
-    this.admission.add(id, data, caller);
+  proposeFairly(write: ClientWrite): void {
+    this.admission.add(write);
     this.#schedule();
   }
 
@@ -380,7 +381,7 @@ export class RaftNode {
       this.#lastTickMs = nowMs;
       proposals.expire(nowMs, this.#running().timeoutError);
       this.#queue.dropAbandoned(nowMs);
-      this.admission.tick();
+      this.admission.tick(nowMs);
       this.#reads.tick(nowMs);
       this.#armTick();
       this.#pump();
@@ -402,7 +403,7 @@ export class RaftNode {
     this.#pumping = true;
     try {
       this.#reads.begin();
-      this.admission.fillWindow(this.#partners.applyLoop.backlog > 0);
+      this.admission.fillWindow(this.#partners.applyLoop.backlog);
       this.#queue.submit();
       while (this.#deps.raft.hasReady()) this.#process(this.#deps.raft.ready());
     } finally {

@@ -2,69 +2,80 @@
  * Shares a member's write capacity among its connections (docs/operations.md, "Overload").
  *
  * The log is applied in order, so a write waits for every write that was proposed before it. Only a window of writes is
- * therefore in flight, from their proposal until they are applied. The others wait in a queue per connection.
+ * therefore in flight, from their proposal until they are applied. The others wait in a queue per connection. A write
+ * costs its size or its expected apply time, whichever is more.
  *
  * Invariants:
- * - A write is refused only before it is proposed, and only because of its own connection's queue.
- * - Time without progress, such as an election, does not count as queueing delay.
+ * - A write is refused only before it is proposed: if it would otherwise time out, or to bound memory.
+ * - Time without progress, such as an election, is no evidence that a write would time out.
  * - A proposal that the network has lost cannot keep the window closed: each tick admits one write, and the end of a
  *   write frees the window of all earlier ones.
  */
-import { type EtcdError, contextCanceled, etcdError } from '../../base/etcd-error.ts';
+import type { Command } from '../../apply/command.ts';
+import { type EtcdError, etcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
 import type { Caller } from '../callers/caller.ts';
+import { LimitedLogger } from '../limited-logger.ts';
+import { type ApplyCost, ApplyCosts } from './apply-costs.ts';
 import { FairQueue } from './fair-queue.ts';
 import type { Proposals } from './proposals.ts';
+import { WriteWindow } from './write-window.ts';
 
-/** The window while applying is the bottleneck: a few hundred writes of Kubernetes. */
-const WINDOW_BYTES = 768 * 1024;
-/**
- * Without an apply backlog, writes wait for a disk or the network, and larger batches help. A full window then doubles
- * after each such interval, up to this factor.
- */
-const GROWTH_MS = 50;
-const GROWTH_MAX = 16;
 /** The work of a write that does not depend on its size. */
 const WRITE_OVERHEAD_BYTES = 1024;
-/** A connection whose next write would wait longer is refused. */
-const QUEUE_DELAY_MS_MAX = 2000;
-/** A write that has waited this long would probably time out after its proposal, and so waste capacity. */
-const WAITED_MS_MAX = 5000;
+/** What a millisecond of applying costs. */
+const BYTES_PER_APPLY_MS = 25 * 1024;
+/** Beyond this much memory in pending proposals, connections with a queue are refused. */
+const PENDING_BYTES_MAX = 512 * 1024 ** 2;
+/** The memory of a pending call, besides its request. */
+const CALL_BYTES = 2048;
+/** The limit is higher by these factors for other connections, and for requests that bypass the queues. */
+const UNQUEUED_FACTOR = 1.125;
+const URGENT_FACTOR = 1.25;
 /** Nothing is admitted above this apply backlog. The window alone would not bound it, because timeouts free the window. */
 const UNAPPLIED_ENTRIES_MAX = 5000;
-/** Shared, because a stack trace would be most of the cost of a refusal. */
-const TOO_MANY_REQUESTS = etcdError('TooManyRequests');
 /** Of a longer time without progress, only this much counts as queueing delay. */
 const PROGRESS_GAP_MS_MAX = 250;
+/** Shared, because a stack trace would be most of the cost of a refusal. */
+const TOO_MANY_REQUESTS = etcdError('TooManyRequests');
+const WOULD_TIME_OUT = "it would time out behind its connection's other writes";
+const OUT_OF_MEMORY = 'pending writes have reached their memory limit';
 
-interface Write {
+/** A pending proposal of a client. */
+export interface ClientWrite {
   readonly id: bigint;
   readonly data: Uint8Array;
+  readonly command: Command;
   readonly caller: Caller;
-  readonly costBytes: number;
+  readonly startMs: number;
+}
+
+interface Write extends Pick<ClientWrite, 'id' | 'data' | 'caller'> {
+  readonly sizeBytes: number;
+  readonly applyCost: ApplyCost;
+  /** The client's deadline or the request timeout, whichever is first. */
+  readonly deadlineMs: number;
   /** On the queue's clock. */
   readonly sinceMs: number;
 }
 
 export interface WriteAdmissionDeps {
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly proposals: Proposals;
   readonly propose: (write: Pick<Write, 'id' | 'data'>) => void;
   readonly unappliedEntries: () => number;
-  /** Overrides WINDOW_BYTES, for tests with few clients. */
+  /** Overrides the smallest window, for tests with few clients. */
   readonly windowBytes?: number | undefined;
 }
 
 export class WriteAdmission {
   readonly #deps: WriteAdmissionDeps;
-  readonly #queue = new FairQueue<Write>();
-  readonly #windowBytes: number;
-  /** The current window, as a multiple of #windowBytes. */
-  #growth = GROWTH_MAX;
-  /** When the window was last reset or grown, or else when the first write had to queue. */
-  #resizedMs = 0;
-  /** The cost of all writes admitted so far. Proposals.endedOffset follows it. */
-  #offset = 0;
+  readonly #logger: LimitedLogger;
+  readonly #queue = new FairQueue<Write>(costOf);
+  readonly #applyCosts = new ApplyCosts();
+  readonly #window: WriteWindow;
   /** The queue's clock, and the real time at which it last advanced. */
   #serviceMs = 0;
   #progressMs = 0;
@@ -72,7 +83,8 @@ export class WriteAdmission {
 
   constructor(deps: WriteAdmissionDeps) {
     this.#deps = deps;
-    this.#windowBytes = deps.windowBytes ?? WINDOW_BYTES;
+    this.#logger = new LimitedLogger(deps.logger, () => deps.clock.monotonicMs());
+    this.#window = new WriteWindow(() => deps.proposals.endedOffset, deps.windowBytes);
   }
 
   get queued(): number {
@@ -83,43 +95,47 @@ export class WriteAdmission {
     return this.#refused;
   }
 
-  /** Counts a refusal, and returns its error. */
-  refuse(): EtcdError {
-    this.#refused++;
-    return TOO_MANY_REQUESTS;
-  }
-
-  hasQueue({ connection }: Caller): boolean {
-    return this.#queue.has(connection);
-  }
-
-  isOverloading({ connection }: Caller): boolean {
-    // No queue moves meanwhile, so its delay says nothing about the connection.
-    if (this.#isFarBehind()) return false;
-    return this.#queue.delayMs(connection, this.#serviceMs, this.#inFlightBytes) > QUEUE_DELAY_MS_MAX;
-  }
-
-  /** `id` must be a pending proposal. */
-  add(id: bigint, data: Uint8Array, caller: Caller): void {
-    const write = { id, data, caller, costBytes: WRITE_OVERHEAD_BYTES + data.length, sinceMs: this.#serviceMs };
-    if (this.#queue.size === 0) {
-      if (this.#isOpen()) return this.#admit(write);
-      this.#progressMs = this.#resizedMs = this.#deps.clock.monotonicMs();
+  /** Throws TooManyRequests if a new write must be refused. `client` is undefined for one that bypasses the queues. */
+  check(client: Caller | undefined): void {
+    const { proposals, clock } = this.#deps;
+    const hasQueue = client !== undefined && this.#queue.has(client.connection);
+    const factor = client === undefined ? URGENT_FACTOR : hasQueue ? 1 : UNQUEUED_FACTOR;
+    if (proposals.bytes + proposals.size * CALL_BYTES >= factor * PENDING_BYTES_MAX) {
+      throw this.#refuse(client, OUT_OF_MEMORY);
     }
-    this.#queue.push(caller.connection, write, this.#inFlightBytes);
+    // No queue moves while the member is far behind, so its delay says nothing about the connection.
+    if (!hasQueue || this.#isFarBehind()) return;
+    const delayMs = this.#queue.delayMs(client.connection, this.#serviceMs, this.#window.baseBytes);
+    if (delayMs === 0) return;
+    const nowMs = clock.monotonicMs();
+    if (nowMs + delayMs > this.#deadlineOf(client, nowMs)) throw this.#refuse(client, WOULD_TIME_OUT);
   }
 
-  /** Admits the queued writes that fit into the window. */
-  fillWindow(hasApplyBacklog: boolean): void {
-    if (hasApplyBacklog) this.#growth = 1;
+  add({ id, data, command, caller, startMs }: ClientWrite): void {
+    const write: Write = {
+      id,
+      data,
+      caller,
+      sizeBytes: WRITE_OVERHEAD_BYTES + data.length,
+      applyCost: this.#applyCosts.of(caller.connection, command),
+      deadlineMs: this.#deadlineOf(caller, startMs),
+      sinceMs: this.#serviceMs,
+    };
+    if (this.#queue.size === 0) {
+      if (this.#isOpen()) return this.#admit(write, startMs);
+      this.#progressMs = startMs;
+      this.#window.noteFull(startMs);
+    }
+    this.#queue.push(caller.connection, write);
+  }
+
+  /** Admits the queued writes that fit into the window. `backlog`: the entries that wait in the apply loop. */
+  fillWindow(backlog: number): void {
+    this.#window.shrink(backlog);
     if (this.#queue.size === 0) return;
     const nowMs = this.#deps.clock.monotonicMs();
-    if (hasApplyBacklog) this.#resizedMs = nowMs;
-    else if (nowMs - this.#resizedMs >= GROWTH_MS) {
-      this.#growth = Math.min(2 * this.#growth, GROWTH_MAX);
-      this.#resizedMs = nowMs;
-    }
-    while (this.#queue.size > 0 && this.#isOpen()) this.#admitNext();
+    this.#window.grow(backlog, nowMs);
+    while (this.#queue.size > 0 && this.#isOpen()) this.#admitNext(nowMs);
   }
 
   /** Call when entries have been applied. */
@@ -130,37 +146,61 @@ export class WriteAdmission {
     this.#progressMs = nowMs;
   }
 
-  /** Call after the proposals that have timed out were failed. */
-  tick(): void {
-    this.#queue.dropWhile(({ id }) => !this.#deps.proposals.has(id));
-    if (!this.#isFarBehind()) this.#admitNext();
+  tick(nowMs: number): void {
+    this.#applyCosts.tick(nowMs);
+    this.#window.tick(nowMs);
+    this.#queue.dropWhile((write) => !this.#checkViable(write, nowMs));
+    if (!this.#isFarBehind()) this.#admitNext(nowMs);
   }
 
-  get #inFlightBytes(): number {
-    return this.#offset - this.#deps.proposals.endedOffset;
+  #deadlineOf({ deadlineMs = Infinity }: Caller, startMs: number): number {
+    return Math.min(deadlineMs, startMs + this.#deps.proposals.timeoutMs);
   }
 
   #isOpen(): boolean {
-    return this.#inFlightBytes < this.#growth * this.#windowBytes && !this.#isFarBehind();
+    return this.#window.isOpen && !this.#isFarBehind();
   }
 
   #isFarBehind(): boolean {
     return this.#deps.unappliedEntries() > UNAPPLIED_ENTRIES_MAX;
   }
 
-  #admitNext(): void {
-    const { proposals } = this.#deps;
+  #admitNext(nowMs: number): void {
     for (let write = this.#queue.shift(); write !== undefined; write = this.#queue.shift()) {
-      if (!proposals.has(write.id)) continue;
-      if (write.caller.cancelled) proposals.fail(write.id, contextCanceled());
-      else if (this.#serviceMs - write.sinceMs > WAITED_MS_MAX) proposals.fail(write.id, this.refuse());
-      else return this.#admit(write);
+      if (this.#checkViable(write, nowMs)) return this.#admit(write, nowMs);
     }
   }
 
-  #admit(write: Write): void {
-    this.#offset += write.costBytes;
-    this.#deps.proposals.markAdmitted(write.id, this.#offset);
+  /**
+   * Whether a queued write is still worth proposing. Refuses one that has spent most of its time in the queue and would
+   * time out in the log. Otherwise an overloaded connection would use its whole share for such writes.
+   */
+  #checkViable({ id, caller, deadlineMs, sinceMs }: Write, nowMs: number): boolean {
+    const { proposals } = this.#deps;
+    if (!proposals.checkAwaited(id, nowMs)) return false;
+    if (deadlineMs - nowMs >= Math.min(2 * proposals.latencyMs, this.#serviceMs - sinceMs)) return true;
+    proposals.fail(id, this.#refuse(caller, WOULD_TIME_OUT));
+    return false;
+  }
+
+  #admit(write: Write, nowMs: number): void {
+    const { id, applyCost } = write;
+    this.#deps.proposals.markAdmitted(id, { offset: this.#window.admit(costOf(write)), atMs: nowMs, applyCost });
+    applyCost.noteAdmitted();
     this.#deps.propose(write);
   }
+
+  #refuse(client: Caller | undefined, reason: string): EtcdError {
+    this.#refused++;
+    this.#logger.warn('refused a write: too many requests', () => ({
+      reason,
+      remote: client?.peerAddress ?? '',
+      'queued-writes': this.#queue.size,
+    }));
+    return TOO_MANY_REQUESTS;
+  }
+}
+
+function costOf({ sizeBytes, applyCost }: Write): number {
+  return Math.max(sizeBytes, Math.ceil(applyCost.ms * BYTES_PER_APPLY_MS));
 }

@@ -335,7 +335,7 @@ export class ApplyLoop {
     this.#nowMs = endMs;
     this.#running().applySeconds(command, (endMs - startMs) / 1000, isApplied(error));
     if (raisesNoSpace) this.#settleAfterAlarm(id, response, error);
-    else this.#deps.proposals.settle(id, response, error, endMs);
+    else this.#deps.proposals.settle(id, response, error, endMs, endMs - startMs);
   }
 
   /** Delays the NoSpace response until the alarm is raised, so that the client's next write is rejected too. */

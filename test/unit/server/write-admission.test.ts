@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import type { Command } from '../../../src/apply/command.ts';
 import { received } from '../../../src/apply/proposal.ts';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { encodeCompactionRequest, encodePutRequest, encodeTxnRequest } from '../../../src/gen/rpc.ts';
+import { type LogFields, silentLogger } from '../../../src/ports/logger.ts';
 import { type Caller, SELF } from '../../../src/server/callers/caller.ts';
 import { Proposals } from '../../../src/server/raft/proposals.ts';
 import { WriteAdmission } from '../../../src/server/raft/write-admission.ts';
@@ -10,65 +12,210 @@ import { ClusterRig, type NodeRig, REQUEST_MS } from './support/node-rig.ts';
 
 const callerOf = (connection: string): Caller => ({ ...SELF, connection });
 
-/** A member that applies 3 writes per millisecond. */
+const SCAN = received('txn', encodeTxnRequest({ success: [{ requestRange: { rangeEnd: new Uint8Array(1) } }] }));
+
+interface Pending {
+  readonly client: Client;
+  readonly sinceMs: number;
+  committedMs: number;
+}
+
+/** A member whose writes commit `commitMs` after they have crossed a link, and are then applied in order. */
 class Member {
   readonly clock = new ManualClock();
   readonly proposals = new Proposals(REQUEST_MS);
+  /** Proposed and not applied. */
   readonly log: bigint[] = [];
+  readonly warnings: LogFields[] = [];
   readonly admission = new WriteAdmission({
     clock: this.clock,
+    logger: { ...silentLogger, warn: (_, fields = {}) => void this.warnings.push(fields) },
     proposals: this.proposals,
     unappliedEntries: () => this.unappliedEntries,
-    propose: ({ id }) => void this.log.push(id),
+    propose: ({ id, data }) => {
+      this.#linkFreeMs = Math.max(this.#linkFreeMs, this.clock.nowMs) + data.length / this.bytesPerMs;
+      this.#pendingOf(id).committedMs = this.#linkFreeMs + this.commitMs;
+      this.log.push(id);
+    },
   });
-  readonly pending = new Map<bigint, { client: Client; sinceMs: number }>();
   isStalled = false;
   unappliedEntries = 0;
+  commitMs = 0;
+  bytesPerMs = Infinity;
+  readonly #pending = new Map<bigint, Pending>();
   #id = 0n;
+  #linkFreeMs = 0;
+  /** Time in which the member could have applied. */
+  #spareMs = 0;
 
   run(ms: number, ...clients: Client[]): void {
     for (let at = 0; at < ms; at++) {
-      for (const client of clients) for (client.due += client.perMs; client.due >= 1; client.due--) this.#write(client);
+      const { nowMs } = this.clock;
+      for (const client of clients) {
+        for (client.due += client.perMs; client.due >= 1; client.due--) this.#write(client);
+      }
       if (!this.isStalled) this.#apply();
-      if (at % 100 === 0) this.admission.tick();
-      this.admission.fillWindow(!this.isStalled && this.log.length > 0);
+      if (nowMs % 100 === 0) {
+        this.proposals.expire(nowMs);
+        this.admission.tick(nowMs);
+      }
+      this.admission.fillWindow(this.isStalled ? 0 : this.#backlog());
       this.clock.advance(1);
     }
   }
 
+  #pendingOf(id: bigint): Pending {
+    return this.#pending.get(id) as Pending;
+  }
+
+  #backlog(): number {
+    const at = this.log.findIndex((id) => this.#pendingOf(id).committedMs > this.clock.nowMs);
+    return at < 0 ? this.log.length : at;
+  }
+
   #write(client: Client): void {
-    if (this.admission.isOverloading(client)) return void client.refused++;
-    const [id, sinceMs] = [++this.#id, this.clock.monotonicMs()];
-    this.proposals.add(id, { kind: 'none' }, sinceMs, client.data).catch(() => {});
-    this.pending.set(id, { client, sinceMs });
-    this.admission.add(id, client.data, client);
+    const { data, command, timeoutMs } = client;
+    const [id, startMs] = [++this.#id, this.clock.nowMs];
+    const caller = timeoutMs === undefined ? client : { ...client, deadlineMs: startMs + timeoutMs };
+    try {
+      this.admission.check(caller);
+    } catch {
+      client.refused++;
+      return;
+    }
+    this.proposals.add(id, command, startMs, data, undefined, caller).catch(() => {});
+    this.#pending.set(id, { client, sinceMs: startMs, committedMs: Infinity });
+    this.admission.add({ id, data, command, caller, startMs });
   }
 
   #apply(): void {
-    for (const id of this.log.splice(0, 3)) {
-      const write = this.pending.get(id);
-      write?.client.latenciesMs.push(this.clock.monotonicMs() - write.sinceMs);
-      this.proposals.settle(id, undefined, undefined);
-      this.admission.noteProgress();
+    const { nowMs } = this.clock;
+    const backlog = this.#backlog();
+    this.#spareMs = backlog === 0 ? 0 : this.#spareMs + 1;
+    let applied = 0;
+    for (; applied < backlog; applied++) {
+      const id = this.log[applied] as bigint;
+      const { client, sinceMs } = this.#pendingOf(id);
+      if (this.#spareMs < client.applyMs - 1e-6) break;
+      this.#spareMs -= client.applyMs;
+      if (this.proposals.has(id)) client.latenciesMs.push(nowMs - sinceMs);
+      if (client.isClosedLoop) client.due++;
+      this.proposals.settle(id, undefined, undefined, nowMs, client.applyMs);
     }
+    this.log.splice(0, applied);
+    if (applied > 0) this.admission.noteProgress();
   }
 }
 
-type Client = ReturnType<typeof clientOf>;
-
-function clientOf(name: string, perMs: number, bytes: number) {
-  return { ...callerOf(name), perMs, data: new Uint8Array(bytes), due: 0, refused: 0, latenciesMs: [] as number[] };
+interface Client extends Caller {
+  cancelled: boolean;
+  readonly perMs: number;
+  readonly data: Uint8Array;
+  readonly command: Command;
+  readonly applyMs: number;
+  readonly timeoutMs?: number;
+  /** Each response causes another write. */
+  readonly isClosedLoop?: boolean;
+  /** Writes to send now. */
+  due: number;
+  refused: number;
+  readonly latenciesMs: number[];
 }
+
+/** By default, the member applies 3 writes per millisecond. */
+function clientOf(name: string, perMs: number, bytes: number, more: Partial<Client> = {}): Client {
+  const counters = { due: 0, refused: 0, latenciesMs: [] };
+  const data = new Uint8Array(bytes);
+  return { ...callerOf(name), perMs, data, command: { kind: 'none' }, applyMs: 1 / 3, ...counters, ...more };
+}
+
+function closedLoop(name: string, writers: number, bytes: number, more: Partial<Client> = {}): Client {
+  return clientOf(name, 0, bytes, { due: writers, isClosedLoop: true, ...more });
+}
+
+const slowest = ({ latenciesMs }: Client): number => latenciesMs.reduce((a, b) => Math.max(a, b), -Infinity);
 
 describe('WriteAdmission', () => {
   it.each([2, 10])('refuses only a connection at %d times the capacity, and keeps the capacity in use', (factor) => {
-    const [flood, leases] = [clientOf('pods', 3 * factor, 5000), clientOf('leases', 0.5, 500)];
-    new Member().run(8000, flood, leases);
+    const [member, flood, leases] = [new Member(), clientOf('pods', 3 * factor, 5000), clientOf('leases', 0.5, 500)];
+    member.run(10_000, flood, leases);
     expect(leases.refused).toBe(0);
-    expect(Math.max(...leases.latenciesMs)).toBeLessThan(100);
+    expect(slowest(leases)).toBeLessThan(100);
     expect(flood.refused).toBeGreaterThan(0);
-    expect(Math.max(...flood.latenciesMs)).toBeLessThan(REQUEST_MS);
-    expect(flood.latenciesMs.length + leases.latenciesMs.length).toBe(3 * 8000);
+    expect(flood.latenciesMs.length + leases.latenciesMs.length).toBeGreaterThan(0.99 * 3 * 10_000);
+    expect(member.admission.refused).toBeGreaterThanOrEqual(flood.refused);
+    expect(member.warnings[0]?.['reason']).toContain('would time out');
+    expect(member.warnings.length).toBeLessThan(100);
+  });
+
+  it("keeps serving an overloaded connection within its client's deadline", () => {
+    const flood = clientOf('pods', 6, 500, { timeoutMs: 1000 });
+    new Member().run(5000, flood);
+    expect(flood.latenciesMs.filter((ms) => ms < 1000).length).toBeGreaterThan(0.95 * 3 * 5000);
+  });
+
+  it.each([
+    [3, 10],
+    [3, 1500],
+    [6, 3000],
+  ])('serves a burst that takes %d s and arrives within %d ms', (seconds, arrivalMs) => {
+    const [member, client] = [new Member(), clientOf('pods', (3000 * seconds) / arrivalMs, 5000)];
+    member.run(arrivalMs, client);
+    member.run(REQUEST_MS);
+    expect([member.admission.refused, client.latenciesMs.length]).toEqual([0, 3000 * seconds]);
+  });
+
+  it('bounds the memory of pending writes, and still serves other connections', () => {
+    const [member, flood, leases] = [new Member(), clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
+    member.run(1, flood, leases);
+    expect([flood.refused, leases.refused]).toEqual([88, 0]);
+    expect(member.warnings[0]?.['reason']).toContain('memory limit');
+  });
+
+  it('does not starve large writes beside many small writers', () => {
+    const small = Array.from({ length: 100 }, (_, at) => closedLoop(`small ${at}`, 12, 50, { applyMs: 0.05 }));
+    const [member, large] = [new Member(), closedLoop('large', 2, 1_000_000, { applyMs: 2 })];
+    member.run(200, ...small);
+    member.run(2000, large, ...small);
+    expect(large.latenciesMs.length).toBeGreaterThan(8);
+    expect(slowest(large)).toBeLessThan(500);
+    expect(Math.max(...small.map(slowest))).toBeLessThan(200);
+  });
+
+  it.each([
+    ['scans', SCAN as Command, 0],
+    ['other writes', { kind: 'none' } as const, 3500],
+  ])('keeps small %s that are slow to apply from delaying another connection', (_, command, learningMs) => {
+    const [member, flood] = [new Member(), closedLoop('locks', 600, 50, { command, applyMs: 5 })];
+    const leases = clientOf('leases', 0.01, 500);
+    member.run(learningMs, flood);
+    member.run(4000, flood, leases);
+    expect(slowest(leases)).toBeLessThan(250);
+    expect(leases.latenciesMs.at(-1)).toBeLessThan(50);
+    expect([member.admission.refused, leases.latenciesMs.length > 35]).toEqual([0, true]);
+  });
+
+  it.each([
+    [40, 100, 0.25, 4000],
+    [150, 100, 0.25, 4000],
+    [300, 100, 0.25, 4000],
+    [40, 500_000, 5, 200],
+    [150, 500_000, 10, 100],
+    [300, 500_000, 10, 100],
+  ])('uses most of the capacity if a commit takes %d ms, with writes of %d bytes', (commitMs, bytes, applyMs, perSecond) => {
+    const [member, client] = [new Member(), closedLoop('bulk', perSecond, bytes, { applyMs })];
+    member.commitMs = commitMs;
+    member.run(2000, client);
+    client.latenciesMs.length = 0;
+    member.run(2000, client);
+    expect(client.latenciesMs.length / 2).toBeGreaterThan(0.7 * perSecond);
+  });
+
+  it('queues at most 12 MiB on a slow link', () => {
+    const [member, bulk, leases] = [new Member(), closedLoop('bulk', 100, 500_000), clientOf('leases', 0.01, 500)];
+    member.bytesPerMs = 12_000;
+    member.run(5000, bulk, leases);
+    expect(slowest(leases)).toBeLessThan(1300);
   });
 
   it('does not refuse a light client while the member catches up', () => {
@@ -84,8 +231,11 @@ describe('WriteAdmission', () => {
   });
 
   it('shares the capacity by bytes', () => {
-    const [large, small] = [clientOf('large', 4, 19 * 1024), clientOf('small', 4, 1024)];
-    new Member().run(4000, large, small);
+    const [large, small] = [
+      clientOf('large', 40, 19 * 1024, { applyMs: 0.05 }),
+      clientOf('small', 40, 1024, { applyMs: 0.05 }),
+    ];
+    new Member().run(400, large, small);
     expect(small.latenciesMs.length / large.latenciesMs.length).toBeCloseTo(10, -0.5);
   });
 
@@ -113,8 +263,8 @@ describe('WriteAdmission', () => {
   it('refuses the writes of a burst that would time out after their proposal', () => {
     const [member, client] = [new Member(), clientOf('pods', 2400, 5000)];
     member.run(10, client);
-    member.run(6000);
-    expect(client.latenciesMs.length).toBeGreaterThan(15_000);
+    member.run(REQUEST_MS);
+    expect(client.latenciesMs.length).toBeGreaterThan(20_000);
     expect(member.admission.refused).toBe(24_000 - client.latenciesMs.length);
   });
 

@@ -134,6 +134,7 @@ export class NodeRig {
       raft: this.raft,
       log: this.log,
       clock: this.clock,
+      logger: silentLogger,
       proposals: this.proposals,
       requestIds,
       tickMs: TICK_MS,
