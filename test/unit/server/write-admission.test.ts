@@ -202,14 +202,17 @@ describe('WriteAdmission', () => {
     [40, 500_000, 5, 200],
     [150, 500_000, 10, 100],
     [300, 500_000, 10, 100],
-  ])('uses most of the capacity if a commit takes %d ms, with writes of %d bytes', (commitMs, bytes, applyMs, perSecond) => {
-    const [member, client] = [new Member(), closedLoop('bulk', perSecond, bytes, { applyMs })];
-    member.commitMs = commitMs;
-    member.run(2000, client);
-    client.latenciesMs.length = 0;
-    member.run(2000, client);
-    expect(client.latenciesMs.length / 2).toBeGreaterThan(0.7 * perSecond);
-  });
+  ])(
+    'uses most of the capacity if a commit takes %d ms, with writes of %d bytes',
+    (commitMs, bytes, applyMs, perSecond) => {
+      const [member, client] = [new Member(), closedLoop('bulk', perSecond, bytes, { applyMs })];
+      member.commitMs = commitMs;
+      member.run(2000, client);
+      client.latenciesMs.length = 0;
+      member.run(2000, client);
+      expect(client.latenciesMs.length / 2).toBeGreaterThan(0.7 * perSecond);
+    },
+  );
 
   it('queues at most 12 MiB on a slow link', () => {
     const [member, bulk, leases] = [new Member(), closedLoop('bulk', 100, 500_000), clientOf('leases', 0.01, 500)];
