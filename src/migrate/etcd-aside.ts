@@ -21,7 +21,7 @@ import { ETCD_DATABASE_FILE, MIGRATION_MARKER } from '../storage/database-files.
 const ASIDE = 'etcd-original';
 const DIR_MODE = 0o700;
 /** The snapshot files that etcd keeps next to its database for the WAL's snapshot records. */
-const SNAP_FILE = /\.snap(\.db|\.broken)?$/;
+export const SNAP_FILE = /\.snap(\.db|\.broken)?$/;
 
 export interface AsideDeps {
   readonly config: Pick<ServerConfig, 'dataDir' | 'walDir'>;
@@ -137,8 +137,8 @@ export function freeName({ config, files }: Pick<AsideDeps, 'config' | 'files'>)
   }
 }
 
-/** Whether the database is empty. etcd creates an empty one before it discovers that it cannot lock the WAL. */
-function isLeftEmpty(files: FileSystem, path: string): boolean {
+/** Whether the database is empty. etcd creates an empty one before it locks the WAL or contacts its peers. */
+export function isLeftEmpty(files: FileSystem, path: string): boolean {
   const file = files.open(path, 'read');
   try {
     if (file.size() === 0) return true;

@@ -1,6 +1,6 @@
 /**
  * The .snap files that etcd up to 3.7 keeps beside its database: one for each snapshot mark in the WAL, with the members and
- * the v2 store at that index. quorate writes one for a restored directory, because etcd and its tools expect it, and reads none.
+ * the v2 store at that index. quorate writes one for a restored directory, because etcd and its tools expect it.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import { encodeSnapshot, type SnapshotInit } from '../../gen/raftpb.ts';

@@ -6,6 +6,11 @@ import type { MemberState } from '../../../src/bootstrap/member-state.ts';
 import { markSnapshotInWal } from '../../../src/bootstrap/open-log.ts';
 import { ConfChangeType, encodeConfChange, type ConfState, type EntryInit } from '../../../src/gen/raftpb.ts';
 import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
+import { encodeRequest } from '../../../src/gen/etcdserver.ts';
+import { sha1 } from '../../../src/platform/sha1.ts';
+import { writeRestoredSnap } from '../../../src/restore/restored-log.ts';
+import { bootstrap } from '../../../src/server/raft/bootstrap.ts';
+import { snapName, writeSnapFile } from '../../../src/storage/snap/snap-files.ts';
 import { encodeMember } from '../../../src/membership/member.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
@@ -40,10 +45,14 @@ interface DatabaseShape {
   readonly learners?: readonly bigint[];
   readonly members: readonly bigint[];
   readonly version?: string;
+  readonly removed?: readonly bigint[];
+  /** 0: no row, as in etcd 3.4. */
+  readonly term?: number;
 }
 
 /** What an etcd's database file holds: a key with many versions, members, and how far it is. */
-function databaseOf({ index, confState, learners = [], members, version = '3.5.0' }: DatabaseShape): Uint8Array {
+function databaseOf(shape: DatabaseShape): Uint8Array {
+  const { index, confState, learners = [], members, version = '3.5.0', removed = [], term = 1 } = shape;
   const files = new MemoryFileSystem();
   const writer = new DatabaseWriter(files.open('/db', 'create'));
   const bucket = (name: string, rows: readonly (readonly [Uint8Array, Uint8Array])[]): void => {
@@ -67,10 +76,14 @@ function databaseOf({ index, confState, learners = [], members, version = '3.5.0
       encodeMember({ id, name: `n${id}`, peerURLs: [], clientURLs: [], isLearner: learners.includes(id) }),
     ]),
   );
+  bucket(
+    'members_removed',
+    removed.map((id) => [utf8Encode(id.toString(16)), utf8Encode('removed')]),
+  );
   bucket('meta', [
     [utf8Encode('confState'), encodeConfState(confState)],
     [utf8Encode('consistent_index'), uint64(index)],
-    [utf8Encode('term'), uint64(1)],
+    ...(term === 0 ? [] : [[utf8Encode('term'), uint64(term)] as const]),
   ]);
   writer.finish();
   return files.bytesOf('/db');
@@ -114,6 +127,31 @@ async function withReceivedSnapshot(): Promise<DataDirectory> {
   const mark = { index: 10, term: 3, confState: confStateOf(1n, 2n, 3n) };
   await markSnapshotInWal({ ...options, segmentBytes: 1 << 16, fillAhead: false }, mark);
   return directory;
+}
+
+/** etcdctl 3.4 leaves the original cluster's members, removed members and term in the database. */
+async function restoredByOldEtcdctl(): Promise<DataDirectory> {
+  const directory = new DataDirectory();
+  const members = ['a', 'b'].map((name) => ({ name, peerURLs: [`http://${name}:2380`] }));
+  const first = bootstrap(sha1, members, 'token', 'a');
+  const [kept = 0n, removed = 0n] = first.members.map(({ id }) => id);
+  await directory.writeLog({ ...first.hardState, vote: kept }, [], first.entries, {
+    nodeID: first.self.id,
+    clusterID: first.clusterId,
+  });
+  await markSnapshotInWal(directory.walOptions(), { index: 2, term: 1, confState: undefined });
+  writeRestoredSnap(directory.files, DATABASE_DIR, first);
+  const original = { confState: confStateOf(7n, kept), members: [7n, kept], removed: [removed], term: 9 };
+  writeFile(directory, DATABASE, databaseOf({ index: 2, ...original }));
+  return directory;
+}
+
+/** The warnings of a successful start. */
+async function warningsOf(directory: DataDirectory): Promise<string> {
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (message: string): void => void warnings.push(message) };
+  await closeState(await directory.open([], undefined, { logger }));
+  return warnings.join('\n');
 }
 
 /** Every file of the directory, as text that shows a difference. */
@@ -233,6 +271,60 @@ describe('a data directory of etcd', () => {
     await closeState(state);
   });
 
+  test('does not count an addition that etcd rejected', async () => {
+    const entries = [...FOUNDED, change(3, ConfChangeAddNode, 3n), ...LATER.slice(1)];
+    const state = await (await prepared(1, BEHIND, entries)).open();
+    expectTaken(state);
+    await closeState(state);
+  });
+
+  test('restored by etcdctl 3.4 gets its members from the .snap file, and its term from the log', async () => {
+    const state = await (await restoredByOldEtcdctl()).open();
+    const members = state.cluster.members();
+    expect(members.flatMap(({ peerURLs }) => peerURLs).sort()).toEqual(['http://a:2380', 'http://b:2380']);
+    expect(state.applied).toEqual({ index: 2, term: 1, confState: confStateOf(...members.map(({ id }) => id)) });
+    expect(state.cluster.removed()).toEqual([]);
+    await closeState(state);
+  });
+
+  test('causes a warning only if it has v2 keys, in the log or in the .snap file', async () => {
+    const withPut = (path: string): Promise<DataDirectory> => {
+      const data = encodeRequest({ method: 'PUT', path, val: '/1/' });
+      return prepared(1, BEHIND, [...FOUNDED, ...LATER, { type: 0, term: 1, index: 9, data }]);
+    };
+    const withStore = async (keys: object): Promise<DataDirectory> => {
+      const directory = await prepared();
+      const metadata = { index: 3, term: 1, confState: confStateOf(1n, 2n) };
+      await markSnapshotInWal(directory.walOptions(), metadata);
+      const data = utf8Encode(JSON.stringify({ Root: { Children: { 1: { Children: keys } } } }));
+      writeSnapFile(directory.files, DATABASE_DIR, { metadata, data });
+      return directory;
+    };
+    expect(await warningsOf(await withPut('/1/key'))).toContain('keys of the v2 API are not converted');
+    expect(await warningsOf(await withStore({ key: { Value: 'x' } }))).toContain('keys of the v2 API');
+    expect(await warningsOf(await withPut('/0/version'))).not.toContain('v2');
+    expect(await warningsOf(await withStore({}))).not.toContain('v2');
+  });
+
+  test.each([false, true])('counts as empty after a failed first start (with an unused WAL: %s)', async (hasWal) => {
+    const directory = new DataDirectory();
+    const writer = new DatabaseWriter(directory.files.open(DATABASE, 'create'));
+    writer.beginBucket('meta');
+    writer.endBucket();
+    writer.finish();
+    const first = bootstrap(
+      sha1,
+      [{ name: 'default', peerURLs: ['http://localhost:2380'] }],
+      'etcd-cluster',
+      'default',
+    );
+    const owner = { nodeID: first.self.id, clusterID: first.clusterId };
+    if (hasWal) await directory.writeLog({ term: 0, vote: 0n, commit: 0 }, [], [], owner);
+    const state = await directory.open();
+    expect([state.isBootstrap, state.memberId, isGuard(directory.files, DATABASE)]).toEqual([true, owner.nodeID, true]);
+    await closeState(state);
+  });
+
   test('comes after one that was set aside before', async () => {
     const directory = await prepared();
     directory.files.makeDir(ASIDE, 0o700);
@@ -273,12 +365,28 @@ describe('a data directory that cannot be migrated stays as it is, and the error
     const gone = await prepared();
     for (const name of gone.files.list(WAL_DIR)) gone.files.remove(`${WAL_DIR}/${name}`);
     expect(await refusal(gone)).toContain(`its WAL in ${WAL_DIR} is not`);
-    expect(await refusal(await prepared(1, BEHIND, FOUNDED))).toContain(`WAL in ${WAL_DIR} ends at index 2`);
+    expect(await refusal(await prepared(1, BEHIND, FOUNDED))).toMatch(/ends at index 2, .*: start etcd on this/);
     const damaged = await prepared();
     const [segment = ''] = damaged.files.list(WAL_DIR);
     const file = damaged.files.open(`${WAL_DIR}/${segment}`, 'write');
     file.writeDurable(new Uint8Array([0x55]), 60);
     expect(await refusal(damaged)).toContain('is corrupt at offset');
+  });
+
+  test.each([
+    ['of a later leader', 2, [1n, 2n], 'is committed only up to index 7'],
+    ['of an unknown term', 0, [1n, 2n], 'is committed only up to index 7'],
+    ['of the same term', 1, [1n, 2n], 'taken over'],
+    ['of an unknown term, without peers', 0, [1n], 'taken over'],
+  ])('a database that has applied an entry %s beyond the commit index', async (_, term, members, outcome) => {
+    const database = databaseOf({ index: 8, term, confState: confStateOf(...members), members });
+    expect(await refusal(await prepared(1, database))).toContain(outcome);
+  });
+
+  test('a directory of etcd 3.4 without its .snap file', async () => {
+    const directory = await restoredByOldEtcdctl();
+    directory.files.remove(`${DATABASE_DIR}/${snapName(1, 2)}`);
+    expect(await refusal(directory)).toContain('the members of the cluster cannot be determined');
   });
 
   test('an older database than the log goes on from', async () => {
@@ -334,6 +442,8 @@ test.each([3, 4, 5])('a WAL whose first files were purged is migrated, with a sn
   for (const entry of LATER.filter(({ index }) => index >= 4)) wal.entry(entry);
   writeFile(directory, `${WAL_DIR}/${segmentName(7, 4).name}`, wal.state(1, 7).mark(mark, 1).bytes);
   writeFile(directory, DATABASE, BEHIND);
+  const metadata = { index: mark, term: 1, confState: confStateOf(1n, 2n) };
+  writeSnapFile(directory.files, DATABASE_DIR, { metadata, data: utf8Encode('{}') });
   const state = await directory.open();
   expectTaken(state);
   await closeState(state);
