@@ -63,7 +63,6 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     raft,
     log,
     clock,
-    logger: logger.child('admission'),
     proposals,
     requestIds,
     tickMs: config.heartbeatMs,

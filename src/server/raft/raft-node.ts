@@ -14,7 +14,6 @@ import {
   type SnapshotMetadata,
 } from '../../gen/raftpb.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
 import { isSoleVoter } from '../../raft/configuration.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { NONE, type RaftStatus, type Ready, type SoftState } from '../../raft/types.ts';
@@ -34,7 +33,6 @@ export interface RaftNodeDeps {
   readonly raft: Raft;
   readonly log: DurableLog;
   readonly clock: Clock;
-  readonly logger: Logger;
   readonly proposals: Proposals;
   readonly requestIds: RequestIds;
   /** How long one tick lasts (heartbeat-interval). */

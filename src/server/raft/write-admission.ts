@@ -14,9 +14,7 @@
 import type { Command } from '../../apply/command.ts';
 import { type EtcdError, etcdError } from '../../base/etcd-error.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
 import type { Caller } from '../callers/caller.ts';
-import { LimitedLogger } from '../limited-logger.ts';
 import { type ApplyCost, ApplyCosts } from './apply-costs.ts';
 import { FairQueue } from './fair-queue.ts';
 import type { Proposals } from './proposals.ts';
@@ -39,8 +37,6 @@ const UNAPPLIED_ENTRIES_MAX = 5000;
 const PROGRESS_GAP_MS_MAX = 250;
 /** Shared, because a stack trace would be most of the cost of a refusal. */
 const TOO_MANY_REQUESTS = etcdError('TooManyRequests');
-const WOULD_TIME_OUT = "it would time out behind its connection's other writes";
-const OUT_OF_MEMORY = 'pending writes have reached their memory limit';
 
 /** A pending proposal of a client. */
 export interface ClientWrite {
@@ -51,7 +47,7 @@ export interface ClientWrite {
   readonly startMs: number;
 }
 
-interface Write extends Pick<ClientWrite, 'id' | 'data' | 'caller'> {
+interface Write extends Pick<ClientWrite, 'id' | 'data'> {
   readonly sizeBytes: number;
   readonly applyCost: ApplyCost;
   /** The client's deadline or the request timeout, whichever is first. */
@@ -62,7 +58,6 @@ interface Write extends Pick<ClientWrite, 'id' | 'data' | 'caller'> {
 
 export interface WriteAdmissionDeps {
   readonly clock: Clock;
-  readonly logger: Logger;
   readonly proposals: Proposals;
   readonly propose: (write: Pick<Write, 'id' | 'data'>) => void;
   readonly unappliedEntries: () => number;
@@ -72,7 +67,6 @@ export interface WriteAdmissionDeps {
 
 export class WriteAdmission {
   readonly #deps: WriteAdmissionDeps;
-  readonly #logger: LimitedLogger;
   readonly #queue = new FairQueue<Write>(costOf);
   readonly #applyCosts = new ApplyCosts();
   readonly #window: WriteWindow;
@@ -83,7 +77,6 @@ export class WriteAdmission {
 
   constructor(deps: WriteAdmissionDeps) {
     this.#deps = deps;
-    this.#logger = new LimitedLogger(deps.logger, () => deps.clock.monotonicMs());
     this.#window = new WriteWindow(() => deps.proposals.endedOffset, deps.windowBytes);
   }
 
@@ -100,22 +93,19 @@ export class WriteAdmission {
     const { proposals, clock } = this.#deps;
     const hasQueue = client !== undefined && this.#queue.has(client.connection);
     const factor = client === undefined ? URGENT_FACTOR : hasQueue ? 1 : UNQUEUED_FACTOR;
-    if (proposals.bytes + proposals.size * CALL_BYTES >= factor * PENDING_BYTES_MAX) {
-      throw this.#refuse(client, OUT_OF_MEMORY);
-    }
+    if (proposals.bytes + proposals.size * CALL_BYTES >= factor * PENDING_BYTES_MAX) throw this.#refuse();
     // No queue moves while the member is far behind, so its delay says nothing about the connection.
     if (!hasQueue || this.#isFarBehind()) return;
     const delayMs = this.#queue.delayMs(client.connection, this.#serviceMs, this.#window.baseBytes);
     if (delayMs === 0) return;
     const nowMs = clock.monotonicMs();
-    if (nowMs + delayMs > this.#deadlineOf(client, nowMs)) throw this.#refuse(client, WOULD_TIME_OUT);
+    if (nowMs + delayMs > this.#deadlineOf(client, nowMs)) throw this.#refuse();
   }
 
   add({ id, data, command, caller, startMs }: ClientWrite): void {
     const write: Write = {
       id,
       data,
-      caller,
       sizeBytes: WRITE_OVERHEAD_BYTES + data.length,
       applyCost: this.#applyCosts.of(caller.connection, command),
       deadlineMs: this.#deadlineOf(caller, startMs),
@@ -175,11 +165,11 @@ export class WriteAdmission {
    * Whether a queued write is still worth proposing. Refuses one that has spent most of its time in the queue and would
    * time out in the log. Otherwise an overloaded connection would use its whole share for such writes.
    */
-  #checkViable({ id, caller, deadlineMs, sinceMs }: Write, nowMs: number): boolean {
+  #checkViable({ id, deadlineMs, sinceMs }: Write, nowMs: number): boolean {
     const { proposals } = this.#deps;
     if (!proposals.checkAwaited(id, nowMs)) return false;
     if (deadlineMs - nowMs >= Math.min(2 * proposals.latencyMs, this.#serviceMs - sinceMs)) return true;
-    proposals.fail(id, this.#refuse(caller, WOULD_TIME_OUT));
+    proposals.fail(id, this.#refuse());
     return false;
   }
 
@@ -190,13 +180,9 @@ export class WriteAdmission {
     this.#deps.propose(write);
   }
 
-  #refuse(client: Caller | undefined, reason: string): EtcdError {
+  /** The RPC layer logs the refusal. */
+  #refuse(): EtcdError {
     this.#refused++;
-    this.#logger.warn('refused a write: too many requests', () => ({
-      reason,
-      remote: client?.peerAddress ?? '',
-      'queued-writes': this.#queue.size,
-    }));
     return TOO_MANY_REQUESTS;
   }
 }

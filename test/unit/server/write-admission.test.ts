@@ -3,7 +3,6 @@ import type { Command } from '../../../src/apply/command.ts';
 import { received } from '../../../src/apply/proposal.ts';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { encodeCompactionRequest, encodePutRequest, encodeTxnRequest } from '../../../src/gen/rpc.ts';
-import { type LogFields, silentLogger } from '../../../src/ports/logger.ts';
 import { type Caller, SELF } from '../../../src/server/callers/caller.ts';
 import { Proposals } from '../../../src/server/raft/proposals.ts';
 import { WriteAdmission } from '../../../src/server/raft/write-admission.ts';
@@ -26,10 +25,8 @@ class Member {
   readonly proposals = new Proposals(REQUEST_MS);
   /** Proposed and not applied. */
   readonly log: bigint[] = [];
-  readonly warnings: LogFields[] = [];
   readonly admission = new WriteAdmission({
     clock: this.clock,
-    logger: { ...silentLogger, warn: (_, fields = {}) => void this.warnings.push(fields) },
     proposals: this.proposals,
     unappliedEntries: () => this.unappliedEntries,
     propose: ({ id, data }) => {
@@ -144,8 +141,6 @@ describe('WriteAdmission', () => {
     expect(flood.refused).toBeGreaterThan(0);
     expect(flood.latenciesMs.length + leases.latenciesMs.length).toBeGreaterThan(0.99 * 3 * 10_000);
     expect(member.admission.refused).toBeGreaterThanOrEqual(flood.refused);
-    expect(member.warnings[0]?.['reason']).toContain('would time out');
-    expect(member.warnings.length).toBeLessThan(100);
   });
 
   it("keeps serving an overloaded connection within its client's deadline", () => {
@@ -169,7 +164,6 @@ describe('WriteAdmission', () => {
     const [member, flood, leases] = [new Member(), clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
     member.run(1, flood, leases);
     expect([flood.refused, leases.refused]).toEqual([88, 0]);
-    expect(member.warnings[0]?.['reason']).toContain('memory limit');
   });
 
   it('does not starve large writes beside many small writers', () => {

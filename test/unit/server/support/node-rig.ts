@@ -134,7 +134,6 @@ export class NodeRig {
       raft: this.raft,
       log: this.log,
       clock: this.clock,
-      logger: silentLogger,
       proposals: this.proposals,
       requestIds,
       tickMs: TICK_MS,
