@@ -19,6 +19,8 @@ import type { DataSources, Platform } from './bootstrap/member-state.ts';
 import { collectServerMetrics } from './member/metrics/metrics.ts';
 import { Monitoring } from './frontend/monitoring.ts';
 import { httpPeerNetwork } from './member/peer-network.ts';
+import { startSelfChecks } from './member/self-checks.ts';
+import type { ConfigFile } from './member/start-check.ts';
 import { completeRestore } from './restore/restored-start.ts';
 import { logSettings } from './member/metrics/settings-log.ts';
 import { secureEndpoints } from './frontend/secure-endpoints.ts';
@@ -67,6 +69,8 @@ export interface StartParts {
    * call.
    */
   readonly transport?: TransportName | undefined;
+  /** The file that `config` was read from. The member checks periodically that it could start from it again. */
+  readonly configFile?: ConfigFile | undefined;
 }
 
 /** The close functions of everything that the start has opened so far. */
@@ -156,6 +160,9 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     nodeVersion: process.version,
   });
   collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
+  const checks = startSelfChecks({ ...shared, configFile: deps.configFile, backup, names, tls: tls.peer });
+  opened.push(checks.stop);
+  monitoring.onSelfCheckRequest = checks.request;
   await member.start();
   frontEnd.usage.start();
   listeners.openToClients(frontEnd.sinks);
@@ -164,6 +171,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     member,
     clientPorts: listeners.clientPorts,
     stop: async () => {
+      checks.stop();
       record?.stop();
       await member.handOver();
       listeners.close();

@@ -15,6 +15,7 @@ import type { ConfigWarning } from './config/config-warning.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { type RunningServer, runServer, type TransportName } from './embed.ts';
 import { finishBackupMs } from './member/backup.ts';
+import type { ConfigFile } from './member/start-check.ts';
 import { createLogger, type RootLogger } from './observability/logger.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
 import { RepairRestart } from './platform/repair-restart.ts';
@@ -54,10 +55,18 @@ if (isSubcommand(args)) {
   process.exit(exitCode);
 }
 const repairRestart = new RepairRestart();
-const command = parseCommandLine(args, process.env, (path) => repairRestart.readConfigFile(path), mayHaveWal);
+let configFile: ConfigFile | undefined;
+const command = parseCommandLine(args, process.env, readConfigFile, mayHaveWal);
 if (command.kind === 'print') process.stdout.write(`${command.text}\n`);
 else if (command.kind === 'error') fail(command.line, command.exitCode);
 else await run({ ...command.config, isRepairRestart: repairRestart.hasRestarted }, command.warnings);
+
+function readConfigFile(path: string): Uint8Array {
+  // By the time of a later start, this member has a WAL.
+  const hasWal = (): boolean => true;
+  configFile = { path, parse: (content) => parseCommandLine(args, process.env, () => content, hasWal) };
+  return repairRestart.readConfigFile(path);
+}
 
 /** After a failed read, the start retries and then decides. */
 function mayHaveWal(walDir: string): boolean {
@@ -101,7 +110,7 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   const { NOTIFY_SOCKET: address = '' } = process.env;
   const notifyReady = address === '' ? undefined : readyNotifier(address);
   try {
-    server = await runServer(config, { logger, onFatal, onRemoved, onDamage, transport: transportName() });
+    server = await runServer(config, { logger, onFatal, onRemoved, onDamage, configFile, transport: transportName() });
   } catch (error) {
     if (mustRestart) restart();
     const text = messageOf(error);

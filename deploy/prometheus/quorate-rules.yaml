@@ -98,6 +98,46 @@ groups:
           description: >-
             A restore would miss the writes of the last {{ $value | humanizeDuration }}. Check the log of {{ $labels.instance }}, and the
             destination's space and credentials.
+      - alert: quorateBackupCheckFails
+        expr: quorate_self_check_problem{check="backup",problem!="no-backup"} == 1
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: A quorate member could not continue the backup, or finds it incomplete.
+          description: '{{ $labels.instance }} reports the problem "{{ $labels.problem }}". Its log has the details. Run `quorate doctor`.'
+      # Allows for the upload of the first snapshot.
+      - alert: quorateBackupNotFound
+        expr: quorate_self_check_problem{check="backup",problem="no-backup"} == 1
+        for: 1h
+        labels:
+          severity: critical
+        annotations:
+          summary: A quorate member finds no backup at its destination.
+          description: Check that --backup-to names the same storage on {{ $labels.instance }} as on the leader, and that it is mounted.
+      - alert: quorateCannotRestart
+        expr: quorate_self_check_problem{check="start"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A quorate member would not survive a restart.
+          description: '{{ $labels.instance }} reports the problem "{{ $labels.problem }}", and its log names the file. Do not restart it before that is fixed.'
+      - alert: quorateSelfCheckOverdue
+        expr: quorate_self_check_age_seconds > 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: A self-check of a quorate member does not complete.
+          description: The check "{{ $labels.check }}" on {{ $labels.instance }} hangs. Look for a mount that does not respond.
+      - alert: quorateUnsafeSetting
+        expr: quorate_setting_info{name=~"unsafe-no-fsync|force-new-cluster",value="true"} == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: A quorate member runs with a setting that can lose data.
+          description: Remove --{{ $labels.name }} from the configuration of {{ $labels.instance }}.
       # The window spans two of kube-apiserver's compactions, so that the history between them does not count as growth.
       - alert: quoratePrefixFillsStore
         expr: |

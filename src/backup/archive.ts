@@ -10,6 +10,7 @@ import {
   type Remains,
   type RemovalRules,
 } from './housekeeping.ts';
+import { inspect, type Inspection, type RestorableState } from './inspection.ts';
 import type { BackupKey } from './key.ts';
 import type { GenerationName } from './names.ts';
 import type { ObjectStore, OpenStore } from './object-store.ts';
@@ -31,6 +32,8 @@ export interface Archive {
   removeOld(own: GenerationName, rules: RemovalRules, signal: AbortSignal): Promise<Remains>;
   /** Merges small log objects of this generation, which temporarily needs extra space. */
   merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult>;
+  /** Lists the destination, and probes whether it is writable. `written`: what the caller has written, if anything. */
+  inspect(written: RestorableState | undefined, signal: AbortSignal): Promise<Inspection>;
   /** The device number (`Stats.dev`) of the destination, or undefined if it is not on a file system. */
   device(signal: AbortSignal): Promise<number | undefined>;
   /** No call may follow. Operations still in flight are hung, and are not awaited. */
@@ -92,6 +95,10 @@ export class StoreArchive implements Archive {
 
   merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult> {
     return this.#withStore(signal, (...opened) => mergeLogs(this.#housekeeping(...opened), own, rules));
+  }
+
+  inspect(written: RestorableState | undefined, signal: AbortSignal): Promise<Inspection> {
+    return this.#withStore(signal, (...opened) => inspect(this.#housekeeping(...opened), written));
   }
 
   device(signal: AbortSignal): Promise<number | undefined> {

@@ -1,7 +1,7 @@
 /** An ObjectStore in a local or mounted directory: `file:///mnt/backup/prod`. */
 import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
-import { link, mkdir, open, readdir, rename, rm, stat, unlink, type FileHandle } from 'node:fs/promises';
+import { access, link, mkdir, open, readdir, rename, rm, stat, unlink, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { codeOf } from '../base/thrown.ts';
@@ -103,6 +103,23 @@ class FolderStore implements ObjectStore {
 
   async exists({ signal }: StoreCall): Promise<boolean> {
     return this.#lock.take(signal, () => exists(this.#root));
+  }
+
+  async probe(within: string | undefined, { signal }: StoreCall): Promise<void> {
+    await this.#lock.take(signal, async () => {
+      const temporary = join(this.#root, within ?? '', `${UNFINISHED}${randomUUID()}`);
+      const file = await open(temporary, 'wx', FILE_MODE).catch(missingAsNone);
+      // The first object would create the folder.
+      if (file === undefined) return access(dirname(this.#root), constants.W_OK);
+      try {
+        await writeAll(file, Uint8Array.of(0));
+        await file.sync();
+      } finally {
+        // The write's error is the one to report.
+        await file.close().catch(() => {});
+        await unlink(temporary).catch(missingAsNone);
+      }
+    });
   }
 
   async device({ signal }: StoreCall): Promise<number> {

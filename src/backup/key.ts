@@ -12,7 +12,10 @@ export interface BackupKey {
 
 /** Throws an Error with a one-line message. */
 export function readBackupKey(path: string): BackupKey {
-  const content = readFileSync(path);
+  return parseKey(path, readFileSync(path));
+}
+
+function parseKey(path: string, content: Buffer): BackupKey {
   if (content.length < BYTES_MIN) {
     throw new Error(`the key in ${path} has ${content.length} bytes: at least ${BYTES_MIN} are needed`);
   }
@@ -27,7 +30,12 @@ export function readBackupKey(path: string): BackupKey {
  * such a file only so that existing backups stay readable.
  */
 export function readEncryptionKey(path: string): BackupKey {
-  const key = readBackupKey(path);
+  return parseEncryptionKey(path, readFileSync(path));
+}
+
+/** `path` is for messages. */
+export function parseEncryptionKey(path: string, content: Buffer): BackupKey {
+  const key = parseKey(path, content);
   if (key.bytes.length > 0) return key;
   throw new Error(`the key in ${path} is empty apart from line ends: create one with \`head -c 32 /dev/urandom\``);
 }

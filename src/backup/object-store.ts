@@ -38,6 +38,11 @@ export interface ObjectStore {
   remove(name: string, options: StoreCall): Promise<void>;
   /** Whether the location exists: a folder even if it is empty, a prefix in a bucket only through its objects. */
   exists?(options: StoreCall): Promise<boolean>;
+  /**
+   * Rejects unless an object could be created, in the existing folder `within` if one is given. It creates no folder, and
+   * nothing that a listing shows.
+   */
+  probe?(within: string | undefined, options: StoreCall): Promise<void>;
   /** For a store on a file system, its device number (`Stats.dev`). */
   device?(options: StoreCall): Promise<number>;
   /** Releases connections. No operation may be in flight, and none may follow. */

@@ -18,6 +18,7 @@ import type { Archive, Content } from './archive.ts';
 import { Attempts, type RetryState } from './attempts.ts';
 import type { DamagedObject } from './housekeeping.ts';
 import { clockRecordText } from './clock-records.ts';
+import type { RestorableState } from './inspection.ts';
 import { BackupLag } from './lag.ts';
 import { batchesOnDisk, type BackedUpMember } from './member-log.ts';
 import { generationText, objectText, type RestorePoint } from './names.ts';
@@ -184,6 +185,13 @@ export class BackupWriter {
   /** Whether this member is the one that writes. */
   get isWriting(): boolean {
     return this.#position !== undefined;
+  }
+
+  /** What this member has made restorable. undefined if it does not write, or has no snapshot yet. */
+  get written(): RestorableState | undefined {
+    const position = this.#position;
+    if (position?.base === undefined || position.end === undefined) return undefined;
+    return { generation: generationText(position.generation), index: position.end.index };
   }
 
   /** For how long committed entries have been missing from what a restore would find, in seconds; 0 on members that do not lead. */
@@ -406,7 +414,7 @@ export class BackupWriter {
       if (position.end?.index === end.index) position.endSeenMs = monotonicMs;
       this.totals.snapshots++;
       logger.info('wrote a snapshot into the backup', { index: end.index, revision: end.revision, bytes });
-      this.#checkListingSoon();
+      this.checkListingSoon();
     } finally {
       snapshot.close();
     }
@@ -421,7 +429,7 @@ export class BackupWriter {
   }
 
   /** The removal of old objects compares the listing with what was written. */
-  #checkListingSoon(): void {
+  checkListingSoon(): void {
     const { removal } = this.#tasks;
     if (removal.failures === 0) removal.dueMs = -Infinity;
   }
@@ -478,7 +486,7 @@ export class BackupWriter {
     const { merged, verifiedIndex, damaged } = await archive.merge(position.generation, rules, this.#stopping.signal);
     this.#verified = { generation, index: verifiedIndex };
     // In a versioned bucket, the delete markers of the merged objects can break the listing.
-    if (merged > 0) this.#checkListingSoon();
+    if (merged > 0) this.checkListingSoon();
     for (const object of damaged) this.#noteDamage(position, object, 'a log object');
   }
 

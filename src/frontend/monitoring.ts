@@ -35,6 +35,8 @@ export interface MonitoringDeps {
 export class Monitoring {
   /** The client port has the same health checks and metrics. */
   readonly endpoints: EndpointOptions;
+  /** Set once the member has opened its data. */
+  onSelfCheckRequest: (() => void) | undefined;
   readonly #health = new HealthFromStart();
   readonly #http: HttpOnlyServer;
   #handle: HttpHandler;
@@ -49,7 +51,11 @@ export class Monitoring {
         clock,
         requestTimeoutMs: 5000 + 2 * config.electionMs,
       },
-      metrics: { contentType: CONTENT_TYPE, expose: coalesced(scrapes(registry)) },
+      metrics: {
+        contentType: CONTENT_TYPE,
+        expose: coalesced(scrapes(registry)),
+        requestSelfChecks: () => this.onSelfCheckRequest?.(),
+      },
     };
     this.#handle = metricsEndpoints(this.endpoints);
     const { maxConcurrentStreams } = config;

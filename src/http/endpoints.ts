@@ -1,5 +1,6 @@
 /** The HTTP endpoints of the client port and of the metrics listeners (etcd-behaviour §5.2). */
 
+import { SELF_CHECK_PARAMETER } from '../base/self-check.ts';
 import { withAccessControl, type AccessOptions } from './access.ts';
 import { addHealthChecks } from './health-checks.ts';
 import { healthHandler, type HealthOptions } from './health.ts';
@@ -10,6 +11,8 @@ export interface MetricsSource {
   readonly contentType: string;
   /** All metrics in the Prometheus text format. */
   expose(): HttpResponse['body'] | Promise<HttpResponse['body']>;
+  /** Starts the member's checks of itself, without waiting for them. */
+  requestSelfChecks?(): void;
 }
 
 export interface EndpointOptions {
@@ -40,11 +43,10 @@ export function clientEndpoints(
 function addMonitoring(routes: Routes, { health, metrics }: EndpointOptions): void {
   routes.exact('/health', healthHandler(health));
   addHealthChecks(routes, health);
-  routes.exact('/metrics', async () => ({
-    status: 200,
-    headers: { 'Content-Type': metrics.contentType },
-    body: await metrics.expose(),
-  }));
+  routes.exact('/metrics', async ({ query }) => {
+    if (query.has(SELF_CHECK_PARAMETER)) metrics.requestSelfChecks?.();
+    return { status: 200, headers: { 'Content-Type': metrics.contentType }, body: await metrics.expose() };
+  });
 }
 
 // GET /version (etcd-behaviour §5.2).

@@ -48,7 +48,7 @@ export function authParts(store: AuthStore, config: AuthConfig, platform: AuthPl
 }
 
 /** Loads the JWT library only for a server that uses it. */
-async function openJwt(config: JwtConfig, clock: Clock): Promise<TokenProvider> {
+export async function openJwt(config: JwtConfig, clock: Clock, read: typeof readKey = readKey): Promise<TokenProvider> {
   const { JWT_METHODS, JwtTokens } = await import('../platform/jwt-tokens.ts');
   try {
     const method = must(
@@ -68,7 +68,7 @@ async function openJwt(config: JwtConfig, clock: Clock): Promise<TokenProvider> 
   }
 }
 
-function read(file: string | undefined): Uint8Array | undefined {
+function readKey(file: string | undefined): Uint8Array | undefined {
   return file === undefined ? undefined : readFileSync(file);
 }
 

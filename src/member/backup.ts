@@ -1,6 +1,7 @@
 /** The backup that a member writes, as the configuration has it. */
 import { stat } from 'node:fs/promises';
 import type { Archive } from '../backup/archive.ts';
+import type { BackupCheck } from '../backup/backup-check.ts';
 import type { BackedUpMember } from '../backup/member-log.ts';
 import type { BackupWriter } from '../backup/writer.ts';
 import { redactUrl } from '../base/redact-url.ts';
@@ -26,6 +27,9 @@ export interface BackupDeps {
 export interface OpenedBackup {
   readonly makeWriter: (member: BackedUpMember) => BackupWriter;
   readonly list: ListBackup;
+  readonly keyId: string;
+  /** Set by makeWriter(). */
+  readonly check: BackupCheck | undefined;
 }
 
 /** How much longer a stop may take so that the backup has everything: a member that begins with it may be without its disk the next time. */
@@ -48,27 +52,47 @@ export async function openBackup(
   const { backup, dataDir } = config;
   if (backup === undefined) return undefined;
   const { BackupWriter: Writer } = await import('../backup/writer.ts');
+  const { BackupCheck: Check } = await import('../backup/backup-check.ts');
   const { ArchiveThread } = await import('../workers/archive-thread.ts');
   const { keyId, readEncryptionKey } = await import('../backup/key.ts');
-  const { registerBackupMetrics } = await import('../observability/backup-metrics.ts');
+  const { registerBackupIdentity, registerBackupMetrics } = await import('../observability/backup-metrics.ts');
   const key = backup.keyFile === '' ? undefined : readEncryptionKey(backup.keyFile);
   // Start the thread before any client is served, rather than when this member becomes the leader.
   const archive = await ArchiveThread.open({ url: backup.to, key });
   const writerLogger = logger.child('backup');
+  const id = keyId(key);
+  let check: BackupCheck | undefined;
   const makeWriter = (member: BackedUpMember): BackupWriter => {
     void warnOfSameDevice({ archive, dataDir, url: backup.to, logger: writerLogger });
     const writer = new Writer({
       settings: { ...backup, mergeMs: HOUR_MS, finishMs: finishBackupMs(config) },
-      keyId: keyId(key),
+      keyId: id,
       archive: staleCheck === undefined ? archive : withCheckedListing(archive, staleCheck),
       member,
       clock,
       logger: writerLogger,
     });
-    registerBackupMetrics(registry, writer);
+    registerBackupMetrics(registry, writer, backup.intervalMs);
+    check = new Check({
+      url: backup.to,
+      keyId: id,
+      writeIntervalMs: backup.intervalMs,
+      archive,
+      writer,
+      member,
+      clock,
+    });
+    registerBackupIdentity(registry, id, check);
     return writer;
   };
-  return { makeWriter, list: (signal) => archive.list(signal) };
+  return {
+    makeWriter,
+    list: (signal) => archive.list(signal),
+    keyId: id,
+    get check() {
+      return check;
+    },
+  };
 }
 
 /** The writer lists the backup before it writes, so a rejected listing keeps stale data out of the backup. */

@@ -9,7 +9,25 @@ export interface BackupState {
   readonly totals: Readonly<Record<'failures' | 'bytes' | 'snapshots' | 'clockJumps' | 'damagedObjects', number>>;
 }
 
-export function registerBackupMetrics(registry: MetricRegistry, state: BackupState): void {
+/** Members whose keys or generations differ cannot continue each other's backup. */
+export function registerBackupIdentity(
+  registry: MetricRegistry,
+  keyId: string,
+  seen: { readonly latestGeneration: string | undefined },
+): void {
+  const info = registry.gauges(
+    'quorate_backup_info',
+    "The ID of this member's backup key, and the generation that a restore from its destination would choose.",
+    ['key', 'generation'],
+  );
+  registry.onExpose(() => {
+    info.clear();
+    info.with(keyId, seen.latestGeneration ?? '').set(1);
+  });
+}
+
+export function registerBackupMetrics(registry: MetricRegistry, state: BackupState, intervalMs: number): void {
+  registry.gauge('quorate_backup_interval_seconds', 'The value of --backup-interval.').set(intervalMs / 1000);
   registry
     .gauge('quorate_backup_is_writer', 'Whether this member writes the backup. One of a cluster does.')
     .collect(() => (state.isWriting ? 1 : 0));

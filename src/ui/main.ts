@@ -7,6 +7,7 @@ import { KeysPage } from './keys-page.ts';
 import { loginPage } from './login.ts';
 import type { Metrics } from '../base/metrics-text.ts';
 import { Overview, POLL_SECONDS } from './overview.ts';
+import { Risks } from './risks.ts';
 import { UsagePage } from './usage-page.ts';
 import { WatchPage } from './watch-page.ts';
 
@@ -32,6 +33,7 @@ class App {
   readonly #user = el('span.user');
   readonly #banner = el('p.banner', { role: 'alert' });
   readonly #alarms = el('p.alarms', { role: 'alert' });
+  readonly #risks = new Risks();
   readonly #container = el('div');
   #isLoggingIn = false;
   #isRefused = false;
@@ -87,8 +89,9 @@ class App {
     const view: ClusterView | undefined = cluster.status === 'fulfilled' ? cluster.value : undefined;
     const read: Metrics | undefined = metrics.status === 'fulfilled' ? metrics.value : undefined;
     this.#overview.add({ seconds: Date.now() / 1000, metrics: read, cluster: view });
-    this.#showHealth(view);
-    setText(this.#alarms, view === undefined ? '' : alarmText(view, read));
+    const risks = view === undefined ? '' : this.#risks.text(view, read, performance.now() / 1000);
+    this.#showHealth(view, risks !== '');
+    setText(this.#alarms, view === undefined ? '' : `${alarmText(view, read)} ${risks}`.trim());
     if (view !== undefined) this.#showCluster(view);
     if (cluster.status === 'rejected') this.#failed(cluster.reason);
     else if (metrics.status === 'rejected') this.#failed(metrics.reason);
@@ -102,11 +105,11 @@ class App {
     if (!view.gateway) this.#route();
   }
 
-  #showHealth(view: ClusterView | undefined): void {
+  #showHealth(view: ClusterView | undefined, isAtRisk: boolean): void {
     const answering = view?.members.filter(({ status }) => status !== undefined).length ?? 0;
     const all = view?.members.length ?? 0;
     const isWell = view !== undefined && view.leader !== '0' && view.alarms.length === 0;
-    const state = !isWell ? 'bad' : answering < all ? 'warn' : 'good';
+    const state = !isWell ? 'bad' : answering < all || isAtRisk ? 'warn' : 'good';
     this.#health.className = `health ${state}`;
     const leader = view?.leader === '0' ? 'no leader' : `${answering} of ${all} members answer`;
     setText(this.#health, view === undefined ? 'no answer' : leader);

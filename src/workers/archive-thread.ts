@@ -8,6 +8,7 @@ import { WorkerClient } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Archive, Content } from '../backup/archive.ts';
 import type { MergePeriods, MergeResult, Remains, RemovalRules } from '../backup/housekeeping.ts';
+import type { Inspection, RestorableState } from '../backup/inspection.ts';
 import type { GenerationName } from '../backup/names.ts';
 import type { ArchiveApi, ArchiveTask } from './archive-worker.ts';
 import type { Generation } from '../backup/catalog.ts';
@@ -45,6 +46,10 @@ export class ArchiveThread implements Archive {
 
   async merge(own: GenerationName, rules: MergePeriods, signal: AbortSignal): Promise<MergeResult> {
     return (await this.#call({ kind: 'merge', own, rules }, [], signal)) as MergeResult;
+  }
+
+  async inspect(written: RestorableState | undefined, signal: AbortSignal): Promise<Inspection> {
+    return (await this.#call({ kind: 'inspect', written }, [], signal)) as Inspection;
   }
 
   async device(signal: AbortSignal): Promise<number | undefined> {

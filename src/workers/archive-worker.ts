@@ -3,6 +3,7 @@ import type { ReadableStream } from 'node:stream/web';
 import { workerData } from 'node:worker_threads';
 import { StoreArchive } from '../backup/archive.ts';
 import type { MergePeriods, RemovalRules } from '../backup/housekeeping.ts';
+import type { RestorableState } from '../backup/inspection.ts';
 import type { BackupKey } from '../backup/key.ts';
 import type { GenerationName } from '../backup/names.ts';
 import { storeOpener } from '../backup/open-store.ts';
@@ -23,6 +24,7 @@ export interface ArchiveApi {
         readonly name: string;
         readonly content: readonly Uint8Array[] | ReadableStream<Uint8Array>;
       }
+    | { readonly kind: 'inspect'; readonly written: RestorableState | undefined }
     | { readonly kind: 'remove old'; readonly own: GenerationName; readonly rules: RemovalRules }
     | { readonly kind: 'merge'; readonly own: GenerationName; readonly rules: MergePeriods };
   /** The result of the Archive's method. */
@@ -45,6 +47,8 @@ serveCalls<ArchiveApi>((call, { signal }) => {
       return archive.removeOld(call.own, call.rules, signal);
     case 'merge':
       return archive.merge(call.own, call.rules, signal);
+    case 'inspect':
+      return archive.inspect(call.written, signal);
     case 'device':
       return archive.device(signal);
     case 'close':

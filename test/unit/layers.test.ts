@@ -45,7 +45,11 @@ const PURE_LEVEL_MAX = 4;
 const BROWSER = 'ui';
 const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
 const EXCHANGED = 'ui/cluster-view.ts';
-const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set(['ports/usage-report.ts', 'base/metrics-text.ts']);
+const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set([
+  'ports/usage-report.ts',
+  'base/metrics-text.ts',
+  'base/self-check.ts',
+]);
 /** Speak to LMDB itself. */
 const NATIVE_LMDB: ReadonlySet<string> = new Set(['storage/lmdb/native/addon.ts', 'storage/lmdb/native/native.ts']);
 /** import/export … from '…', import '…' and import('…'); statements start a line, as the formatter leaves them. */

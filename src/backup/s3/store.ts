@@ -2,7 +2,7 @@
 import { DeleteObjectCommand, AbortMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import type { ListCall, ObjectStore, StoreCall, StoredObject, OpenStore } from '../object-store.ts';
 import { openClient } from './client.ts';
-import { requireConditionalWrites } from './conditional-writes.ts';
+import { PROBE_NAME, requireConditionalWrites } from './conditional-writes.ts';
 import { download } from './download.ts';
 import { listObjects } from './listing.ts';
 import { S3Error, S3Requests } from './requests.ts';
@@ -60,6 +60,10 @@ class S3Store implements ObjectStore {
   async exists(call: StoreCall): Promise<boolean> {
     const first = await listObjects(this.#requests, '', call).next();
     return first.done !== true;
+  }
+
+  probe(_within: string | undefined, { signal }: StoreCall): Promise<void> {
+    return requireConditionalWrites(this.#requests, PROBE_NAME, signal);
   }
 
   close(): Promise<void> {

@@ -5,7 +5,8 @@ import { X509Certificate, createPrivateKey } from 'node:crypto';
 import tls, { type SecureContextOptions } from 'node:tls';
 import { allowingWeakKeys } from '../../base/tls-ciphers.ts';
 import type { KeyPairFiles, NamedFile, TlsSettings } from '../../ports/tls-settings.ts';
-import { FileBacked, FileProblem } from './file-backed.ts';
+import { FileBacked, FileProblem, type FileSource } from './file-backed.ts';
+import { parseRevocationLists } from './revocation-list.ts';
 
 /** Used by both listeners and dialers. */
 export type TlsCredentials = Omit<SecureContextOptions, 'ca'> & {
@@ -31,10 +32,47 @@ export function fileBackedCredentials(
   pair: KeyPairFiles | undefined,
   { onCertificate, ...events }: CredentialEvents,
 ): FileBacked<TlsCredentials> {
+  return new FileBacked({ ...credentialSource(settings, pair, onCertificate), ...events });
+}
+
+/**
+ * Rejects with the FileProblem that a start would meet. `read` resolves to undefined for a file that must not be read
+ * again, which exempts the files that are loaded together with it.
+ */
+export async function checkTlsFiles(
+  settings: TlsSettings,
+  read: (path: string) => Promise<Buffer | undefined>,
+): Promise<void> {
+  const { own, dialing, selfSigned, revoked } = settings;
+  // A start replaces a self-signed pair that it cannot use.
+  const pairs = selfSigned === undefined ? [own, dialing] : [];
+  const distinct = new Map(pairs.map((pair) => [JSON.stringify([pair?.certificate.path, pair?.key.path]), pair]));
+  const sources: FileSource<unknown>[] = Array.from(distinct.values(), (pair) =>
+    credentialSource(settings, pair, () => {}),
+  );
+  for (const { files, make } of revoked === undefined ? sources : [...sources, revocationSource(revoked)]) {
+    const contents: Buffer[] = [];
+    for (const file of files) {
+      const content = await read(file.path).catch((error: unknown) => Promise.reject(new FileProblem(file, error)));
+      if (content !== undefined) contents.push(content);
+    }
+    if (files.length > 0 && contents.length === files.length) make(contents);
+  }
+}
+
+export function revocationSource(file: NamedFile): FileSource<ReadonlySet<string>> {
+  return { files: [file], make: ([content]) => attempt(file, () => parseRevocationLists(content ?? new Uint8Array())) };
+}
+
+function credentialSource(
+  settings: TlsSettings,
+  pair: KeyPairFiles | undefined,
+  onCertificate: CredentialEvents['onCertificate'],
+): FileSource<TlsCredentials> {
   const { authorities } = settings;
   const pairFiles = pair === undefined ? [] : [pair.certificate, pair.key];
   const files = authorities === undefined ? pairFiles : [...pairFiles, authorities];
-  return new FileBacked({
+  return {
     files,
     make: (contents) => {
       const [cert, key] = pair === undefined ? [] : contents;
@@ -51,8 +89,7 @@ export function fileBackedCredentials(
       }
       return { ...protocolOptions(settings), cert, key, ca };
     },
-    ...events,
-  });
+  };
 }
 
 function protocolOptions({ versionMin, versionMax, ciphers }: TlsSettings): SecureContextOptions {

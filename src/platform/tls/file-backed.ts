@@ -17,10 +17,13 @@ export class FileProblem extends Error {
   }
 }
 
-export interface FileBackedOptions<T> {
+export interface FileSource<T> {
   readonly files: readonly NamedFile[];
   /** Gets the contents in the order of `files`. Throws FileProblem. */
   readonly make: (contents: readonly Buffer[]) => T;
+}
+
+export interface FileBackedOptions<T> extends FileSource<T> {
   readonly onReload: () => void;
   /** Called once per problem, when the files have changed and cannot be used any more. */
   readonly onProblem: (problem: FileProblem) => void;

@@ -12,9 +12,8 @@ import { LimitedLogger } from '../../server/limited-logger.ts';
 import { whyNotFrom, systemNames, type Names } from './address-check.ts';
 import { hostMismatch } from './certificate-names.ts';
 import { isFor, whyNotAllowed, whyRevoked } from './certificate-rules.ts';
-import { fileBackedCredentials, type TlsCredentials } from './credentials.ts';
+import { fileBackedCredentials, revocationSource, type TlsCredentials } from './credentials.ts';
 import { FileBacked, FileProblem } from './file-backed.ts';
-import { parseRevocationLists } from './revocation-list.ts';
 import { CertificateRefusal, isRefusal } from './handshake-errors.ts';
 import { sendBadCertificate } from './refusal-alert.ts';
 import { isIssuedByCa, SEEMS_SELF_SIGNED } from './fallback-verification.ts';
@@ -214,14 +213,7 @@ export class TlsEndpoint {
     const { revoked: file } = settings;
     if (file === undefined) return undefined;
     return new FileBacked<ReadonlySet<string>>({
-      files: [file],
-      make: ([content]) => {
-        try {
-          return parseRevocationLists(content ?? new Uint8Array());
-        } catch (error) {
-          throw new FileProblem(file, error);
-        }
-      },
+      ...revocationSource(file),
       onReload: () => logger.info(`${side} revocation list changed`),
       onProblem: ({ message: error }) => {
         logger.warn(

@@ -149,6 +149,7 @@ export class SimBackup {
     return {
       list: (signal) => archive.list(signal),
       merge: (own, rules, signal) => archive.merge(own, rules, signal),
+      inspect: (written, signal) => archive.inspect(written, signal),
       device: (signal) => archive.device(signal),
       close: () => archive.close(),
       write: (name, content, signal) => {
