@@ -7,6 +7,8 @@ export class RequestMemory implements Holder {
   #heldBytes = 0;
   #releasedBytes = 0;
   #isOver = false;
+  /** Set for the response of a large read: see Holder.admittedBytes. */
+  isAdmitted = false;
 
   /** `end` aborts the request. It is called when the budget evicts the request. */
   constructor(budget: MemoryBudget, end: () => void) {
@@ -17,6 +19,10 @@ export class RequestMemory implements Holder {
 
   get heldBytes(): number {
     return this.#heldBytes;
+  }
+
+  get admittedBytes(): number {
+    return this.isAdmitted ? this.#heldBytes : 0;
   }
 
   get releasedBytes(): number {

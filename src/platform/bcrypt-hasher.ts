@@ -1,14 +1,14 @@
 /**
  * Runs bcrypt on dedicated threads, because WAL syncs need libuv's pool. Results are cached, so that a client's
- * repeated logins cost one bcrypt. The queue is limited, in total and per user name, so that a login storm is rejected
- * instead of accumulating.
+ * repeated logins cost one bcrypt. Logins wait round-robin by connection, so that one client's guesses do not delay
+ * the others.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { hashSync } from 'bcryptjs';
 import { Code, EtcdError, etcdError } from '../base/etcd-error.ts';
-import { asError } from '../base/thrown.ts';
 import { utf8Length } from '../base/utf8.ts';
+import { FairSemaphore, type Requester } from '../server/callers/fair-semaphore.ts';
 import type { PasswordHasher } from '../server/callers/password-hasher.ts';
 import type { BcryptApi } from './bcrypt-worker.ts';
 import { WorkerClient } from './worker-client.ts';
@@ -18,92 +18,93 @@ export interface BcryptOptions {
   /** The base-2 logarithm of the number of rounds, 4 to 31. */
   readonly cost: number;
   readonly threads?: number;
-  /** Limits on waiting tasks, in total and per user name. */
-  readonly waitingMax?: number;
-  readonly waitingPerUserMax?: number;
+  /** Limit on the memory of waiting requests. */
+  readonly waitingBytesMax?: number;
 }
 
 const PASSWORD_BYTES_MAX = 72;
-const SHORT_NAME_CHARS = 64;
 const SALT_BYTES = 16;
 const THREADS_MAX = 4;
-const WAITING_MAX = 256;
-const WAITING_PER_USER_MAX = 64;
+/** About 16,000 ordinary logins. */
+const WAITING_BYTES_MAX = 32 * 1024 ** 2;
 /**
  * Size of each result cache. Right and wrong passwords are cached separately, so that guesses cannot evict valid
  * logins.
  */
 const REMEMBERED_MAX = 4096;
 
-interface Task {
-  readonly username: string;
-  readonly password: string;
-  readonly salt: string;
-  readonly resolve: (hash: string | undefined) => void;
-  readonly reject: (error: Error) => void;
-}
+const NO_CALLER: Requester = { cancelled: false };
 
 type Thread = WorkerClient<BcryptApi>;
 
+/** A check in progress, which identical concurrent requests share. */
+interface Check {
+  readonly callers: Requester[];
+  readonly result: Promise<boolean>;
+}
+
 export class BcryptHasher implements PasswordHasher {
   readonly #cost: number;
-  readonly #threadsMax: number;
-  readonly #waitingMax: number;
-  readonly #waitingPerUserMax: number;
+  /** One slot for each thread. */
+  readonly #slots: FairSemaphore;
   readonly #threads = new Set<Thread>();
-  readonly #waiting: Task[] = [];
-  readonly #waitingOf = new Map<string, number>();
   readonly #secret = randomBytes(32);
   readonly #right = new LruSet(REMEMBERED_MAX);
   readonly #wrong = new LruSet(REMEMBERED_MAX);
-  /** Checks in progress, which identical concurrent requests share. */
-  readonly #checking = new Map<string, Promise<boolean>>();
+  readonly #checks = new Map<string, Check>();
   #isStopped = false;
 
   constructor(options: BcryptOptions) {
     this.#cost = options.cost;
-    this.#threadsMax = options.threads ?? Math.max(1, Math.min(THREADS_MAX, availableParallelism() - 1));
-    this.#waitingMax = options.waitingMax ?? WAITING_MAX;
-    this.#waitingPerUserMax = options.waitingPerUserMax ?? WAITING_PER_USER_MAX;
+    this.#slots = new FairSemaphore({
+      slots: options.threads ?? Math.max(1, Math.min(THREADS_MAX, availableParallelism() - 1)),
+      waitingBytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
+      nowMs: () => performance.now(),
+    });
   }
 
-  /** Tasks that wait for a thread. */
-  get waiting(): number {
-    return this.#waiting.length;
-  }
-
-  async hash(password: string): Promise<Uint8Array> {
+  async hash(password: string, caller = NO_CALLER): Promise<Uint8Array> {
     if (utf8Length(password) > PASSWORD_BYTES_MAX) throw passwordTooLong();
-    const hash = await this.#run('', password, newSalt(this.#cost));
+    const hash = await this.#run(caller, password, newSalt(this.#cost));
     if (hash === undefined) throw new Error('bcrypt refused a salt that was made here');
     return Buffer.from(hash, 'latin1');
   }
 
-  matches(username: string, password: string, hash: Uint8Array): Promise<boolean> {
+  matches(username: string, password: string, hash: Uint8Array, caller = NO_CALLER): Promise<boolean> {
     const text = Buffer.from(hash).toString('latin1');
     const key = this.#keyOf(username, password, text);
     if (this.#right.has(key)) return Promise.resolve(true);
     if (this.#wrong.has(key)) return Promise.resolve(false);
-    let checking = this.#checking.get(key);
-    if (checking === undefined) {
-      checking = this.#check(username, password, text, key).finally(() => this.#checking.delete(key));
-      this.#checking.set(key, checking);
+    const known = this.#checks.get(key);
+    if (known !== undefined) {
+      known.callers.push(caller);
+      return known.result;
     }
-    return checking;
+    const callers = [caller];
+    const all: Requester = {
+      connection: caller.connection,
+      heldBytes: caller.heldBytes ?? 0,
+      get cancelled() {
+        return callers.every(({ cancelled }) => cancelled);
+      },
+    };
+    const result = this.#check(all, password, text, key).finally(() => this.#checks.delete(key));
+    this.#checks.set(key, { callers, result });
+    return result;
   }
 
-  async pretend(username: string, password: string): Promise<void> {
-    await this.matches(username, password, Buffer.from(dummyHash(this.#cost), 'latin1'));
+  async pretend(username: string, password: string, caller = NO_CALLER): Promise<void> {
+    await this.matches(username, password, Buffer.from(dummyHash(this.#cost), 'latin1'), caller);
   }
 
+  /** The running tasks fail with Stopped, and then each waiting one. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#rejectWaiting(etcdError('Stopped'));
     await Promise.all([...this.#threads].map((thread) => thread.terminate(etcdError('Stopped'))));
   }
 
-  async #check(username: string, password: string, hash: string, key: string): Promise<boolean> {
-    const computed = await this.#run(this.#shortName(username), seenByBcrypt(password), hash);
+  async #check(caller: Requester, password: string, hash: string, key: string): Promise<boolean> {
+    const computed = await this.#run(caller, seenByBcrypt(password), hash);
     const isRight = computed !== undefined && equalTexts(computed, hash);
     (isRight ? this.#right : this.#wrong).add(key);
     return isRight;
@@ -119,53 +120,23 @@ export class BcryptHasher implements PasswordHasher {
       .digest('base64');
   }
 
-  /** Replaces a long name by its hash, to bound the size of waiting tasks. */
-  #shortName(username: string): string {
-    if (username.length <= SHORT_NAME_CHARS) return username;
-    return createHmac('sha256', this.#secret).update(username).digest('base64');
-  }
-
-  #run(username: string, password: string, salt: string): Promise<string | undefined> {
-    if (this.#isStopped) return Promise.reject(etcdError('Stopped'));
-    const ofUser = this.#waitingOf.get(username) ?? 0;
-    if (this.#waiting.length >= this.#waitingMax || ofUser >= this.#waitingPerUserMax) {
-      return Promise.reject(etcdError('TooManyRequests'));
-    }
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ username, password, salt, resolve, reject });
-      this.#waitingOf.set(username, ofUser + 1);
-      this.#next();
+  #run(caller: Requester, password: string, salt: string): Promise<string | undefined> {
+    return this.#slots.run(caller, () => {
+      if (this.#isStopped) throw etcdError('Stopped');
+      return this.#idleThread().call({ password, salt }).result;
     });
   }
 
-  #next(): void {
-    while (this.#waiting.length > 0) {
-      const thread = this.#idleThread();
-      if (thread === undefined) return;
-      const task = this.#waiting.shift() as Task;
-      const left = (this.#waitingOf.get(task.username) ?? 0) - 1;
-      if (left > 0) this.#waitingOf.set(task.username, left);
-      else this.#waitingOf.delete(task.username);
-      const { result } = thread.call({ password: task.password, salt: task.salt });
-      void result.then(task.resolve, task.reject).finally(() => this.#next());
-    }
-  }
-
-  #idleThread(): Thread | undefined {
+  #idleThread(): Thread {
     for (const thread of this.#threads) if (thread.pendingCalls === 0) return thread;
-    if (this.#threads.size >= this.#threadsMax) return undefined;
     try {
       return this.#startThread();
     } catch (error) {
-      // Threads that already run will take the waiting tasks.
-      if (this.#threads.size === 0) this.#rejectWaiting(asError(error));
-      return undefined;
+      // A thread that already runs takes the task after its own.
+      const [busy] = this.#threads;
+      if (busy === undefined) throw error;
+      return busy;
     }
-  }
-
-  #rejectWaiting(error: Error): void {
-    for (const task of this.#waiting.splice(0)) task.reject(error);
-    this.#waitingOf.clear();
   }
 
   #startThread(): Thread {

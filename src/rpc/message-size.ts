@@ -9,8 +9,12 @@ import { WireError, WireReader } from '../base/wire.ts';
 const SMALL_BYTES = 16 * 1024;
 /** Far above the field count of any legitimate request, apart from the three lists of a txn. */
 const FIELDS_MAX = 20_000;
-/** Limit on the total size of a txn, nested txns included, as a multiple of the limit for one list. */
+/**
+ * Limit on the fields of a txn, nested txns included: a multiple of the limit for one list, but at least
+ * NESTED_FIELDS_MIN. That admits the largest txn of two levels that etcd accepts by default, 128 txns of 192 entries.
+ */
 const NESTED_OPS_FACTOR = 32;
+const NESTED_FIELDS_MIN = 65_536;
 
 /** Throws WireError if the message is malformed or has more fields than a request may have. */
 export function checkFields(message: Uint8Array, txnOpsMax = 0): void {
@@ -32,7 +36,7 @@ const NESTED_TXN = 0x22;
 
 /**
  * Throws TooManyOps if any list in the encoded TxnRequest, nested ones included, is longer than `opsMax`, or if the
- * total exceeds NESTED_OPS_FACTOR * `opsMax`. Throws WireError if the message is malformed.
+ * total exceeds its limit. Throws WireError if the message is malformed.
  */
 export function checkTxnSize(txn: Uint8Array, opsMax: number): void {
   if (txn.length <= 2 * opsMax) return;
@@ -47,7 +51,7 @@ class TxnScan {
   constructor(bytes: Uint8Array, opsMax: number) {
     this.#reader = new WireReader(bytes);
     this.#opsMax = opsMax;
-    this.#left = NESTED_OPS_FACTOR * opsMax;
+    this.#left = Math.max(NESTED_OPS_FACTOR * opsMax, NESTED_FIELDS_MIN);
   }
 
   txn(): void {

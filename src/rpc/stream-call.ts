@@ -16,6 +16,8 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
   readonly #open: OpenStreams;
   readonly #method: ServerStreamMethod | BidiMethod;
   #messages = 0;
+  /** Size of the one request of a server-streaming call. */
+  heldBytes = 0;
   #endLeaderWatch: (() => void) | undefined;
   #onMessage: ((message: Uint8Array) => void) | undefined;
   #onHalfClose: (() => void) | undefined;
@@ -125,6 +127,7 @@ export class StreamCallImpl extends CallBase implements CallReceiver, StreamCall
     }
     this.#messages++;
     if (this.#messages === 1) {
+      this.heldBytes = message.length;
       this.#guard(() => {
         this.env.checkRequest(message);
         this.span?.request(message);

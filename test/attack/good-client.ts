@@ -1,4 +1,4 @@
-/** The client that is to be served whatever others do: puts a key and reads it, one request after the other. */
+/** The client that is to be served whatever others do: puts a key, reads it and lists keys, one request after the other. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
 import { RawClient } from '../support/raw-client.ts';
@@ -6,6 +6,9 @@ import { RawClient } from '../support/raw-client.ts';
 const PAUSE_MS = 5;
 const TIMEOUT_MS = 15_000;
 const NEW_CONNECTION_EVERY = 4;
+/** The list is too large to bypass the memory budget, so it waits whenever an attacker has filled that. */
+const LISTED_KEYS = 8;
+const LISTED_VALUE_BYTES = 32 * 1024;
 
 export interface Served {
   readonly requests: number;
@@ -45,7 +48,10 @@ export class GoodClient {
     this.#failed = [];
   }
 
-  start(): void {
+  async start(): Promise<void> {
+    for (let i = 0; i < LISTED_KEYS; i++) {
+      await this.#client.put({ key: `listed/${i}`, value: Buffer.alloc(LISTED_VALUE_BYTES, i) });
+    }
     this.#work = this.#run();
   }
 
@@ -89,6 +95,10 @@ export class GoodClient {
         const { kvs } = await this.#client.range({ key: 'good' }, { timeoutMs: TIMEOUT_MS });
         const value = Buffer.from(kvs[0]?.value ?? '').toString();
         if (value !== String(n)) throw new Error(`read ${value} where ${n} was written`);
+      });
+      await this.#timed(this.#took, async () => {
+        const { kvs } = await this.#client.range({ key: 'listed/', range_end: 'listed0' }, { timeoutMs: TIMEOUT_MS });
+        if (kvs.length !== LISTED_KEYS) throw new Error(`listed ${kvs.length} of ${LISTED_KEYS} keys`);
       });
       await sleep(PAUSE_MS);
     }

@@ -28,7 +28,7 @@ export interface Outcome {
 export async function runAttack(attack: Attack, rig: Rig, durationMs: number): Promise<Outcome> {
   const { server } = rig;
   const client = new GoodClient({ endpoint: server.endpoint, ca: rig.ca, token: rig.token });
-  client.start();
+  await client.start();
   await sleep(SETTLE_MS);
   const baselineMb = await anonymousMb(server);
   client.restart();

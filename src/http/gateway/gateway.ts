@@ -3,7 +3,7 @@
  * same dispatcher as gRPC calls, so the same checks, limits, deadlines and metrics apply.
  */
 import { JSON_METHODS } from '../../gen/json-schema.ts';
-import { ALL_SERVICES } from '../../gen/services.ts';
+import { ALL_SERVICES, KVService } from '../../gen/services.ts';
 import type { MemoryBudget } from '../../server/callers/memory-budget.ts';
 import { RequestMemory } from '../request-memory.ts';
 import { goJson, type HttpRequest, type HttpResponse } from '../http-message.ts';
@@ -94,7 +94,7 @@ export class JsonGateway {
       receiver.message(message);
       receiver.halfClosed();
       if (route.responseStream) return await streamResponse(route, call);
-      return await unaryResponse(route, call, new RequestMemory(this.#held, () => request.abort()));
+      return await unaryResponse(route, call, new RequestMemory(this.#held, () => request.abort()), this.bodyBytesMax);
     } catch (error) {
       return errorResponse(statusOf(error));
     }
@@ -188,11 +188,18 @@ function makeRoutes(): Map<string, Route> {
   );
 }
 
-async function unaryResponse(route: Route, call: GatewayCall, held: RequestMemory): Promise<HttpResponse> {
+/** `keyBytesMax` exceeds the size of any one key with its value. */
+async function unaryResponse(
+  route: Route,
+  call: GatewayCall,
+  held: RequestMemory,
+  keyBytesMax: number,
+): Promise<HttpResponse> {
   let body: HttpResponse['body'] | undefined;
   try {
     const message = await call.next();
     if (message === undefined) return errorResponse(call.status ?? UNKNOWN);
+    held.isAdmitted = route.path === KVService.methods.Range.path && message.length > keyBytesMax;
     held.changed(message.length);
     const segments = await unaryPrinter.printInSlices(route.response, message, new EventLoopSlices());
     const chars = segments.reduce((sum, segment) => sum + segment.length, 0);

@@ -6,10 +6,12 @@
 import type { Socket } from 'node:net';
 
 /** Limit on handshakes in progress. They need little further CPU time, but each takes memory. */
-const RUNNING_MAX = 256;
+const RUNNING_MAX = 1024;
 /** Limits on connections whose ClientHello has arrived, and on those that have not sent it yet. */
-const QUEUED_MAX = 2048;
-const SILENT_MAX = 4096;
+const QUEUED_MAX = 8192;
+const SILENT_MAX = 8192;
+/** Limit on what a client may send before its handshake starts. A ClientHello takes about 2 kB. */
+const EARLY_BYTES_MAX = 32 * 1024;
 /** After this time, a handshake whose end was never reported no longer counts as running. */
 const RUN_MS = 20_000;
 /** Time budget for starting handshakes in each event-loop iteration. */
@@ -35,6 +37,8 @@ export class HandshakeGate {
   /** By address, in the order of service. No list is empty. */
   readonly #queued = new Map<string, Socket[]>();
   #queuedCount = 0;
+  /** For each queued connection: stops reading, and pushes the bytes read so far back into the socket. */
+  readonly #handBack = new WeakMap<Socket, () => void>();
   readonly #running = new Map<Socket, NodeJS.Timeout>();
   #isPumping = false;
 
@@ -51,21 +55,26 @@ export class HandshakeGate {
     if (this.#silent.size >= SILENT_MAX) this.#dropOldestSilent();
     let head: Buffer = Buffer.alloc(0);
     const timer = setTimeout(() => this.#drop(socket, 'TLS handshake timeout'), this.#options.waitMs).unref();
+    // Reading continues while the connection is queued, because the socket would otherwise buffer without a check.
     const onReadable = (): void => {
       const bytes = socket.read() as Buffer | null;
       if (bytes !== null) head = head.length === 0 ? bytes : Buffer.concat([head, bytes]);
-      if (isComplete(head)) proceed();
+      if (head.length > EARLY_BYTES_MAX) this.#drop(socket, 'too much data before the handshake');
+      else if (isComplete(head) && this.#silent.has(socket)) proceed();
     };
     const forget = (): void => {
       clearTimeout(timer);
       this.#silent.delete(socket);
-      socket.off('readable', onReadable).off('end', proceed).off('error', onError);
+      socket.off('end', proceed).off('error', onError);
     };
     // Also runs on EOF, so that the handshake fails with the real reason.
     const proceed = (): void => {
       forget();
       if (socket.destroyed) return;
-      if (head.length > 0) socket.unshift(head);
+      this.#handBack.set(socket, () => {
+        socket.off('readable', onReadable);
+        if (head.length > 0 && !socket.readableEnded) socket.unshift(head);
+      });
       this.#enqueue(socket);
     };
     const onError = (error: Error): void => {
@@ -123,6 +132,8 @@ export class HandshakeGate {
     if (socket === undefined) return;
     this.#queuedCount--;
     if (socket.destroyed) return;
+    this.#handBack.get(socket)?.();
+    this.#handBack.delete(socket);
     socket.off('error', ignore);
     this.#running.set(socket, setTimeout(() => this.over(socket), RUN_MS).unref());
     socket.once('close', () => this.over(socket));

@@ -3,6 +3,7 @@
 import type { Limit } from '../../server/callers/refusals.ts';
 import type { Peer } from '../transport.ts';
 import type { FrameWriter } from './frame-writer.ts';
+import type { ReceiveWindow } from './receive-window.ts';
 import type { ResponseEncoder } from './response-encoder.ts';
 import type { SendScheduler } from './send-scheduler.ts';
 
@@ -16,6 +17,8 @@ export interface ConnectionStream {
   readonly isRemoteClosed: boolean;
   /** The server has responded, at least in part. A reset by the client then does not count as a flood. */
   readonly hasResponded: boolean;
+  /** See Holder. */
+  readonly admittedBytes?: number;
   /** Returns false when the client sent more than its window allows. `frameBytes` counts padding too. */
   data(buf: Buffer, start: number, end: number, frameBytes: number, isEnd: boolean): boolean;
   endOfRequest(): void;
@@ -31,6 +34,7 @@ export interface StreamOwner {
   readonly writer: FrameWriter;
   readonly encoder: ResponseEncoder;
   readonly scheduler: SendScheduler;
+  readonly receiveWindow: ReceiveWindow;
   readonly maxReceiveBytes: number;
   /** Whether the connection's send window and the socket can take `bytes` now. */
   mayWrite(bytes: number): boolean;

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { Code } from '../../base/etcd-error.ts';
-import type { Holder } from '../../server/callers/memory-budget.ts';
+import { SMALL_RESPONSE_BYTES, type Holder } from '../../server/callers/memory-budget.ts';
 import type { Limit } from '../../server/callers/refusals.ts';
 import { peerOf } from '../connection.ts';
 import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
@@ -48,8 +48,8 @@ import { StreamTable } from './stream-table.ts';
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
 /** A stream with at most this backlog is written on flush, without queueing behind large responses. */
 const SHORT_BYTES_MAX = 64 * 1024;
-/** Socket backlog at which a client is disconnected because it provokes replies without reading them. */
-const SOCKET_BYTES_FATAL = 4 * 1024 * 1024;
+/** Socket backlog above which a client that provokes replies without reading them is not read either. */
+const SOCKET_BYTES_MAX = 4 * 1024 * 1024;
 /** Hard limit on open streams, even if --max-concurrent-streams is higher. */
 const OPEN_STREAMS_MAX = 100_000;
 const TOO_LARGE: Refusal = { httpStatus: 431, code: Code.ResourceExhausted, message: 'the headers are too large' };
@@ -67,6 +67,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   readonly writer: FrameWriter;
   readonly encoder = new ResponseEncoder();
   readonly scheduler = new SendScheduler();
+  readonly receiveWindow: ReceiveWindow;
   readonly maxReceiveBytes: number;
   isFlushDue = false;
   readonly #owner: ConnectionOwner;
@@ -74,7 +75,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   readonly #readScheduler: ReadScheduler;
   readonly #decoder = new HpackDecoder();
   readonly #settings = new PeerSettings();
-  readonly #guard = new FloodGuard();
+  readonly #guard = new FloodGuard((ms) => this.#owner.options.clock.after(ms, this.#readScheduler.pause()));
   readonly #pings: PingPolicy;
   readonly #streams = new StreamTable<ConnectionStream>();
   readonly #streamsMax: number;
@@ -83,8 +84,9 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
   /** Set after HEADERS without END_HEADERS. Only CONTINUATION frames of that stream may follow. */
   #headerBlock: HeaderBlock | undefined;
   #hasSettings = false;
-  readonly #receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
   readonly #capacity: SocketCapacity;
+  /** Set while reading is paused until the socket drains. */
+  #resumeReading: (() => void) | undefined;
   /** Whether a call has written or queued a small response since the last flush. */
   #hasResponded = false;
   readonly #recentlyClosed = new RecentlyClosed();
@@ -104,6 +106,11 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.peer = peerOf(socket);
     this.writer = new FrameWriter({ zeroCopy: !this.peer.isTls });
     this.#capacity = new SocketCapacity(options.clock, this.peer.isTls);
+    this.receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES, options.held, (bytes) => {
+      if (this.#isClosed) return;
+      this.writer.windowUpdate(0, bytes);
+      this.queued();
+    });
     this.maxReceiveBytes = options.opener.maxReceiveBytes;
     this.#pings = pingPolicy(options, this.peer.isTls);
     this.#streamsMax = Math.min(options.maxConcurrentStreams, OPEN_STREAMS_MAX);
@@ -199,6 +206,15 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.peer.address;
   }
 
+  get connection(): unknown {
+    return this.peer.connection;
+  }
+
+  get admittedBytes(): number {
+    if (this.#heldBytes <= SMALL_RESPONSE_BYTES) return 0;
+    return this.#streams.all().reduce((sum, stream) => sum + (stream.admittedBytes ?? 0), 0);
+  }
+
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -267,11 +283,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const frameBytes = end - start;
     const isEnd = (flags & Flag.EndStream) !== 0;
     if (frameBytes === 0 && !isEnd) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
-    const openedBytes = this.#receiveWindow.take(frameBytes);
-    if (openedBytes > 0) {
-      this.writer.windowUpdate(0, openedBytes);
-      this.queued();
-    }
+    this.receiveWindow.take(frameBytes);
 
     let from = start;
     let to = end;
@@ -459,8 +471,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return;
     stream.reset();
-    // A reset that the client provokes costs as much as one that it sends, so both count toward the limit.
-    this.#guard.onReset(this.#readScheduler.nowMs);
+    this.#guard.onProvokedReset(this.#readScheduler.nowMs);
   }
 
   /** Handles DATA for a stream that is not open for receiving. */
@@ -508,14 +519,17 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const { pendingBytes } = writer;
     writer.flushTo(this.#socket);
     this.#updateSocketBacklog(pendingBytes);
-    if (this.#capacity.bytes > SOCKET_BYTES_FATAL) this.#socket.destroy();
-    else if (this.#isGoingAway && this.#streams.size === 0) this.#end();
+    if (this.#capacity.bytes > SOCKET_BYTES_MAX) this.#resumeReading ??= this.#readScheduler.pause();
+    if (this.#isGoingAway && this.#streams.size === 0) this.#end();
   }
 
   #onDrain(): void {
     this.#updateSocketBacklog(0);
     if (this.#socket.writableLength === 0) this.writer.releaseInFlight();
     if (this.scheduler.hasReady) this.queued();
+    const resume = this.#resumeReading;
+    this.#resumeReading = undefined;
+    resume?.();
   }
 
   #updateSocketBacklog(writtenBytes: number): void {

@@ -1,6 +1,7 @@
 /** One gRPC call as an HTTP/2 stream: its state, its send and receive windows, and its frames. */
 
 import { Code, type EtcdError } from '../../base/etcd-error.ts';
+import { SMALL_RESPONSE_BYTES } from '../../server/callers/memory-budget.ts';
 import { parseGrpcTimeout } from '../grpc-timeout.ts';
 import { DRAIN_MARK_BYTES } from '../transport.ts';
 import { BufferList } from '../transport.ts';
@@ -52,6 +53,10 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   /** Memory use last reported to the connection. */
   #reportedBytes: number;
   readonly #baseBytes: number;
+  /** The request's size as last reported to the receive window. */
+  #pendingBytes = 0;
+  /** Whether the response comes from a large read. */
+  #isAdmitted = false;
 
   constructor(owner: StreamOwner, id: number, headers: RequestHeaders, sendWindow: number) {
     this.#owner = owner;
@@ -76,6 +81,10 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
 
   get hasResponded(): boolean {
     return this.#areHeadersSent;
+  }
+
+  get admittedBytes(): number {
+    return this.#isAdmitted ? (this.#outbound?.heldBytes ?? 0) : 0;
   }
 
   // ---- Frames from the client ----
@@ -163,6 +172,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   }
 
   sendUnary(message: UnaryResponse): void {
+    this.#isAdmitted = message instanceof BufferList && message.isOwn && message.length > SMALL_RESPONSE_BYTES;
     if (message instanceof BufferList) this.sendSegments(message);
     else this.sendMessage(message);
     this.sendStatus(0, '');
@@ -287,14 +297,18 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   /** Reports any change in memory use to the connection. */
   #account(): void {
     if (this.#isOver) return;
+    this.#setPending(this.#receiver?.heldBytes ?? 0);
     const held =
-      this.#baseBytes +
-      (this.#inbound?.heldBytes ?? 0) +
-      (this.#outbound?.heldBytes ?? 0) +
-      (this.#receiver?.heldBytes ?? 0);
+      this.#baseBytes + (this.#inbound?.heldBytes ?? 0) + (this.#outbound?.heldBytes ?? 0) + this.#pendingBytes;
     if (held === this.#reportedBytes) return;
     this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;
+  }
+
+  #setPending(bytes: number): void {
+    if (bytes === this.#pendingBytes) return;
+    this.#owner.receiveWindow.pendingChanged(bytes - this.#pendingBytes);
+    this.#pendingBytes = bytes;
   }
 
   #finish(): void {
@@ -304,6 +318,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     this.#outbound?.clear();
     this.#owner.memoryChanged(-this.#reportedBytes);
     this.#reportedBytes = 0;
+    this.#setPending(0);
     this.#owner.over(this);
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Feeds a connection's bytes to its parser in time slices, so that a busy client cannot delay the others. The remainder
- * is parsed in the next event-loop iteration, and the socket is paused until then.
+ * is parsed in the next event-loop iteration, and the socket is paused until then. The connection can also pause
+ * reading, as backpressure.
  */
 
 import type { Socket } from 'node:net';
@@ -24,7 +25,10 @@ export class ReadScheduler {
   /** Start of the current time slice. Used as the arrival time of all frames in it. */
   nowMs: number;
   readonly #deps: ReadSchedulerDeps;
+  /** Bytes that were received and not parsed yet. The socket is paused meanwhile. */
   #later: Buffer | undefined;
+  /** Number of pauses in effect. */
+  #pauses = 0;
 
   constructor(deps: ReadSchedulerDeps) {
     this.#deps = deps;
@@ -37,27 +41,29 @@ export class ReadScheduler {
     this.nowMs = clock.monotonicMs();
     let frames = 0;
     const isDone = (): boolean => {
-      if (isClosed()) return true;
+      if (isClosed() || this.#pauses > 0) return true;
       return ++frames % FRAMES_PER_CHECK === 0 && clock.monotonicMs() - this.nowMs > SLICE_MS;
     };
     try {
       const parsed = parser.feed(chunk, isDone);
-      if (parsed < chunk.length && !isClosed()) this.#feedLater(chunk.subarray(parsed));
+      if (parsed === chunk.length || isClosed()) return;
+      this.#later = chunk.subarray(parsed);
+      setImmediate(this.pause());
     } catch (error) {
       onError(error);
     }
   }
 
-  #feedLater(rest: Buffer): void {
-    const { socket } = this.#deps;
-    this.#later = rest;
-    socket.pause();
-    setImmediate(() => {
+  /** Stops reading after the current frame, until the returned function is called. Call it exactly once. */
+  pause(): () => void {
+    this.#pauses++;
+    this.#deps.socket.pause();
+    return () => {
+      if (--this.#pauses > 0) return;
       const later = this.#later;
       this.#later = undefined;
-      if (later === undefined || this.#deps.isClosed()) return;
-      this.feed(later);
-      if (this.#later === undefined) socket.resume();
-    });
+      if (later !== undefined) this.feed(later);
+      if (this.#pauses === 0) this.#deps.socket.resume();
+    };
   }
 }

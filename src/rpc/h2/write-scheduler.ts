@@ -78,7 +78,7 @@ export class WriteScheduler {
   #sendChunks(startMs: number): void {
     const othersMs = startMs - (this.#leftMs ?? startMs);
     const endMs = startMs + Math.min(Math.max(othersMs, CHUNKS_MS_MIN), CHUNKS_MS_MAX);
-    // When the memory budget is full, connections that briefly make no progress are closed. So every waiting writer
+    // When the memory budget is full, a connection that makes no progress may be closed. So every waiting writer
     // must send a chunk in this iteration.
     let owed = this.#budget.isFull ? this.#waiting.size : 0;
     const isQuiet = owed === 0 && startMs - this.#respondedMs > QUIET_MS;

@@ -13,7 +13,10 @@ export function drained(call: StreamCall): Promise<void> {
 /** Like drained(), but rejects after `ms`, so that a slow client cannot hold a shared resource indefinitely. */
 export function drainedWithin(call: StreamCall, clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    const cancel = clock.after(ms, () => reject(new EtcdError(Code.DeadlineExceeded, 'the client reads too slowly')));
+    const cancel = clock.after(ms, () => {
+      call.ctx.refused?.('slow-snapshot');
+      reject(new EtcdError(Code.DeadlineExceeded, 'the client reads too slowly'));
+    });
     void drained(call).then(() => {
       cancel();
       resolve();

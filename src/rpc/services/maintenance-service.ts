@@ -15,13 +15,13 @@ import {
   encodeStatusResponse,
 } from '../../gen/rpc.ts';
 import { MaintenanceService } from '../../gen/services.ts';
-import { etcdError } from '../../base/etcd-error.ts';
 import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../../base/wire.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Server } from '../../server/core.ts';
 import { downgrade, type DowngradeDeps } from '../../server/api/downgrade.ts';
 import { moveLeader, type LeadershipDeps } from '../../server/api/leadership.ts';
 import type { MaintenanceApi } from '../../server/api/maintenance-api.ts';
+import { FairSemaphore } from '../../server/callers/fair-semaphore.ts';
 import type { SnapshotSource } from '../../server/state/snapshot-source.ts';
 import type { ServiceRegistry } from '../service-registry.ts';
 import { BufferList, type StreamCall } from '../transport.ts';
@@ -29,6 +29,8 @@ import { drainedWithin } from './drained.ts';
 
 /** Limit on concurrent client snapshots. Each is slow and may need a copy of the database on disk. */
 const SNAPSHOTS_MAX = 4;
+/** Limit on the memory of the requests that wait for one of them: about 2,000. */
+const SNAPSHOT_WAITING_BYTES_MAX = 4 * 1024 ** 2;
 /** Same chunk size as etcd. */
 const SNAPSHOT_CHUNK_BYTES = 32 * 1024;
 /** Backpressure: above this backlog, reading the snapshot pauses. */
@@ -73,16 +75,11 @@ export function registerMaintenance(
     await authenticator.requireAdmin(ctx);
     return encodeDowngradeResponse(await downgrade(server, decodeDowngradeRequest(bytes)));
   });
-  let open = 0;
+  const nowMs = (): number => clock.monotonicMs();
+  const slots = new FairSemaphore({ slots: SNAPSHOTS_MAX, waitingBytesMax: SNAPSHOT_WAITING_BYTES_MAX, nowMs });
   const sendSnapshot = async (call: StreamCall): Promise<void> => {
     await authenticator.requireSnapshots(call.ctx);
-    if (open >= SNAPSHOTS_MAX) throw etcdError('TooManyRequests');
-    open++;
-    try {
-      await streamSnapshot(call, snapshots, clock);
-    } finally {
-      open--;
-    }
+    await slots.run(call.ctx, () => streamSnapshot(call, snapshots, clock));
   };
   registry.serverStream(Snapshot.path, sendSnapshot, { isServedByLearner: () => true });
 }

@@ -51,7 +51,7 @@ export class AuthApi {
   async addUser(caller: Caller, request: AuthUserAddRequest): Promise<AuthUserAddResponseInit> {
     await this.#beforeHashing(caller);
     const { name, options, password } = request;
-    const hashedPassword = options?.noPassword === true ? '' : await this.#hash(password);
+    const hashedPassword = options?.noPassword === true ? '' : await this.#hash(caller, password);
     return this.#propose(caller, 'authUserAdd', { name, options, password: '', hashedPassword });
   }
 
@@ -60,7 +60,7 @@ export class AuthApi {
     { name, password }: AuthUserChangePasswordRequest,
   ): Promise<AuthUserChangePasswordResponseInit> {
     await this.#beforeHashing(caller);
-    const hashedPassword = password === '' ? '' : await this.#hash(password);
+    const hashedPassword = password === '' ? '' : await this.#hash(caller, password);
     return this.#propose(caller, 'authUserChangePassword', { name, password: '', hashedPassword });
   }
 
@@ -70,7 +70,7 @@ export class AuthApi {
     const { store, tokens } = this.#deps;
     for (;;) {
       const { revision } = store;
-      await this.#checkPassword(name, password);
+      await this.#checkPassword(caller, name, password);
       const request = { name, password: '', simpleToken: tokens.newPrefix() };
       const { header, token } = await this.#propose(caller, 'authenticate', request);
       // Check the password again if the auth store changed before the entry was applied.
@@ -78,20 +78,20 @@ export class AuthApi {
     }
   }
 
-  async #checkPassword(name: string, password: string): Promise<void> {
+  async #checkPassword(caller: Caller, name: string, password: string): Promise<void> {
     const { store, hasher } = this.#deps;
     if (!store.enabled) throw etcdError('AuthNotEnabled');
     try {
       const credentials = store.credentialsOf(name);
       if (credentials === undefined) {
-        await hasher.pretend(name, password);
+        await hasher.pretend(name, password, caller);
         throw etcdError('AuthFailed');
       }
       if (credentials.hasNoPassword) {
         const text = 'auth: authentication failed, password was given for no password user';
         throw new EtcdError(Code.Unknown, text);
       }
-      if (!(await hasher.matches(name, password, credentials.passwordHash))) throw etcdError('AuthFailed');
+      if (!(await hasher.matches(name, password, credentials.passwordHash, caller))) throw etcdError('AuthFailed');
     } catch (error) {
       this.#refused.warn('refused a login', { user: name.slice(0, NAME_CHARS_MAX), error: String(error) });
       throw error;
@@ -113,8 +113,8 @@ export class AuthApi {
     }
   }
 
-  async #hash(password: string): Promise<string> {
-    return this.#deps.base64(await this.#deps.hasher.hash(password));
+  async #hash(caller: Caller, password: string): Promise<string> {
+    return this.#deps.base64(await this.#deps.hasher.hash(password, caller));
   }
 
   async #propose<K extends AuthKind>(caller: Caller, kind: K, request: AuthRequest<K>): Promise<Responses[K]> {

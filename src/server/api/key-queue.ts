@@ -4,7 +4,7 @@
  */
 import { received } from '../../apply/proposal.ts';
 import { responseBytes } from '../../apply/segmented-response.ts';
-import { concatBytes, prefixEnd } from '../../base/bytes.ts';
+import { concatBytes, prefixEnd, toBinaryString } from '../../base/bytes.ts';
 import { contextCanceled, etcdError, type EtcdError } from '../../base/etcd-error.ts';
 import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
 import {
@@ -41,9 +41,9 @@ export interface WaitingCaller extends Caller {
 /** TTL of the lease that is granted to a client without one. */
 const LEASE_SECONDS = 60;
 /** Limit on waiting clients. Each of them scans the keys of all clients in its queue. */
-const WAITERS_MAX = 1024;
-/** Limit on concurrent queue scans. Each reads the whole queue, and those in committed txns delay all other writes. */
-const SCANS_MAX = 8;
+const WAITERS_MAX = 16_384;
+/** Limit on concurrent scans of one queue. Each reads all of it, and those in committed txns delay all other writes. */
+const SCANS_MAX = 16;
 
 const SLASH = new Uint8Array([0x2f]);
 
@@ -72,7 +72,8 @@ export interface KeyQueueDeps {
 export class KeyQueue {
   readonly #deps: KeyQueueDeps;
   readonly #waiting = new Set<Waiting>();
-  readonly #scans = new Semaphore(SCANS_MAX);
+  /** By prefix, for the queues that are being scanned. */
+  readonly #scans = new Map<string, { readonly slots: Semaphore; users: number }>();
   #waiterCount = 0;
   #isStopped = false;
 
@@ -100,21 +101,35 @@ export class KeyQueue {
 
   async range(caller: Caller, request: RangeRequestInit): Promise<RangeResponse> {
     const { kv } = this.#deps;
-    const segments = await this.#scan(caller, () => kv.range(caller, decodeRangeRequest(encodeRangeRequest(request))));
+    const segments = await this.#scan(caller, request, () =>
+      kv.range(caller, decodeRangeRequest(encodeRangeRequest(request))),
+    );
     return decodeRangeResponse(concatBytes(...segments));
   }
 
   async txn(caller: Caller, request: TxnRequestInit): Promise<TxnResponse> {
     const { core, kv } = this.#deps;
-    const response = await this.#scan(caller, () => kv.txn(caller, received('txn', encodeTxnRequest(request))));
+    const range = request.success?.find((op) => op.requestRange !== undefined)?.requestRange;
+    const response = await this.#scan(caller, range, () => kv.txn(caller, received('txn', encodeTxnRequest(request))));
     return decodeTxnResponse(responseBytes(core.withHeader(response), encodeTxnResponse));
   }
 
-  #scan<T>(caller: Caller, scan: () => T | Promise<T>): Promise<T> {
-    return this.#scans.run(() => {
+  /** Runs `read`, whose only range is `range`. Reads of single keys and of other queues do not wait for each other. */
+  async #scan<T>(caller: Caller, range: RangeRequestInit | undefined, read: () => T | Promise<T>): Promise<T> {
+    const unlessCancelled = (): T | Promise<T> => {
       if (caller.cancelled) throw contextCanceled();
-      return scan();
-    });
+      return read();
+    };
+    if (range?.key === undefined || range.rangeEnd === undefined) return unlessCancelled();
+    const prefix = toBinaryString(range.key);
+    const scans = this.#scans.get(prefix) ?? { slots: new Semaphore(SCANS_MAX), users: 0 };
+    this.#scans.set(prefix, scans);
+    scans.users++;
+    try {
+      return await scans.slots.run(unlessCancelled);
+    } finally {
+      if (--scans.users === 0) this.#scans.delete(prefix);
+    }
   }
 
   /**

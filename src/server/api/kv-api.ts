@@ -65,7 +65,7 @@ export class KvApi {
     this.#deps = deps;
     this.#reads = new MeasuredReads(deps.clock, durations);
     this.#compactor = compactor;
-    this.#large = new LargeReads(deps.jobs, held);
+    this.#large = new LargeReads(deps.jobs, held, deps.clock);
     this.#budget = held;
     this.#shared = new SharedRanges(deps.store);
   }

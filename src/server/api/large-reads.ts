@@ -1,12 +1,14 @@
 /**
- * Admission control for reads that take longer than one slice. It limits their concurrency and memory, and serves
+ * Admission control for reads that take longer than one slice or return much data. It limits their concurrency and memory, and serves
  * connections round-robin. Short reads are not delayed.
  */
 import type { ResponseJob } from '../../apply/range-response-job.ts';
-import { contextCanceled, etcdError, type EtcdError } from '../../base/etcd-error.ts';
+import { contextCanceled, etcdError } from '../../base/etcd-error.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { Job } from '../../ports/job.ts';
 import type { Caller } from '../callers/caller.ts';
-import type { MemoryBudget } from '../callers/memory-budget.ts';
+import { FairSemaphore } from '../callers/fair-semaphore.ts';
+import { SMALL_RESPONSE_BYTES, type MemoryBudget } from '../callers/memory-budget.ts';
 import type { JobRunner } from '../job-runner.ts';
 
 /** A read that runs on a worker thread. */
@@ -23,140 +25,128 @@ export interface WorkerRead<T> {
 
 /** Limit on concurrent reads, each of which pins a state of the database. */
 const RUNNING_MAX = 16;
-/** Limits on waiting reads, in total and per connection. */
-const WAITING_MAX = 4096;
-const WAITING_PER_CONNECTION_MAX = 256;
+/** Limit on the memory of waiting reads: about 65,000 ordinary ones. */
+const WAITING_BYTES_MAX = 128 * 1024 ** 2;
 
-interface Waiting {
+interface Slot {
   readonly caller: Caller;
-  readonly resolve: () => void;
-  readonly reject: (error: EtcdError) => void;
 }
 
 export class LargeReads {
   readonly #jobs: JobRunner;
   readonly #budget: MemoryBudget;
+  readonly #slots: FairSemaphore;
   /** Oldest first. */
-  readonly #running = new Set<object>();
-  /** By connection, in the order of service. No list is empty. */
-  readonly #waiting = new Map<string, Waiting[]>();
-  #waitingCount = 0;
-  /** Slots reserved for waiters that were woken but have not started yet. */
-  #reservedSlots = 0;
+  readonly #running = new Set<Slot>();
 
-  constructor(jobs: JobRunner, budget: MemoryBudget) {
+  constructor(jobs: JobRunner, budget: MemoryBudget, clock: Clock) {
     this.#jobs = jobs;
     this.#budget = budget;
+    const nowMs = (): number => clock.monotonicMs();
+    this.#slots = new FairSemaphore({ slots: RUNNING_MAX, waitingBytesMax: WAITING_BYTES_MAX, nowMs });
+    budget.addWaiters(() => [
+      ...[...this.#running].filter((slot) => this.#isBlocked(slot)).map(({ caller }) => caller.connection),
+      ...this.#slots.waitingConnections(),
+    ]);
   }
 
   /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the job's error. */
   async run<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T> {
     if (!this.hasFreeSlot) {
-      const short = await this.#jobs.runShort(make());
+      const short = await this.#jobs.runShort(this.#shortAttempt(caller, make));
       if (short !== undefined) return short;
-      if (!this.hasFreeSlot) {
-        await this.#waitForSlot(caller);
-        this.#reservedSlots--;
-      }
     }
-    const job = new CountedJob(caller, make(), (bytes) => this.#budget.otherChanged(bytes));
-    this.#running.add(job);
-    try {
-      return await this.#jobs.run(job, () => this.#isBlocked(job));
-    } finally {
-      this.#running.delete(job);
-      this.#next();
-    }
+    return this.#inSlot(caller, (slot) => {
+      const job = new CountedJob(caller, make(), (bytes) => this.#budget.otherChanged(bytes));
+      return this.#jobs.run(job, () => this.#isBlocked(slot));
+    });
   }
 
   /**
    * Like run(), for a read on a worker thread. Calls `begin` once a slot is free, and resolves to undefined if `begin`
    * returns undefined. Rejects with the read's error.
    */
-  async runInWorker<T>(caller: Caller, begin: () => WorkerRead<T> | undefined): Promise<T | undefined> {
-    if (!this.hasFreeSlot) {
-      await this.#waitForSlot(caller);
-      this.#reservedSlots--;
-    }
-    const report = reporter((bytes) => this.#budget.otherChanged(bytes));
-    let read: WorkerRead<T> | undefined;
-    // Whatever the outcome, the slot passes to the next waiter.
-    try {
-      read = begin();
+  runInWorker<T>(caller: Caller, begin: () => WorkerRead<T> | undefined): Promise<T | undefined> {
+    return this.#inSlot(caller, async (slot) => {
+      if (this.#isBlocked(slot)) await this.#untilUnblocked(slot);
+      const read = begin();
       if (read === undefined) return undefined;
-      this.#running.add(read);
-      while (!(await read.next())) {
-        report(read.heldBytes);
-        while (this.#isBlocked(read) && !this.#jobs.isStopped) await this.#jobs.pause();
-        if (caller.cancelled) throw contextCanceled();
-        if (this.#jobs.isStopped) throw etcdError('Stopped');
+      const report = reporter((bytes) => this.#budget.otherChanged(bytes));
+      try {
+        while (!(await read.next())) {
+          report(read.heldBytes);
+          await this.#untilUnblocked(slot);
+        }
+        return read.result();
+      } finally {
+        read.close();
+        report(0);
       }
-      return read.result();
-    } finally {
-      read?.close();
-      report(0);
-      if (read !== undefined) this.#running.delete(read);
-      this.#next();
-    }
+    });
+  }
+
+  /** For a read of bounded size that needs no slot. While the memory budget is full, it waits like the others. */
+  runChunk<T>(caller: Caller, read: () => Promise<T>): Promise<T> {
+    if (!this.#budget.isFull) return read();
+    return this.#inSlot(caller, (slot) => this.#untilUnblocked(slot).then(read));
   }
 
   get isIdle(): boolean {
     return this.#running.size === 0;
   }
 
+  /** Whether a large read could start now. */
   get hasFreeSlot(): boolean {
-    return this.#running.size + this.#reservedSlots < RUNNING_MAX;
+    return this.#slots.hasFreeSlot && !this.#budget.isFull;
   }
 
-  /** While the memory budget is full, only the oldest read continues, unless slow clients alone exceed the budget. */
-  #isBlocked(job: object): boolean {
-    if (!this.#budget.isFull) return false;
-    const [oldest] = this.#running;
-    return job !== oldest || this.#budget.total - this.#budget.otherBytes > this.#budget.max;
-  }
-
-  #waitForSlot(caller: Caller): Promise<void> {
-    const connection = caller.peerAddress ?? '';
-    if (this.#waitingCount >= WAITING_MAX) this.#dropCancelled();
-    const own = this.#waiting.get(connection) ?? [];
-    if (this.#waitingCount >= WAITING_MAX || own.length >= WAITING_PER_CONNECTION_MAX) {
-      throw etcdError('TooManyRequests');
-    }
-    return new Promise((resolve, reject) => {
-      own.push({ caller, resolve, reject });
-      this.#waiting.set(connection, own);
-      this.#waitingCount++;
+  #inSlot<T>(caller: Caller, read: (slot: Slot) => Promise<T>): Promise<T> {
+    return this.#slots.run(caller, async () => {
+      const slot = { caller };
+      this.#running.add(slot);
+      try {
+        return await read(slot);
+      } finally {
+        this.#running.delete(slot);
+      }
     });
   }
 
-  #next(): void {
-    for (const [connection, list] of this.#waiting) {
-      const next = list.shift();
-      this.#waiting.delete(connection);
-      // Move this connection behind the others.
-      if (list.length > 0) this.#waiting.set(connection, list);
-      if (next === undefined) continue;
-      this.#waitingCount--;
-      if (next.caller.cancelled) {
-        next.reject(contextCanceled());
-        continue;
-      }
-      this.#reservedSlots++;
-      next.resolve();
-      return;
-    }
+  /** A read without a slot. Its result is undefined if the memory budget is full and the response is not small. */
+  #shortAttempt<T>(caller: Caller, make: () => ResponseJob<T>): Job<T | undefined> {
+    let job: ResponseJob<T> | undefined;
+    let mustWait = false;
+    return {
+      step: (units) => {
+        if (caller.cancelled) throw contextCanceled();
+        const { isFull } = this.#budget;
+        // A failed attempt is wasted work, so a connection whose reads already wait for memory gets no more.
+        mustWait = isFull && this.#slots.hasWaiters(caller.connection);
+        if (mustWait) return true;
+        job ??= make();
+        const isDone = job.step(units);
+        mustWait = isFull && job.heldBytes > SMALL_RESPONSE_BYTES;
+        return isDone || mustWait;
+      },
+      result: () => (mustWait ? undefined : job?.result()),
+      close: () => job?.close(),
+    };
   }
 
-  #dropCancelled(): void {
-    for (const [connection, list] of this.#waiting) {
-      const alive = list.filter(({ caller, reject }) => {
-        if (caller.cancelled) reject(contextCanceled());
-        return !caller.cancelled;
-      });
-      this.#waitingCount -= list.length - alive.length;
-      if (alive.length > 0) this.#waiting.set(connection, alive);
-      else this.#waiting.delete(connection);
-    }
+  /**
+   * While the memory budget is full, only the oldest read continues, unless slow clients alone exceed the budget. A
+   * cancelled read continues too, so that it ends.
+   */
+  #isBlocked(slot: Slot): boolean {
+    if (!this.#budget.isFull || slot.caller.cancelled) return false;
+    const [oldest] = this.#running;
+    return slot !== oldest || this.#budget.total - this.#budget.otherBytes > this.#budget.max;
+  }
+
+  async #untilUnblocked(slot: Slot): Promise<void> {
+    while (this.#isBlocked(slot) && !this.#jobs.isStopped) await this.#jobs.pause();
+    if (slot.caller.cancelled) throw contextCanceled();
+    if (this.#jobs.isStopped) throw etcdError('Stopped');
   }
 }
 

@@ -67,7 +67,7 @@ async function* inKeyOrder(
   const isOffloaded = server.readers !== undefined && isLong(server, request);
   for (;;) {
     const { last, count, more, revision, kvs } =
-      (isOffloaded ? await readOffThread() : undefined) ?? (await readHere());
+      (isOffloaded ? await readOffThread() : undefined) ?? (await large.runChunk(caller, readHere));
     if (!last) {
       yield messageOf(kvs);
       continue;

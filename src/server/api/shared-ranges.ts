@@ -24,7 +24,8 @@ export type ReadFor = (caller: Caller, onBegun: OnBegun) => Promise<ReadRange>;
 class SharedRead implements Caller {
   readonly token = undefined;
   readonly commonName = undefined;
-  readonly peerAddress: string;
+  readonly connection: unknown;
+  readonly heldBytes: number;
   readonly callers: Caller[];
   /** The store's revision when the read began; undefined until then. */
   begunAt: number | undefined;
@@ -32,7 +33,8 @@ class SharedRead implements Caller {
 
   constructor(first: Caller, read: ReadFor) {
     this.callers = [first];
-    this.peerAddress = first.peerAddress ?? '';
+    this.connection = first.connection;
+    this.heldBytes = first.heldBytes ?? 0;
     this.result = read(this, (revision) => {
       this.begunAt = revision;
     });

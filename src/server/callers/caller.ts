@@ -11,6 +11,8 @@ export interface Caller {
   readonly peerAddress?: string;
   /** Identical for the calls that share a write queue. */
   readonly connection?: unknown;
+  /** The size of the request, which stays in memory while the call waits. */
+  readonly heldBytes?: number;
 }
 
 /** The caller of the server's own requests. It has all permissions. */

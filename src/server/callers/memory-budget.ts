@@ -1,6 +1,11 @@
 /**
  * A shared limit on the memory that requests and responses occupy while their clients are slow to send or read them.
- * Above the limit, the stalled connections that hold the most are closed. A client that keeps reading is not evicted.
+ *
+ * Above the limit, large reads wait. A connection that has stalled is closed only for one of two reasons:
+ * - Another client has waited WAIT_MS for the memory.
+ * - Memory that no waiting can hold back (open streams, partial requests, small responses) has passed a ceiling.
+ *
+ * A client that keeps reading is never evicted.
  */
 import type { Clock } from '../../ports/clock.ts';
 import { Refusals } from './refusals.ts';
@@ -9,7 +14,11 @@ import { Refusals } from './refusals.ts';
 export interface Holder {
   /** The client's address, if known. */
   readonly remote?: string;
+  /** As in Caller. A client that waits for memory which it holds itself is not evicted for that. */
+  readonly connection?: unknown;
   readonly heldBytes: number;
+  /** The part of heldBytes that is responses of large reads. The budget admitted them, so the ceiling excludes them. */
+  readonly admittedBytes?: number;
   /** Total bytes released so far: read by the client, or no longer needed. */
   readonly releasedBytes: number;
   /** Releases everything at once. */
@@ -17,30 +26,48 @@ export interface Holder {
 }
 
 export const MEMORY_BUDGET_BYTES_MAX = 256 * 1024 ** 2;
+/** A read whose response is at most this large never waits for memory. */
+export const SMALL_RESPONSE_BYTES = 64 * 1024;
 /** How often the holders' progress is checked while the budget is exceeded. */
 const POLL_MS = 250;
+/** How long a stalled holder may keep another client waiting. */
+const WAIT_MS = 2000;
 /** A holder that releases less than this between two checks counts as stalled. */
 const MOVED_BYTES_MIN = 16 * 1024;
+/** The ceiling, as a multiple of the limit. */
+const CEILING_FACTOR = 1.5;
 /** Eviction stops once the holders use at most this share of the limit. */
 const EVICTION_TARGET_SHARE = 0.75;
+/** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
+const STALLED_SHARE = 0.5;
 /** Holders of less than the average divided by this are never evicted. */
 const SMALL_HOLDER_DIVISOR = 4;
+
+interface Progress {
+  /** The holder's releasedBytes at the last check; undefined before the first. */
+  releasedBytes: number | undefined;
+  /**
+   * How long other clients have waited since the holder last made progress. It is counted in checks, so that a pause of
+   * the server is not blamed on the holder.
+   */
+  blockingMs: number;
+}
 
 export class MemoryBudget {
   readonly max: number;
   readonly #clock: Clock;
   readonly #refusals: Refusals;
-  /** Each holder's releasedBytes at the last check; undefined before its first check. */
-  readonly #holders = new Map<Holder, number | undefined>();
+  readonly #holders = new Map<Holder, Progress>();
+  readonly #waiterSources: (() => readonly unknown[])[] = [];
   /** Bytes that belong to holders, and bytes that belong to none. */
   #heldBytes = 0;
   #otherBytes = 0;
   #isPolling = false;
 
   constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX, refusals = new Refusals()) {
-    this.#refusals = refusals;
     this.#clock = clock;
     this.max = max;
+    this.#refusals = refusals;
   }
 
   get total(): number {
@@ -57,12 +84,17 @@ export class MemoryBudget {
   }
 
   join(holder: Holder): void {
-    this.#holders.set(holder, undefined);
+    this.#holders.set(holder, { releasedBytes: undefined, blockingMs: 0 });
   }
 
   /** Call after the holder has released everything. */
   leave(holder: Holder): void {
     this.#holders.delete(holder);
+  }
+
+  /** `waiting` returns the connections that wait for memory. It is called only while the budget is full. */
+  addWaiters(waiting: () => readonly unknown[]): void {
+    this.#waiterSources.push(waiting);
   }
 
   /** Records a change, positive or negative, in a holder's bytes. */
@@ -84,33 +116,82 @@ export class MemoryBudget {
   #schedulePoll(): void {
     this.#isPolling = true;
     this.#clock.after(POLL_MS, () => {
-      this.#isPolling = false;
-      this.#poll();
-      if (this.isFull) this.#schedulePoll();
+      // After an eviction, the waiting reads soon fill the budget again. So polling continues, and keeps its records.
+      const wasFull = this.isFull;
+      if (wasFull) this.#poll();
       else this.#forget();
+      this.#isPolling = false;
+      if (wasFull) this.#schedulePoll();
     });
   }
 
   #poll(): void {
-    const stalled: Holder[] = [];
-    for (const [holder, before] of this.#holders) {
-      const { releasedBytes } = holder;
-      this.#holders.set(holder, releasedBytes);
-      const moved = before === undefined ? Infinity : releasedBytes - before;
-      if (holder.heldBytes > 0 && moved < MOVED_BYTES_MIN) stalled.push(holder);
-    }
-    if (!this.isFull) return;
-    stalled.sort((a, b) => b.heldBytes - a.heldBytes);
+    const stalled = this.#findStalled();
     // A holder that is small compared with the others is not the cause of the shortage.
     const bytesMin = this.#heldBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
-    for (const holder of stalled) {
-      if (this.#heldBytes <= this.max * EVICTION_TARGET_SHARE || holder.heldBytes < bytesMin) return;
-      this.#refusals.record('memory', { remote: holder.remote, bytes: holder.heldBytes });
+    const targetBytes = this.max * EVICTION_TARGET_SHARE;
+
+    const overdue = stalled.filter((holder) => (this.#holders.get(holder)?.blockingMs ?? 0) >= WAIT_MS);
+    const excessBytes = Math.min(this.#heldBytes - targetBytes, sum(stalled, heldOf) - this.max * STALLED_SHARE);
+    this.#evict(overdue, heldOf, bytesMin, excessBytes, 'another client has waited for the memory');
+
+    const unadmittedBytes = sum(this.#holders.keys(), unadmittedOf);
+    if (unadmittedBytes <= this.max * CEILING_FACTOR) return;
+    const smallBytes = unadmittedBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
+    this.#evict(stalled, unadmittedOf, smallBytes, unadmittedBytes - targetBytes, 'memory has reached the ceiling');
+  }
+
+  /** Updates each holder's progress, and returns those that made none since the last check. */
+  #findStalled(): Holder[] {
+    const waiting = new Set(this.#waiterSources.flatMap((source) => source()));
+    const stalled: Holder[] = [];
+    for (const [holder, progress] of this.#holders) {
+      const movedBytes = holder.releasedBytes - (progress.releasedBytes ?? -Infinity);
+      progress.releasedBytes = holder.releasedBytes;
+      if (holder.heldBytes === 0 || movedBytes >= MOVED_BYTES_MIN) {
+        progress.blockingMs = 0;
+        continue;
+      }
+      stalled.push(holder);
+      const waitsItself = holder.connection !== undefined && waiting.has(holder.connection);
+      if (waiting.size > (waitsItself ? 1 : 0)) progress.blockingMs += POLL_MS;
+    }
+    return stalled;
+  }
+
+  /** Evicts the largest candidates of at least `bytesMin`, until `excessBytes` are freed. */
+  #evict(
+    candidates: readonly Holder[],
+    bytesOf: (holder: Holder) => number,
+    bytesMin: number,
+    excessBytes: number,
+    reason: string,
+  ): void {
+    let leftBytes = excessBytes;
+    const sized = candidates.map((holder) => ({ holder, bytes: bytesOf(holder) }));
+    for (const { holder, bytes } of sized.toSorted((a, b) => b.bytes - a.bytes)) {
+      if (leftBytes <= 0 || bytes < bytesMin) return;
+      leftBytes -= bytes;
+      this.#refusals.record('memory', { remote: holder.remote, bytes: holder.heldBytes, reason });
       holder.evict();
     }
   }
 
   #forget(): void {
-    for (const holder of this.#holders.keys()) this.#holders.set(holder, undefined);
+    for (const holder of this.#holders.keys()) this.join(holder);
   }
+}
+
+function heldOf({ heldBytes }: Holder): number {
+  return heldBytes;
+}
+
+function unadmittedOf({ heldBytes, admittedBytes = 0 }: Holder): number {
+  return heldBytes - admittedBytes;
+}
+
+function sum(holders: Iterable<Holder>, bytesOf: (holder: Holder) => number): number {
+  let total = 0;
+  for (const holder of holders) total += bytesOf(holder);
+  return total;
 }

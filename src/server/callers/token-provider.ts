@@ -2,6 +2,7 @@
 import type { AuthInfo } from '../../auth/auth-info.ts';
 import type { SimpleTokens } from '../../auth/simple-tokens.ts';
 import { indexOfToken } from '../../auth/simple-tokens.ts';
+import { etcdError } from '../../base/etcd-error.ts';
 import type { Caller } from './caller.ts';
 
 export interface TokenProvider {
@@ -31,11 +32,19 @@ export interface SimpleTokenDeps {
 }
 
 /** Limit on requests that wait for their token's log entry, so that forged tokens cannot exhaust memory. */
-const WAITING_MAX = 4096;
+const WAITING_MAX = 65_536;
+
+interface Waiter {
+  readonly index: number;
+  readonly caller: Caller;
+  readonly untilMs: number;
+  readonly resolve: () => void;
+}
 
 export class SimpleTokenProvider implements TokenProvider {
   readonly #deps: SimpleTokenDeps;
-  #waiting = 0;
+  /** One loop polls for all of them, and runs while there are any. */
+  readonly #waiting = new Set<Waiter>();
 
   constructor(deps: SimpleTokenDeps) {
     this.#deps = deps;
@@ -53,7 +62,7 @@ export class SimpleTokenProvider implements TokenProvider {
     const index = indexOfToken(token);
     if (index === undefined) return undefined;
     if (index <= this.#deps.appliedIndex()) return this.#known(token, authRevision);
-    return this.#waiting < WAITING_MAX ? this.#whenApplied(index, token, authRevision, caller) : undefined;
+    return this.#whenApplied(index, token, authRevision, caller);
   }
 
   #known(token: string, revision: number): Identity {
@@ -63,17 +72,25 @@ export class SimpleTokenProvider implements TokenProvider {
 
   /** The login may have been served by a member that is ahead of this one. */
   async #whenApplied(index: number, token: string, authRevision: number, caller: Caller): Promise<Identity> {
-    const { appliedIndex, pause, monotonicMs, waitMs } = this.#deps;
-    const untilMs = monotonicMs() + waitMs;
-    this.#waiting++;
-    try {
-      while (appliedIndex() < index) {
-        if (caller.cancelled || monotonicMs() > untilMs) return undefined;
-        await pause();
+    const { appliedIndex, monotonicMs, waitMs } = this.#deps;
+    if (this.#waiting.size >= WAITING_MAX) throw etcdError('TooManyRequests');
+    await new Promise<void>((resolve) => {
+      this.#waiting.add({ index, caller, untilMs: monotonicMs() + waitMs, resolve });
+      if (this.#waiting.size === 1) void this.#poll();
+    });
+    return index <= appliedIndex() ? this.#known(token, authRevision) : undefined;
+  }
+
+  async #poll(): Promise<void> {
+    const { appliedIndex, pause, monotonicMs } = this.#deps;
+    while (this.#waiting.size > 0) {
+      await pause();
+      const [applied, nowMs] = [appliedIndex(), monotonicMs()];
+      for (const waiter of this.#waiting) {
+        if (waiter.index > applied && !waiter.caller.cancelled && nowMs <= waiter.untilMs) continue;
+        this.#waiting.delete(waiter);
+        waiter.resolve();
       }
-    } finally {
-      this.#waiting--;
     }
-    return this.#known(token, authRevision);
   }
 }

@@ -491,11 +491,40 @@ describe('h2 transport, frame by frame', () => {
       expect(client.isClosed).toBe(false);
     });
 
-    it('of streams that are reset at once end the connection', async () => {
+    it('of streams that are reset at once keep the connection open, also above the rate limit', async () => {
+      await stopTime();
       const client = await connect();
-      for (let i = 1; i < 8000; i += 2)
-        client.send(headers(i, block('/t.Echo/Hold')), frame(T.RstStream, 0, i, uint32(8)));
+      const last = 2 * 20_020 + 1;
+      const pairs = Array.from({ length: 20_020 }, (_, i) => [
+        headers(2 * i + 1, block('/t.Echo/Hold')),
+        frame(T.RstStream, 0, 2 * i + 1, uint32(8)),
+      ]);
+      client.send(Buffer.concat(pairs.flat()), headers(last), data(last));
+      await client.end(last);
+      expect(client.isClosed).toBe(false);
+    });
+
+    it('of resets that the client provokes end the connection, with a log line', async () => {
+      await stopTime();
+      const client = await connect();
+      for (let i = 1; i < 4100; i += 2)
+        client.send(headers(i, block('/t.Echo/Hold')), frame(T.WindowUpdate, 0, i, uint32(0)));
       expect((await client.goaway())[0]).toBe(E.EnhanceYourCalm);
+      expect(server.logged.at(-1)?.fields).toMatchObject({ limit: 'flood', reason: 'too many streams reset' });
+    });
+
+    it('of unread responses pause the connection until the client reads', async () => {
+      const client = await connect();
+      client.socket.pause();
+      const calls = 4000;
+      const unknown = block(`/t.Echo/${'x'.repeat(6000)}`);
+      const flags = F.EndHeaders | F.EndStream;
+      client.send(Buffer.concat(Array.from({ length: calls }, (_, i) => headers(2 * i + 1, unknown, flags))));
+      await sleep(500);
+      expect(client.socket.writableLength).toBeGreaterThan(0);
+      client.socket.resume();
+      await client.end(2 * calls - 1);
+      expect(client.isClosed).toBe(false);
     });
 
     it('of CONTINUATION end the connection, with bytes and without', async () => {

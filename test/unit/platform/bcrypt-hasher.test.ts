@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { BcryptHasher, bcryptNow, type BcryptOptions } from '../../../src/platform/bcrypt-hasher.ts';
+import { WAITER_BYTES } from '../../../src/server/callers/fair-semaphore.ts';
 
 const COST = 4;
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
@@ -51,7 +52,7 @@ describe('bcrypt', () => {
 
 describe('a storm of logins', () => {
   test('of one password costs one bcrypt, right or wrong', async () => {
-    const bcrypt = hasher({ waitingMax: 2 });
+    const bcrypt = hasher({ waitingBytesMax: 2 * WAITER_BYTES });
     const hash = bcryptNow('secret', COST);
     for (const password of ['secret', 'wrong']) {
       const asked = Array.from({ length: 1000 }, () => bcrypt.matches('u', password, hash));
@@ -60,23 +61,38 @@ describe('a storm of logins', () => {
     }
   });
 
-  test('of many passwords is refused beyond a limit, and others still come in', async () => {
-    const bcrypt = hasher({ waitingMax: 8, waitingPerUserMax: 3 });
+  test('of many passwords waits, and does not delay a login on another connection', async () => {
+    const bcrypt = hasher();
     const hash = bcryptNow('secret', COST);
-    const attempts = (name: string, count: number): Promise<boolean>[] =>
-      Array.from({ length: count }, (_, i) => bcrypt.matches(name, `guess ${i}`, hash));
-    const attacked = attempts('attacked', 50);
-    expect(bcrypt.waiting).toBe(3);
-    const honest = bcrypt.matches('honest', 'secret', hash);
-    const results = await Promise.allSettled(attacked);
-    expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(4);
-    expect(results.find(({ status }) => status === 'rejected')).toMatchObject({
-      reason: { message: 'etcdserver: too many requests' },
-    });
-    expect(await honest).toBe(true);
-    // All names together, too.
-    const crowd = await Promise.allSettled(Array.from({ length: 50 }, (_, i) => bcrypt.matches(`u${i}`, 'x', hash)));
-    expect(crowd.filter(({ status }) => status === 'fulfilled')).toHaveLength(9);
+    let checked = 0;
+    const guesses = Array.from({ length: 300 }, (_, i) =>
+      bcrypt.matches('u', `guess ${i}`, hash, { cancelled: false, connection: 'a' }).finally(() => checked++),
+    );
+    expect(await bcrypt.matches('u', 'secret', hash, { cancelled: false, connection: 'b' })).toBe(true);
+    expect(checked).toBeLessThan(10);
+    expect(new Set(await Promise.all(guesses))).toEqual(new Set([false]));
+  });
+
+  test('is refused above the limit on its memory', async () => {
+    const bcrypt = hasher({ waitingBytesMax: 8 * WAITER_BYTES });
+    const hash = bcryptNow('secret', COST);
+    const results = await Promise.allSettled(Array.from({ length: 50 }, (_, i) => bcrypt.matches(`u${i}`, 'x', hash)));
+    expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(9);
+    expect(results.at(-1)).toMatchObject({ reason: { message: 'etcdserver: too many requests' } });
+  });
+
+  test('skips a waiting login only if all clients that share it have left', async () => {
+    const bcrypt = hasher();
+    const hash = bcryptNow('secret', COST);
+    const leaving = { cancelled: false };
+    const results = Promise.allSettled([
+      bcrypt.matches('running', 'secret', hash),
+      bcrypt.matches('alone', 'secret', hash, leaving),
+      bcrypt.matches('shared', 'secret', hash, leaving),
+      bcrypt.matches('shared', 'secret', hash),
+    ]);
+    leaving.cancelled = true;
+    expect((await results).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled']);
   });
 
   test('does not hold the loop', async () => {

@@ -5,6 +5,7 @@ import { registerMaintenance } from '../../../src/rpc/services/maintenance-servi
 import type { StreamCall } from '../../../src/rpc/transport.ts';
 import type { MaintenanceApi } from '../../../src/server/api/maintenance-api.ts';
 import type { DatabaseSnapshot } from '../../../src/server/state/snapshot-source.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 
 test('four clients get a snapshot at a time, and the next one when one of them has gone', async () => {
   const opened: PromiseWithResolvers<DatabaseSnapshot>[] = [];
@@ -14,18 +15,19 @@ test('four clients get a snapshot at a time, and the next one when one of them h
     return snapshot.promise;
   };
   const registry = new ServiceRegistry();
-  const server = { authenticator: { requireSnapshots: () => Promise.resolve() } };
+  const server = { clock: new ManualClock(), authenticator: { requireSnapshots: () => Promise.resolve() } };
   registerMaintenance(registry, server as unknown as Parameters<typeof registerMaintenance>[1], {} as MaintenanceApi, {
     open,
   });
   const method = registry.find(MaintenanceService.methods.Snapshot.path);
   if (method?.kind !== 'server_stream') throw new Error('Snapshot is not served');
-  const ask = async (): Promise<void> => method.handler({} as StreamCall, new Uint8Array(0));
+  const ask = async (): Promise<void> => method.handler({ ctx: {} } as StreamCall, new Uint8Array(0));
 
   const [first] = [ask(), ask(), ask(), ask()];
-  await expect(ask()).rejects.toThrow('too many requests');
+  void ask();
+  await new Promise(setImmediate);
+  expect(opened).toHaveLength(4);
   opened[0]?.reject(new Error('gone'));
   await expect(first).rejects.toThrow('gone');
-  void ask();
   await expect.poll(() => opened.length).toBe(5);
 });

@@ -53,9 +53,18 @@ describe('the size of a txn, before it is decoded', () => {
     expect(() => check({ success: [{ requestTxn: { success: puts(129) } }] })).toThrow(TOO_MANY);
   });
 
+  it('accepts the largest txn of two levels that etcd accepts', () => {
+    const compare = Array.from({ length: 64 }, () => ({ key: Buffer.from('k') }));
+    const inner = { requestTxn: { compare, success: puts(64), failure: puts(64) } };
+    expect(() =>
+      check({ success: Array.from({ length: 64 }, () => inner), failure: Array.from({ length: 64 }, () => inner) }),
+    ).not.toThrow();
+  });
+
   it('refuses lists that are short, and many', () => {
-    const inner = { requestTxn: { success: puts(100) } };
-    expect(() => check({ success: Array.from({ length: 100 }, () => inner) })).toThrow(TOO_MANY);
+    const inner = { requestTxn: { success: puts(100), failure: puts(100) } };
+    const many = Array.from({ length: 100 }, () => inner);
+    expect(() => check({ success: many, failure: many })).toThrow(TOO_MANY);
   });
 
   it('refuses a million of nothing at once', () => {
@@ -67,9 +76,9 @@ describe('the size of a txn, before it is decoded', () => {
   });
 
   it('refuses an operation with more fields than any has', () => {
-    const op = Buffer.alloc(20_000);
+    const op = Buffer.alloc(200_000);
     for (let i = 0; i < op.length; i += 2) op[i] = 0x22;
-    const txn = Buffer.concat([Buffer.from([0x12, 0xa0, 0x9c, 0x01]), op]);
+    const txn = Buffer.concat([Buffer.from([0x12, 0xc0, 0x9a, 0x0c]), op]);
     expect(() => checkTxnSize(txn, OPS_MAX)).toThrow(TOO_MANY);
   });
 

@@ -101,10 +101,10 @@ describe('a token whose entry this member has not applied yet', () => {
     expect(await late).toContain('invalid auth token');
   });
 
-  test('tokens from nowhere gather only so much', () => {
+  test('tokens from nowhere gather only so much', async () => {
     const rig = new Rig();
-    const waiting = Array.from({ length: 4096 }, () => rig.authenticator.identify(caller('a.999')));
+    const waiting = Array.from({ length: 65_536 }, () => rig.authenticator.identify(caller('a.999')));
     for (const found of waiting) void Promise.resolve(found).catch(() => {});
-    expect(() => rig.authenticator.identify(caller('a.999'))).toThrow('invalid auth token');
+    await expect(rig.authenticator.identify(caller('a.999'))).rejects.toThrow('too many requests');
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { LogFields } from '../../../src/ports/logger.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
-import { KeyQueue, type KeyQueueDeps, type WaitingCaller } from '../../../src/server/api/key-queue.ts';
+import { below, KeyQueue, type KeyQueueDeps, type WaitingCaller } from '../../../src/server/api/key-queue.ts';
 import type { KvApi } from '../../../src/server/api/kv-api.ts';
 import { LockApi } from '../../../src/server/api/lock-api.ts';
 import type { ServerCore } from '../../../src/server/core.ts';
@@ -27,7 +27,7 @@ describe('LimitedLogger', () => {
 });
 
 describe('LockApi', () => {
-  it('has 1,024 clients wait, and the next one when one of them has gone', async () => {
+  it('has 16,384 clients wait, and the next one when one of them has gone', async () => {
     const grants: PromiseWithResolvers<never>[] = [];
     const grant = (): Promise<never> => {
       const granted = Promise.withResolvers<never>();
@@ -37,12 +37,28 @@ describe('LockApi', () => {
     const queue = new KeyQueue({ leases: { grant } } as unknown as KeyQueueDeps);
     const locks = new LockApi({} as ServerCore, {} as KvApi, queue);
     const lock = (): Promise<unknown> => locks.lock({} as WaitingCaller, { name: new Uint8Array(1), lease: 0n });
-    const [first] = Array.from({ length: 1024 }, lock);
+    const [first] = Array.from({ length: 16_384 }, lock);
     await expect(lock()).rejects.toThrow('too many requests');
     grants[0]?.reject(new Error('gone'));
     await expect(first).rejects.toThrow('gone');
     void lock();
-    expect(grants.length).toBe(1025);
+    expect(grants.length).toBe(16_385);
+  });
+});
+
+describe('KeyQueue', () => {
+  it('limits the concurrent scans of one queue, and not those of different queues', async () => {
+    const scanned: string[] = [];
+    const range = (_: unknown, { key }: { key: Uint8Array }): Promise<never> => {
+      scanned.push(Buffer.from(key).toString());
+      return new Promise(() => {});
+    };
+    const queue = new KeyQueue({ kv: { range } } as unknown as KeyQueueDeps);
+    for (let i = 0; i < 100; i++) {
+      for (const name of ['same/', `other${i}/`]) void queue.range({} as WaitingCaller, below(Buffer.from(name)));
+    }
+    await Promise.resolve();
+    expect([scanned.filter((name) => name === 'same/').length, scanned.length]).toEqual([16, 116]);
   });
 });
 

@@ -39,10 +39,13 @@ class Client implements Caller {
   readonly token = undefined;
   readonly commonName = undefined;
   cancelled = false;
-  readonly peerAddress: string;
+  /** As for every client of a Unix socket. */
+  readonly peerAddress = '@';
+  readonly connection: string;
+  heldBytes = 0;
 
-  constructor(peerAddress: string) {
-    this.peerAddress = peerAddress;
+  constructor(connection: string) {
+    this.connection = connection;
   }
 }
 
@@ -52,7 +55,7 @@ function rig(bytesMax = 1e12) {
   clock.costMs = 1;
   const held = new MemoryBudget(clock, bytesMax);
   const jobs = new JobRunner(clock, () => false);
-  const reads = new LargeReads(jobs, held);
+  const reads = new LargeReads(jobs, held, clock);
   const done: string[] = [];
   const start = (client: Client, name: string, units: number): Promise<void> =>
     reads
@@ -117,9 +120,18 @@ describe('LargeReads', () => {
     expect(done.indexOf('modest')).toBeLessThan(80);
   });
 
-  it('refuses what one connection asks for beyond all measure', async () => {
+  it('serves a burst of reads from one connection', async () => {
     const { done, start, settle } = rig();
     const client = new Client('a');
+    for (let i = 0; i < 5000; i++) void start(client, 'read', 70);
+    for (let i = 0; i < 500 && done.length < 5000; i++) await settle();
+    expect(done).toEqual(Array(5000).fill('read'));
+  });
+
+  it('refuses waiting reads above the limit on their memory', async () => {
+    const { done, start, settle } = rig();
+    const client = new Client('a');
+    client.heldBytes = 1024 ** 2;
     for (let i = 0; i < RUNNING_MAX + 300; i++) void start(client, `read ${i}`, 1e9);
     await settle();
     await settle();
@@ -139,6 +151,42 @@ describe('LargeReads', () => {
     await settle();
     expect(done).toEqual(['gone: context canceled']);
     expect(held.total).toBe(0);
+  });
+
+  it('serves small reads while a slow client fills the budget, and keeps large ones waiting', async () => {
+    const { done, start, settle, held, reads, clock } = rig(1000);
+    clock.costMs = 0;
+    held.changed(2000);
+    void start(new Client('a'), 'large', 1e6);
+    void reads.runChunk(new Client('b'), () => Promise.resolve(done.push('chunk')));
+    void start(new Client('c'), 'small', 100);
+    await settle();
+    expect(done).toEqual(['small']);
+    held.changed(-2000);
+    await settle();
+    expect(done.toSorted()).toEqual(['chunk', 'large', 'small']);
+  });
+
+  it('has a stalled client evicted for a read that waits, but not for a cancelled one', async () => {
+    const { done, start, settle, held } = rig(1000);
+    let isEvicted = false;
+    const evict = (): void => {
+      isEvicted = true;
+      held.leave(holder);
+      held.changed(-2000);
+    };
+    const holder = { heldBytes: 2000, admittedBytes: 2000, releasedBytes: 0, evict };
+    held.join(holder);
+    held.changed(2000);
+    const leaving = new Client('a');
+    void start(leaving, 'gone', 1e5);
+    await Promise.resolve();
+    leaving.cancelled = true;
+    await settle();
+    expect([done, isEvicted]).toEqual([['gone: context canceled'], false]);
+    void start(new Client('b'), 'waiting', 1e5);
+    for (let i = 0; i < 50 && done.length < 2; i++) await settle();
+    expect([done[1], isEvicted]).toEqual(['waiting', true]);
   });
 
   it('has all but the oldest wait while memory is short, and the oldest too while clients hold it', async () => {

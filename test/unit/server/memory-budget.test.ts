@@ -1,11 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryBudget, type Holder } from '../../../src/server/callers/memory-budget.ts';
+import { Refusals } from '../../../src/server/callers/refusals.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 class Connection implements Holder {
   heldBytes = 0;
   releasedBytes = 0;
+  admittedBytes = 0;
   isEvicted = false;
+  readonly connection = Symbol();
   readonly #all: MemoryBudget;
 
   constructor(all: MemoryBudget) {
@@ -31,15 +34,18 @@ class Connection implements Holder {
   }
 }
 
-function rig(max: number): { held: MemoryBudget; clock: ManualClock; open: (bytes: number) => Connection } {
+function rig(max: number) {
   const clock = new ManualClock();
-  const held = new MemoryBudget(clock, max);
+  const refusals = new Refusals();
+  const held = new MemoryBudget(clock, max, refusals);
+  const waiting: unknown[] = [];
+  held.addWaiters(() => waiting);
   const open = (bytes: number): Connection => {
     const connection = new Connection(held);
     connection.take(bytes);
     return connection;
   };
-  return { held, clock, open };
+  return { held, clock, open, waiting, refusals };
 }
 
 describe('MemoryBudget', () => {
@@ -50,10 +56,49 @@ describe('MemoryBudget', () => {
     expect(all.map(({ isEvicted }) => isEvicted)).toEqual([false, false]);
   });
 
-  it('evicts who holds most and does not move, until there is room again', () => {
-    const { held, clock, open } = rig(1_000_000);
+  it('keeps a stalled reader of a large response while no other client waits', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(5_000_000);
+    reader.admittedBytes = 5_000_000;
+    clock.advance(60_000);
+    waiting.push(reader.connection);
+    clock.advance(60_000);
+    expect(reader.isEvicted).toBe(false);
+  });
+
+  it('keeps a reader that pauses for a second at a time, however long another client waits', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(1_400_000);
+    waiting.push('another');
+    for (let i = 0; i < 10; i++) {
+      clock.advance(1500);
+      reader.release(20_000);
+    }
+    expect(reader.isEvicted).toBe(false);
+  });
+
+  it('keeps idle connections while a client waits for an active reader', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(1_200_000);
+    const idle = Array.from({ length: 100 }, (_, i) => open(i < 10 ? 10_000 : 100));
+    waiting.push('another');
+    for (let i = 0; i < 50; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(100);
+    }
+    expect(idle.some(({ isEvicted }) => isEvicted)).toBe(false);
+  });
+
+  it('evicts the largest stalled holder once another client has waited 2 s', () => {
+    const { held, clock, open, waiting, refusals } = rig(1_000_000);
     const [most, second, little] = [open(800_000), open(400_000), open(1000)];
-    clock.advance(1000);
+    clock.advance(10_000);
+    waiting.push('another');
+    clock.advance(1999);
+    expect(most.isEvicted).toBe(false);
+    clock.advance(1);
+    expect(refusals.count('memory')).toBe(1);
     expect([most, second, little].map((connection) => connection.isEvicted)).toEqual([true, false, false]);
     expect(held.total).toBe(401_000);
   });

@@ -84,26 +84,29 @@ describe('HandshakeGate', () => {
 
   it('lets addresses take turns', async () => {
     const { begun, connect, over } = rig();
-    const many = Array.from({ length: 600 }, () => connect('many'));
+    const many = Array.from({ length: 1500 }, () => connect('many'));
     for (const socket of many) socket.receive(HELLO);
     const one = connect('one');
     one.receive(HELLO);
     await turns(500);
-    expect(begun.length).toBeLessThanOrEqual(256);
+    expect(begun.length).toBeLessThanOrEqual(1024);
     expect(begun.indexOf(one)).toBeGreaterThanOrEqual(0);
     expect(begun.indexOf(one)).toBeLessThan(3);
     for (const socket of begun.slice()) over(socket);
     await turns(500);
-    expect(begun.length).toBeGreaterThan(256);
+    expect(begun.length).toBeGreaterThan(1024);
   });
 
   it('drops the oldest of the address with the most when too many wait', async () => {
     const { begun, dropped, connect } = rig();
     const one = connect('one');
-    const many = Array.from({ length: 2100 }, () => connect('many'));
     one.receive(HELLO);
-    for (const socket of many) socket.receive(HELLO);
-    expect(dropped.length).toBe(2101 - 2048);
+    const many = Array.from({ length: 8200 }, () => {
+      const socket = connect('many');
+      socket.receive(HELLO);
+      return socket;
+    });
+    expect(dropped.length).toBe(8201 - 8192);
     expect(dropped.every(([socket, reason]) => socket !== one && reason === 'too many handshakes')).toBe(true);
     expect(dropped[0]?.[0]).toBe(many[0]);
     await turns(5);
@@ -112,11 +115,20 @@ describe('HandshakeGate', () => {
 
   it('drops the oldest that says nothing when there are too many of them', () => {
     const { gate, dropped, connect } = rig();
-    const silent = Array.from({ length: 5000 }, () => connect('a'));
-    expect(gate.size).toBe(4096);
-    expect(dropped.length).toBe(5000 - 4096);
+    const silent = Array.from({ length: 9000 }, () => connect('a'));
+    expect(gate.size).toBe(8192);
+    expect(dropped.length).toBe(9000 - 8192);
     expect(dropped[0]?.[0]).toBe(silent[0]);
     expect(silent[0]?.destroyed).toBe(true);
+  });
+
+  it('drops a queued connection that keeps sending', async () => {
+    const { begun, dropped, connect } = rig();
+    const socket = connect('a');
+    socket.receive(HELLO);
+    socket.receive(Buffer.alloc(40_000));
+    await turns(3);
+    expect([begun, dropped]).toEqual([[], [[socket, 'too much data before the handshake']]]);
   });
 
   it('forgets connections that break, before and after their turn', async () => {

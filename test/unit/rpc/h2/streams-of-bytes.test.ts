@@ -3,6 +3,7 @@ import { SingleKeyResponse } from '../../../../src/apply/single-key-response.ts'
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { FrameParser } from '../../../../src/rpc/h2/frame-parser.ts';
 import { FloodGuard, TokenBucket } from '../../../../src/rpc/h2/flood-guard.ts';
+import { ReceiveWindow } from '../../../../src/rpc/h2/receive-window.ts';
 import { MessageAssembler } from '../../../../src/rpc/h2/message-assembler.ts';
 import { Outbound } from '../../../../src/rpc/h2/outbound.ts';
 import { PREFACE } from '../../../../src/rpc/h2/protocol.ts';
@@ -160,14 +161,43 @@ describe('FloodGuard', () => {
     expect([1000, 1000, 1000, 1000].map((ms) => bucket.take(ms))).toEqual([true, true, true, false]);
   });
 
-  it('has no quarrel with a client that cancels now and then', () => {
-    const guard = new FloodGuard();
+  it('pauses reading only above the rate of resets, and never closes the connection for them', () => {
+    let pauses = 0;
+    const guard = new FloodGuard(() => pauses++);
     for (let ms = 0; ms < 60_000; ms += 4) {
       guard.onReset(ms);
       guard.onIdleFrame(ms);
     }
+    for (let i = 0; i < 10_000; i++) {
+      guard.onReset(60_000);
+      guard.onLateReset(60_000);
+    }
+    expect(pauses).toBe(0);
+    for (let i = 0; i < 3; i++) guard.onReset(60_000);
+    expect(pauses).toBe(3);
+  });
+
+  it('closes a connection that provokes many resets', () => {
+    const guard = new FloodGuard(() => {});
     expect(() => {
-      for (let i = 0; i < 3000; i++) guard.onReset(60_000);
+      for (let i = 0; i < 3000; i++) guard.onProvokedReset(0);
     }).toThrow('too many streams reset');
+  });
+});
+
+describe('ReceiveWindow', () => {
+  it('stays closed only while the budget is full and more than a window of requests is pending', () => {
+    const budget = { isFull: false };
+    const updates: number[] = [];
+    const window = new ReceiveWindow(100, budget, (bytes) => void updates.push(bytes));
+    window.pendingChanged(150);
+    window.take(60);
+    expect(updates).toEqual([60]);
+    budget.isFull = true;
+    window.take(100);
+    expect(updates).toEqual([60]);
+    window.pendingChanged(-50);
+    window.take(70);
+    expect(updates).toEqual([60, 100, 70]);
   });
 });
