@@ -36,6 +36,8 @@ export class LargeReads {
   readonly #jobs: JobRunner;
   readonly #budget: MemoryBudget;
   readonly #slots: FairSemaphore;
+  /** For reads of bounded length, which never wait while they hold a slot. The job runner alone would serve them FIFO. */
+  readonly #briefSlots: FairSemaphore;
   /** Oldest first. */
   readonly #running = new Set<Slot>();
 
@@ -43,7 +45,9 @@ export class LargeReads {
     this.#jobs = jobs;
     this.#budget = budget;
     const nowMs = (): number => clock.monotonicMs();
-    this.#slots = new FairSemaphore({ slots: RUNNING_MAX, waitingBytesMax: WAITING_BYTES_MAX, nowMs });
+    const options = { slots: RUNNING_MAX, waitingBytesMax: WAITING_BYTES_MAX, nowMs };
+    this.#slots = new FairSemaphore(options);
+    this.#briefSlots = new FairSemaphore(options);
     budget.addWaiters(() => [
       ...[...this.#running].filter((slot) => this.#isBlocked(slot)).map(({ caller }) => caller.connection),
       ...this.#slots.waitingConnections(),
@@ -53,7 +57,7 @@ export class LargeReads {
   /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the job's error. */
   async run<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T> {
     if (!this.hasFreeSlot) {
-      const short = await this.#jobs.runShort(this.#shortAttempt(caller, make));
+      const short = await this.#briefSlots.run(caller, () => this.#jobs.runShort(this.#shortAttempt(caller, make)));
       if (short !== undefined) return short;
     }
     return this.#inSlot(caller, (slot) => {
@@ -85,10 +89,10 @@ export class LargeReads {
     });
   }
 
-  /** For a read of bounded size that needs no slot. While the memory budget is full, it waits like the others. */
-  runChunk<T>(caller: Caller, read: () => Promise<T>): Promise<T> {
-    if (!this.#budget.isFull) return read();
-    return this.#inSlot(caller, (slot) => this.#untilUnblocked(slot).then(read));
+  /** Reads one chunk of a streamed range. The first never waits for memory, because it may be small and the only one. */
+  async runChunk<T extends object>(caller: Caller, isFirst: boolean, read: () => Promise<T>): Promise<T> {
+    const chunk = await this.#briefSlots.run(caller, async () => (isFirst || !this.#budget.isFull ? read() : undefined));
+    return chunk ?? this.#inSlot(caller, (slot) => this.#untilUnblocked(slot).then(read));
   }
 
   get isIdle(): boolean {
@@ -112,7 +116,7 @@ export class LargeReads {
     });
   }
 
-  /** A read without a slot. Its result is undefined if the memory budget is full and the response is not small. */
+  /** The job's result is undefined if the memory budget is full and the response is not small. */
   #shortAttempt<T>(caller: Caller, make: () => ResponseJob<T>): Job<T | undefined> {
     let job: ResponseJob<T> | undefined;
     let mustWait = false;

@@ -65,9 +65,9 @@ async function* inKeyOrder(
     return { ...chunk, kvs: builder.finish() };
   };
   const isOffloaded = server.readers !== undefined && isLong(server, request);
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     const { last, count, more, revision, kvs } =
-      (isOffloaded ? await readOffThread() : undefined) ?? (await large.runChunk(caller, readHere));
+      (isOffloaded ? await readOffThread() : undefined) ?? (await large.runChunk(caller, isFirst, readHere));
     if (!last) {
       yield messageOf(kvs);
       continue;

@@ -158,7 +158,7 @@ describe('LargeReads', () => {
     clock.costMs = 0;
     held.changed(2000);
     void start(new Client('a'), 'large', 1e6);
-    void reads.runChunk(new Client('b'), () => Promise.resolve(done.push('chunk')));
+    void reads.runChunk(new Client('b'), false, () => Promise.resolve([done.push('chunk')]));
     void start(new Client('c'), 'small', 100);
     await settle();
     expect(done).toEqual(['small']);
