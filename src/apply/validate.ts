@@ -2,7 +2,7 @@
  * Validates a KV request before it is proposed. The checks run in etcd's order, so the first error is the one that etcd
  * would return. Pure: a request either passes or throws an EtcdError.
  */
-import { compareBytes, toBinaryString } from '../base/bytes.ts';
+import { toBinaryString } from '../base/bytes.ts';
 import { etcdError } from '../base/etcd-error.ts';
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../gen/rpc.ts';
 
@@ -53,17 +53,17 @@ function validateOp(op: RequestOp, opsMax: number): void {
   else throw etcdError('KeyNotFound');
 }
 
-/** What one branch of a txn writes, its nested txns included. */
+/** What one branch of a txn writes, its nested txns included. Keys have one char per byte, so they sort as bytes do. */
 interface BranchWrites {
-  /** Keys put, one char per byte. */
-  readonly puts: Map<string, Uint8Array>;
+  readonly puts: Set<string>;
+  /** Sorted and disjoint, so that a large txn is not checked in quadratic time. */
   readonly deletes: DeleteInterval[];
 }
 
 interface DeleteInterval {
-  readonly from: Uint8Array;
-  /** Exclusive; undefined: exactly `from`. */
-  readonly to: Uint8Array | undefined;
+  readonly from: string;
+  /** Exclusive. */
+  readonly to: string;
 }
 
 /**
@@ -71,40 +71,49 @@ interface DeleteInterval {
  * may put the same key. A range end of one zero byte is compared literally, as etcd does: "delete from key" overlaps nothing.
  */
 function branchWrites(ops: readonly RequestOp[]): BranchWrites {
-  const puts = new Map<string, Uint8Array>();
-  const deletes: DeleteInterval[] = [];
+  const writes: BranchWrites = { puts: new Set(), deletes: [] };
   for (const { requestDeleteRange: del } of ops) {
-    if (del !== undefined) deletes.push({ from: del.key, to: del.rangeEnd.length === 0 ? undefined : del.rangeEnd });
+    if (del === undefined) continue;
+    const from = toBinaryString(del.key);
+    addDelete(writes.deletes, { from, to: del.rangeEnd.length === 0 ? `${from}\0` : toBinaryString(del.rangeEnd) });
   }
   for (const { requestTxn: txn } of ops) {
     if (txn === undefined) continue;
     const success = branchWrites(txn.success);
     const failure = branchWrites(txn.failure);
-    addPuts(puts, success.puts, deletes, undefined);
-    addPuts(puts, failure.puts, deletes, success.puts);
-    deletes.push(...success.deletes, ...failure.deletes);
+    for (const key of new Set([...success.puts, ...failure.puts])) addPut(writes, key);
+    for (const interval of [...success.deletes, ...failure.deletes]) addDelete(writes.deletes, interval);
   }
-  for (const { requestPut: put } of ops) {
-    if (put !== undefined) addPuts(puts, new Map([[toBinaryString(put.key), put.key]]), deletes, undefined);
-  }
-  return { puts, deletes };
+  for (const { requestPut: put } of ops) if (put !== undefined) addPut(writes, toBinaryString(put.key));
+  return writes;
 }
 
-function addPuts(
-  into: Map<string, Uint8Array>,
-  puts: ReadonlyMap<string, Uint8Array>,
-  deletes: readonly DeleteInterval[],
-  alternative: ReadonlyMap<string, Uint8Array> | undefined,
-): void {
-  for (const [name, key] of puts) {
-    if (into.has(name) && alternative?.has(name) !== true) throw etcdError('DuplicateKey');
-    if (deletes.some((interval) => covers(interval, key))) throw etcdError('DuplicateKey');
-    into.set(name, key);
-  }
+function addPut({ puts, deletes }: BranchWrites, key: string): void {
+  const interval = deletes[firstEndingAfter(deletes, key)];
+  if (puts.has(key) || (interval !== undefined && interval.from <= key)) throw etcdError('DuplicateKey');
+  puts.add(key);
 }
 
-function covers(interval: DeleteInterval, key: Uint8Array): boolean {
-  const order = compareBytes(key, interval.from);
-  if (interval.to === undefined) return order === 0;
-  return order >= 0 && compareBytes(key, interval.to) < 0;
+/** Merges the interval with those that it overlaps. */
+function addDelete(deletes: DeleteInterval[], interval: DeleteInterval): void {
+  let { from, to } = interval;
+  if (from >= to) return;
+  const first = firstEndingAfter(deletes, from);
+  let end = first;
+  for (let next = deletes[end]; next !== undefined && next.from < to; next = deletes[++end]) {
+    if (next.from < from) from = next.from;
+    if (next.to > to) to = next.to;
+  }
+  deletes.splice(first, end - first, { from, to });
+}
+
+function firstEndingAfter(deletes: readonly DeleteInterval[], key: string): number {
+  let low = 0;
+  let high = deletes.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((deletes[middle] as DeleteInterval).to > key) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }

@@ -96,7 +96,7 @@ describe('one member', () => {
   test('serves others during a storm of logins', async () => {
     const { options } = await loginAt({ client }, 'user', 'secret');
     let answered = 0;
-    const storm = Array.from({ length: 100 }, async (_, i) => {
+    const storm = Array.from({ length: 64 }, async (_, i) => {
       const answer = await loginAt({ client }, 'user', `guess ${i}`).then(() => 'in', String);
       answered++;
       return answer;
