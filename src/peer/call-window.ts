@@ -50,13 +50,18 @@ export class CallWindow {
       this.#cancelGrowth?.();
       this.#cancelGrowth = undefined;
     } else if (this.#waiting.size > 0 && this.#size < WINDOW_MAX) {
-      this.#cancelGrowth ??= this.#clock.after(GROWTH_MS, () => this.#grow());
+      this.#cancelGrowth ??= this.#growLater();
     }
   }
 
-  #grow(): void {
-    this.#cancelGrowth = undefined;
-    if (this.#waiting.size > 0) this.#size += WINDOW_STEP;
-    this.#admit();
+  #growLater(): () => void {
+    const startMs = this.#clock.monotonicMs();
+    return this.#clock.after(GROWTH_MS, () => {
+      this.#cancelGrowth = undefined;
+      // A late timer means that the processor limits the rate, and that more handshakes would lower it.
+      const step = this.#clock.monotonicMs() - startMs > 2 * GROWTH_MS ? 1 : WINDOW_STEP;
+      if (this.#waiting.size > 0) this.#size = Math.min(WINDOW_MAX, this.#size + step);
+      this.#admit();
+    });
   }
 }

@@ -3,6 +3,7 @@ import { asError } from '../base/thrown.ts';
 import http, { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import https from 'node:https';
 import { isIP, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { Clock } from '../ports/clock.ts';
 import { KEEPALIVE_IDLE_MS, tuneSocket } from '../server/socket-options.ts';
 import { NameLookup } from './name-lookup.ts';
@@ -31,6 +32,23 @@ export interface RequestOptions {
   readonly responseBytesMax?: number | undefined;
 }
 
+interface PooledTlsOptions extends https.RequestOptions {
+  readonly peerTls?: PeerTls | undefined;
+}
+
+/**
+ * Adds the TLS options when it dials. Node does not reuse the connection of a request that brings its own
+ * `checkServerIdentity`, so each call would cost a handshake.
+ */
+class TlsPool extends https.Agent {
+  override createConnection(
+    options: PooledTlsOptions,
+    onCreated?: (error: Error | null, socket: Duplex) => void,
+  ): Duplex | null | undefined {
+    return super.createConnection({ ...options, ...options.peerTls?.dialOptions() }, onCreated);
+  }
+}
+
 /** Connections to one peer that are kept open between requests. */
 export class Connections {
   readonly http: http.Agent;
@@ -40,7 +58,7 @@ export class Connections {
     const options = { keepAlive: true, keepAliveMsecs: KEEPALIVE_IDLE_MS, maxSockets: max, maxFreeSockets: max };
     this.http = new http.Agent(options);
     // A resumed TLS session would keep using certificates that may have been replaced.
-    this.https = new https.Agent({ ...options, maxCachedSessions: 0 });
+    this.https = new TlsPool({ ...options, maxCachedSessions: 0 });
   }
 
   close(): void {
@@ -93,7 +111,7 @@ export class Dialer {
     };
     const common = { ...target(address, this.#origin), ...dialing, method, path, headers };
     const request = address.secure
-      ? https.request({ ...common, ...this.#tls?.dialOptions(), agent: connections?.https ?? false })
+      ? https.request({ ...common, ...this.#tlsOptions(connections) })
       : http.request({ ...common, agent: connections?.http ?? false });
     if (address.secure && 'port' in address) {
       request.once('error', (error) => this.#tls?.dialFailed?.(error, address));
@@ -107,6 +125,11 @@ export class Dialer {
       else connected();
     });
     return request;
+  }
+
+  #tlsOptions(connections: Connections | undefined): PooledTlsOptions {
+    if (connections !== undefined) return { agent: connections.https, peerTls: this.#tls };
+    return { ...this.#tls?.dialOptions(), agent: false };
   }
 
   /** Times each phase of a dial on its own, so that a slow phase does not use up the time of the next. */

@@ -89,7 +89,8 @@ export class Prober {
     this.#isHealthy = true;
     if (!Number.isNaN(theirs)) this.#clockAheadMs = theirs - (startedWallMs + roundTripMs / 2);
     metrics.peerRoundTripTime.with(hexId(this.#peer)).observe(this.#smoothedMs / 1000);
-    if (Math.abs(this.#clockAheadMs) > CLOCK_DIFFERENCE_WARN_MS) {
+    // The peer may have read its clock at any time within the round trip.
+    if (Math.abs(this.#clockAheadMs) - roundTripMs / 2 > CLOCK_DIFFERENCE_WARN_MS) {
       const aheadMs = Math.round(this.#clockAheadMs);
       logger.warn('the clocks differ', { 'peer-id': hexId(this.#peer), 'peer-ahead-ms': aheadMs });
     }

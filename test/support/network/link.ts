@@ -21,6 +21,8 @@ interface Connection {
 
 export class Link {
   readonly port: number;
+  /** The number of connections so far. */
+  accepted = 0;
   readonly #targetPort: number;
   readonly #server: Server;
   readonly #there: Flow;
@@ -74,6 +76,7 @@ export class Link {
   }
 
   #accept(near: Socket): void {
+    this.accepted++;
     const far = connect({ host: '127.0.0.1', port: this.#targetPort, allowHalfOpen: true, noDelay: true });
     const pipes = [this.#there.join(near, far, true), this.#back.join(far, near, false)];
     const connection = { near, far, forget: () => pipes.forEach((pipe) => pipe.discard()) };

@@ -25,6 +25,14 @@ test('the window grows in small steps while calls wait, up to its limit', async 
   expect(clock.hasTimers).toBe(false);
 });
 
+test('the window grows slowly while the event loop is late', async () => {
+  const { clock, running } = burst(100);
+  clock.nowMs += 50;
+  clock.advance(0);
+  await settle();
+  expect(running).toHaveLength(9);
+});
+
 test('a call that has waited too long is rejected and never sent', async () => {
   const { clock, window, running, results } = burst(WINDOW_MAX + 5);
   clock.advance(1000);

@@ -5,11 +5,14 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { HttpPeerCalls } from '../../../src/peer/http-peer-calls.ts';
 import { NameLookup } from '../../../src/peer/name-lookup.ts';
 import type { PeerTls } from '../../../src/peer/peer-tls.ts';
+import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { TlsEndpoint } from '../../../src/platform/tls/tls-endpoint.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
+import { Link } from '../../support/network/link.ts';
 import { mutualTls } from '../../support/tls-settings.ts';
 import { TestNode, expectSoon, heartbeat, stopAll } from './support/node.ts';
 
@@ -63,6 +66,26 @@ describe('mutual TLS', () => {
     a.transport.addPeer(b.id, [bUrl]);
     b.transport.addPeer(a.id, [aUrl]);
     await expectMessagesBothWays(a, b);
+  });
+
+  test('calls reuse their connection', async () => {
+    const [a] = await start(0xan, tlsWith(good));
+    const link = await Link.open(a.port, {});
+    const calls = new HttpPeerCalls({ clock: new NodeClock(), tls: tlsWith(good) });
+    try {
+      for (let i = 0; i < 5; i++) await calls.members([`https://${link.endpoint}`]);
+      expect(link.accepted).toBe(1);
+    } finally {
+      calls.close();
+      await link.close();
+    }
+  });
+
+  test('calls refuse a certificate for another host', async () => {
+    const [, url] = await start(0xan, tlsWith(await authority.issue('elsewhere', { hosts: ['10.0.0.1'] })));
+    const calls = new HttpPeerCalls({ clock: new NodeClock(), tls: tlsWith(good) });
+    await expect(calls.members([url])).rejects.toThrow(/valid for 10.0.0.1, not 127.0.0.1/);
+    calls.close();
   });
 
   test('keeps out a member with a certificate of somebody else', async () => {
