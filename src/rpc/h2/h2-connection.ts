@@ -50,7 +50,7 @@ const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
 const SHORT_BYTES_MAX = 64 * 1024;
 /** Socket backlog above which a client that provokes replies without reading them is not read either. */
 const SOCKET_BYTES_MAX = 4 * 1024 * 1024;
-/** Hard limit on open streams, even if --max-concurrent-streams is higher. */
+/** Hard limit on open streams, even if --max-concurrent-streams is higher. Clients are told, and wait. */
 const OPEN_STREAMS_MAX = 100_000;
 const TOO_LARGE: Refusal = { httpStatus: 431, code: Code.ResourceExhausted, message: 'the headers are too large' };
 /** Time for the final GOAWAY to reach the client. */
@@ -215,6 +215,10 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     return this.#streams.all().reduce((sum, stream) => sum + (stream.admittedBytes ?? 0), 0);
   }
 
+  get pendingBytes(): number {
+    return this.receiveWindow.pendingBytes;
+  }
+
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -284,6 +288,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const isEnd = (flags & Flag.EndStream) !== 0;
     if (frameBytes === 0 && !isEnd) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
     this.receiveWindow.take(frameBytes);
+    // A client that is uploading a few requests has not stalled, although it releases nothing until they are complete.
+    if (this.#heldBytes <= CONNECTION_WINDOW_BYTES) this.#releasedBytes += frameBytes;
 
     let from = start;
     let to = end;
@@ -500,8 +506,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     const settings: [number, number][] = [
       [Setting.InitialWindowSize, STREAM_WINDOW_BYTES],
       [Setting.MaxHeaderListSize, HEADER_LIST_BYTES_MAX],
+      [Setting.MaxConcurrentStreams, this.#streamsMax],
     ];
-    if (this.#streamsMax < OPEN_STREAMS_MAX) settings.push([Setting.MaxConcurrentStreams, this.#streamsMax]);
     this.writer.settings(settings);
     this.writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - WINDOW_DEFAULT);
     this.queued();

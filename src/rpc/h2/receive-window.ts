@@ -7,17 +7,25 @@ import { ConnectionError, ErrorCode } from './protocol.ts';
  */
 export class ReceiveWindow {
   readonly #sizeBytes: number;
-  readonly #budget: Pick<MemoryBudget, 'isFull'>;
+  readonly #budget: Pick<MemoryBudget, 'isFull' | 'pendingChanged'>;
   readonly #sendUpdate: (bytes: number) => void;
   #leftBytes: number;
   /** Size of the complete requests that have no response yet. */
   #pendingBytes = 0;
 
-  constructor(sizeBytes: number, budget: Pick<MemoryBudget, 'isFull'>, sendUpdate: (bytes: number) => void) {
+  constructor(
+    sizeBytes: number,
+    budget: Pick<MemoryBudget, 'isFull' | 'pendingChanged'>,
+    sendUpdate: (bytes: number) => void,
+  ) {
     this.#sizeBytes = sizeBytes;
     this.#budget = budget;
     this.#sendUpdate = sendUpdate;
     this.#leftBytes = sizeBytes;
+  }
+
+  get pendingBytes(): number {
+    return this.#pendingBytes;
   }
 
   /** Accounts for a DATA frame. */
@@ -29,6 +37,7 @@ export class ReceiveWindow {
 
   pendingChanged(byBytes: number): void {
     this.#pendingBytes += byBytes;
+    this.#budget.pendingChanged(byBytes);
     this.#replenish();
   }
 

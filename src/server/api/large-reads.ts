@@ -91,7 +91,9 @@ export class LargeReads {
 
   /** Reads one chunk of a streamed range. The first never waits for memory, because it may be small and the only one. */
   async runChunk<T extends object>(caller: Caller, isFirst: boolean, read: () => Promise<T>): Promise<T> {
-    const chunk = await this.#briefSlots.run(caller, async () => (isFirst || !this.#budget.isFull ? read() : undefined));
+    const chunk = await this.#briefSlots.run(caller, async () =>
+      isFirst || !this.#budget.isFull ? read() : undefined,
+    );
     return chunk ?? this.#inSlot(caller, (slot) => this.#untilUnblocked(slot).then(read));
   }
 
@@ -144,7 +146,7 @@ export class LargeReads {
   #isBlocked(slot: Slot): boolean {
     if (!this.#budget.isFull || slot.caller.cancelled) return false;
     const [oldest] = this.#running;
-    return slot !== oldest || this.#budget.total - this.#budget.otherBytes > this.#budget.max;
+    return slot !== oldest || this.#budget.clientBytes > this.#budget.max;
   }
 
   async #untilUnblocked(slot: Slot): Promise<void> {

@@ -5,7 +5,8 @@
  * - Another client has waited WAIT_MS for the memory.
  * - Memory that no waiting can hold back (open streams, partial requests, small responses) has passed a ceiling.
  *
- * A client that keeps reading is never evicted.
+ * A client that keeps reading is never evicted. Complete requests wait for the server, not for their client, so they
+ * have a ceiling of their own.
  */
 import type { Clock } from '../../ports/clock.ts';
 import { Refusals } from './refusals.ts';
@@ -19,7 +20,9 @@ export interface Holder {
   readonly heldBytes: number;
   /** The part of heldBytes that is responses of large reads. The budget admitted them, so the ceiling excludes them. */
   readonly admittedBytes?: number;
-  /** Total bytes released so far: read by the client, or no longer needed. */
+  /** The part of heldBytes that is complete requests without a response. */
+  readonly pendingBytes?: number;
+  /** Measures progress: the total bytes that the client has read, or that are no longer needed. */
   readonly releasedBytes: number;
   /** Releases everything at once. */
   evict(): void;
@@ -36,6 +39,8 @@ const WAIT_MS = 2000;
 const MOVED_BYTES_MIN = 16 * 1024;
 /** The ceiling, as a multiple of the limit. */
 const CEILING_FACTOR = 1.5;
+/** The same for pending requests. By default, the queues that they wait in refuse requests before this is reached. */
+const PENDING_CEILING_FACTOR = 3;
 /** Eviction stops once the holders use at most this share of the limit. */
 const EVICTION_TARGET_SHARE = 0.75;
 /** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
@@ -62,6 +67,8 @@ export class MemoryBudget {
   /** Bytes that belong to holders, and bytes that belong to none. */
   #heldBytes = 0;
   #otherBytes = 0;
+  /** The part of #heldBytes that is pending requests. */
+  #pendingBytes = 0;
   #isPolling = false;
 
   constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX, refusals = new Refusals()) {
@@ -78,9 +85,9 @@ export class MemoryBudget {
     return this.total > this.max;
   }
 
-  /** The part of it that belongs to no holder. */
-  get otherBytes(): number {
-    return this.#otherBytes;
+  /** The part of the total that is freed only when clients read or send. */
+  get clientBytes(): number {
+    return this.#heldBytes - this.#pendingBytes;
   }
 
   join(holder: Holder): void {
@@ -101,6 +108,11 @@ export class MemoryBudget {
   changed(byBytes: number): void {
     this.#heldBytes += byBytes;
     this.#watch();
+  }
+
+  /** Records a change in a holder's pendingBytes. Call changed() as well. */
+  pendingChanged(byBytes: number): void {
+    this.#pendingBytes += byBytes;
   }
 
   /** Like changed(), for memory that eviction cannot free. */
@@ -127,18 +139,21 @@ export class MemoryBudget {
 
   #poll(): void {
     const stalled = this.#findStalled();
-    // A holder that is small compared with the others is not the cause of the shortage.
-    const bytesMin = this.#heldBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
-    const targetBytes = this.max * EVICTION_TARGET_SHARE;
-
     const overdue = stalled.filter((holder) => (this.#holders.get(holder)?.blockingMs ?? 0) >= WAIT_MS);
-    const excessBytes = Math.min(this.#heldBytes - targetBytes, sum(stalled, heldOf) - this.max * STALLED_SHARE);
-    this.#evict(overdue, heldOf, bytesMin, excessBytes, 'another client has waited for the memory');
+    const excessBytes = Math.min(
+      this.clientBytes - this.max * EVICTION_TARGET_SHARE,
+      sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
+    );
+    this.#evict(overdue, clientBytesOf, this.clientBytes, excessBytes, 'another client has waited for the memory');
+    this.#enforceCeiling(stalled, unadmittedOf, CEILING_FACTOR);
+    this.#enforceCeiling(stalled, pendingOf, PENDING_CEILING_FACTOR);
+  }
 
-    const unadmittedBytes = sum(this.#holders.keys(), unadmittedOf);
-    if (unadmittedBytes <= this.max * CEILING_FACTOR) return;
-    const smallBytes = unadmittedBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
-    this.#evict(stalled, unadmittedOf, smallBytes, unadmittedBytes - targetBytes, 'memory has reached the ceiling');
+  #enforceCeiling(stalled: readonly Holder[], bytesOf: (holder: Holder) => number, factor: number): void {
+    const totalBytes = sum(this.#holders.keys(), bytesOf);
+    if (totalBytes <= this.max * factor) return;
+    const excessBytes = totalBytes - this.max * EVICTION_TARGET_SHARE;
+    this.#evict(stalled, bytesOf, totalBytes, excessBytes, 'memory has reached the ceiling');
   }
 
   /** Updates each holder's progress, and returns those that made none since the last check. */
@@ -159,14 +174,16 @@ export class MemoryBudget {
     return stalled;
   }
 
-  /** Evicts the largest candidates of at least `bytesMin`, until `excessBytes` are freed. */
+  /** Evicts the largest candidates until `excessBytes` are freed. `totalBytes` is the sum over all holders. */
   #evict(
     candidates: readonly Holder[],
     bytesOf: (holder: Holder) => number,
-    bytesMin: number,
+    totalBytes: number,
     excessBytes: number,
     reason: string,
   ): void {
+    // A holder that is small compared with the others is not the cause of the shortage.
+    const bytesMin = totalBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
     let leftBytes = excessBytes;
     const sized = candidates.map((holder) => ({ holder, bytes: bytesOf(holder) }));
     for (const { holder, bytes } of sized.toSorted((a, b) => b.bytes - a.bytes)) {
@@ -182,12 +199,16 @@ export class MemoryBudget {
   }
 }
 
-function heldOf({ heldBytes }: Holder): number {
-  return heldBytes;
+function pendingOf(holder: Holder): number {
+  return holder.pendingBytes ?? 0;
 }
 
-function unadmittedOf({ heldBytes, admittedBytes = 0 }: Holder): number {
-  return heldBytes - admittedBytes;
+function clientBytesOf(holder: Holder): number {
+  return holder.heldBytes - pendingOf(holder);
+}
+
+function unadmittedOf(holder: Holder): number {
+  return clientBytesOf(holder) - (holder.admittedBytes ?? 0);
 }
 
 function sum(holders: Iterable<Holder>, bytesOf: (holder: Holder) => number): number {

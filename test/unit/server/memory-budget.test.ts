@@ -7,6 +7,7 @@ class Connection implements Holder {
   heldBytes = 0;
   releasedBytes = 0;
   admittedBytes = 0;
+  pendingBytes = 0;
   isEvicted = false;
   readonly connection = Symbol();
   readonly #all: MemoryBudget;
@@ -29,6 +30,7 @@ class Connection implements Holder {
 
   evict(): void {
     this.isEvicted = true;
+    this.#all.pendingChanged(-this.pendingBytes);
     this.release(this.heldBytes);
     this.#all.leave(this);
   }
@@ -75,6 +77,23 @@ describe('MemoryBudget', () => {
       reader.release(20_000);
     }
     expect(reader.isEvicted).toBe(false);
+  });
+
+  it('keeps connections whose requests wait for the server, up to three times the limit', () => {
+    const { held, clock, open, waiting } = rig(1_000_000);
+    const writer = (): Connection => {
+      const connection = open(10_000);
+      connection.pendingBytes = 10_000;
+      held.pendingChanged(10_000);
+      return connection;
+    };
+    const writers = Array.from({ length: 300 }, writer);
+    waiting.push('another');
+    clock.advance(10_000);
+    expect([writers.some(({ isEvicted }) => isEvicted), held.clientBytes]).toEqual([false, 0]);
+    writer();
+    clock.advance(250);
+    expect(held.isFull).toBe(false);
   });
 
   it('keeps idle connections while a client waits for an active reader', () => {

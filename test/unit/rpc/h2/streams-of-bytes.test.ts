@@ -187,7 +187,7 @@ describe('FloodGuard', () => {
 
 describe('ReceiveWindow', () => {
   it('stays closed only while the budget is full and more than a window of requests is pending', () => {
-    const budget = { isFull: false };
+    const budget = { isFull: false, pendingChanged: () => {} };
     const updates: number[] = [];
     const window = new ReceiveWindow(100, budget, (bytes) => void updates.push(bytes));
     window.pendingChanged(150);
