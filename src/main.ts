@@ -11,6 +11,7 @@ import { basename } from 'node:path';
 import { runSubcommand } from './cli/run-subcommand.ts';
 import { isSubcommand } from './cli/subcommands.ts';
 import { parseCommandLine } from './config/command-line.ts';
+import { withoutProgram } from './config/commands.ts';
 import type { ConfigWarning } from './config/config-warning.ts';
 import type { ServerConfig } from './config/server-config.ts';
 import { type RunningServer, runServer, type TransportName } from './embed.ts';
@@ -159,14 +160,6 @@ function openLog({ log }: ServerConfig): RootLogger {
     const reason = messageOf(error);
     return fail(`invalid value ${JSON.stringify(log.outputs.join())} for flag --log-outputs: ${reason}`, 1);
   }
-}
-
-/**
- * Drops a leading `etcd` or `quorate`. A container command written for etcd's image begins with the program, which this
- * image already runs.
- */
-function withoutProgram(argv: readonly string[]): readonly string[] {
-  return /^(?:.*\/)?(?:etcd|quorate)$/.test(argv[0] ?? '') ? argv.slice(1) : argv;
 }
 
 /** QUORATE_TRANSPORT=grpc-js selects the slower transport, as a fallback for the default one. */

@@ -17,6 +17,8 @@ export interface InitialCluster {
   readonly members: readonly InitialMember[];
   /** An input to the member IDs. */
   readonly token: string;
+  /** For a joining member, whose cluster may spell the URLs differently. Default: they must be spelled alike. */
+  readonly names?: Pick<NameService, 'address'>;
 }
 
 /** Rejects with an Error of one line. */
@@ -40,6 +42,8 @@ export async function findInitialCluster(config: ServerConfig, deps: InitialClus
   if (discovery?.kind === 'registry') return fromRegistry(config, discovery, deps);
   const initialCluster =
     discovery === undefined ? listedInitialCluster(config) : await fromSrv(config, discovery, deps);
+  // A joining member's URLs were registered when it was added.
+  if (config.initialClusterState === 'existing') return { ...initialCluster, names: await nameService(deps) };
   await matchOwnEntry(config, initialCluster, deps);
   return initialCluster;
 }
@@ -53,8 +57,6 @@ async function matchOwnEntry(
   { members }: InitialCluster,
   deps: InitialClusterDeps,
 ): Promise<void> {
-  // A joining member's URLs were registered when it was added.
-  if (config.initialClusterState === 'existing') return;
   const advertised = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const listed = members.find(({ name }) => name === config.name)?.peerURLs ?? [];
   if (listed.join() === advertised.join()) return;

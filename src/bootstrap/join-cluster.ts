@@ -2,6 +2,7 @@
 import { messageOf } from '../base/thrown.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import { CLUSTER_VERSION_MAX } from '../config/version.ts';
+import { resolveUrl } from '../discovery/advertised-match.ts';
 import { memberId } from '../membership/ids.ts';
 import type { Member } from '../membership/member.ts';
 import { INITIAL_CLUSTER_VERSION, canJoin } from '../membership/versions.ts';
@@ -152,11 +153,13 @@ async function findCluster(
   const responses = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   const matching: FoundCluster[] = [];
   let mismatch: string | undefined;
+  let mayResolveLater = false;
   for (const response of responses.filter(({ members }) => members.length > 0)) {
     try {
-      matching.push({ ...response, self: matchMembers(initialCluster.members, response.members, name) });
+      matching.push({ ...response, self: await matchMembers(initialCluster, response.members, name) });
     } catch (error) {
       mismatch ??= messageOf(error);
+      mayResolveLater ||= error instanceof TransientJoinError;
     }
   }
   const [found] = newest(matching);
@@ -170,28 +173,50 @@ async function findCluster(
     return outcome.value.members.length === 0 ? [`${urls[at]} has not heard of any member yet`] : [];
   });
   // A mismatch is final only if every peer has sent its list, because a missing list may be the newest.
-  if (missing.length === 0) throw new Error(mismatch);
+  if (missing.length === 0 && !mayResolveLater) throw new Error(mismatch);
   throw new TransientJoinError((mismatch === undefined ? missing : [mismatch, ...missing]).join('; '));
 }
 
-/** Finds this member in the cluster's list. Throws if --initial-cluster differs from that list. */
-function matchMembers(initial: readonly InitialMember[], members: readonly Member[], name: string): Member {
+/** Finds this member in the cluster's list. Rejects if --initial-cluster differs from that list. */
+async function matchMembers(
+  { members: initial, names }: InitialCluster,
+  members: readonly Member[],
+  name: string,
+): Promise<Member> {
   if (initial.length !== members.length) {
     throw new Error(
       `error validating peerURLs: member count is unequal: --initial-cluster has ${initial.length}, ` +
         `the cluster ${members.length}`,
     );
   }
-  let self: Member | undefined;
-  for (const member of members) {
-    const known = [...member.peerURLs].sort().join();
-    const found = initial.find(({ peerURLs }) => [...peerURLs].sort().join() === known);
-    if (found === undefined) {
-      const id = member.id.toString(16);
-      throw new Error(`error validating peerURLs: PeerURLs: no match found for existing member (${id}, [${known}])`);
+  const pairs = new Map<Member, InitialMember>();
+  const pairBy = async (spell: (url: string) => string | Promise<string>): Promise<void> => {
+    const keyOf = async ({ peerURLs }: InitialMember): Promise<string> =>
+      (await Promise.all(peerURLs.map(async (url) => await spell(url)))).sort().join();
+    const paired = new Set(pairs.values());
+    const known = members.filter((member) => !pairs.has(member));
+    const listed = initial.filter((member) => !paired.has(member));
+    const [knownKeys, listedKeys] = await Promise.all([Promise.all(known.map(keyOf)), Promise.all(listed.map(keyOf))]);
+    for (const [at, member] of known.entries()) {
+      const key = knownKeys[at] ?? '';
+      const found = listed[listedKeys.indexOf(key)];
+      // Two members at one address cannot be told apart.
+      if (found !== undefined && knownKeys.indexOf(key) === knownKeys.lastIndexOf(key)) pairs.set(member, found);
     }
-    if (found.name === name) self = member;
+  };
+  // Names that are spelled alike are not looked up: those of members that are down may not resolve.
+  await pairBy((url) => url);
+  if (names !== undefined) {
+    await pairBy((url) => resolveUrl(url, names)).catch((error: unknown) => {
+      throw new TransientJoinError(`error validating peerURLs: ${messageOf(error)}`, { cause: error });
+    });
   }
+  const unknown = members.find((member) => !pairs.has(member));
+  if (unknown !== undefined) {
+    const shown = `${unknown.id.toString(16)}, [${unknown.peerURLs.toSorted().join()}]`;
+    throw new Error(`error validating peerURLs: PeerURLs: no match found for existing member (${shown})`);
+  }
+  const self = members.find((member) => pairs.get(member)?.name === name);
   if (self === undefined) throw new Error(`member ${name} is not in the initial cluster`);
   return self;
 }

@@ -10,6 +10,7 @@ import { DEFAULT_CIPHERS } from 'node:tls';
 import { splitZone } from '../base/ip-address.ts';
 import { allowingWeakKeys } from '../base/tls-ciphers.ts';
 import { parseCommandLine } from '../config/command-line.ts';
+import { withoutProgram } from '../config/commands.ts';
 import type { NamedFile } from '../ports/tls-settings.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { UrlAddress } from '../config/url-address.ts';
@@ -70,7 +71,7 @@ function configOf(processDir: string): ServerConfig {
   );
   // node, its options, the bundle, the server's flags.
   const program = words.findIndex((word, i) => i > 0 && !word.startsWith('-'));
-  const flags = words.slice(program + 1);
+  const flags = withoutProgram(words.slice(program + 1));
   const command = parseCommandLine(
     flags,
     env,

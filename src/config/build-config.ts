@@ -7,7 +7,7 @@ import type { ConfigWarning } from './config-warning.ts';
 import { readDiscoveryConfig } from './discovery-config.ts';
 import { gateOf, gatesWithoutEffect, readFeatureGates } from './feature-gates.ts';
 import { readInitialCluster } from './initial-cluster.ts';
-import { readLogConfig } from './log-config.ts';
+import { logWarnings, readLogConfig } from './log-config.ts';
 import { type OptionValues } from './option-values.ts';
 import { type OptionName, specOf } from './options.ts';
 import { readKubernetesPrefixes, readQuotaSettings } from './prefix-quota.ts';
@@ -39,6 +39,7 @@ const COMPACTION_SLEEP_MS_DEFAULT = 10;
 const RAFT_TIMEOUT_MS_MIN = 5_000;
 const CONCURRENT_STREAMS_MAX = 2 ** 32 - 1;
 const PROGRESS_NOTIFY_MS_DEFAULT = 600_000;
+const WARNING_UNARY_MS_DEFAULT = 300;
 /** Fixed, as in etcd. */
 const LEASE_CHECKPOINT_MS = 300_000;
 /** Bounded, because --initial-cluster may be outdated, and only a restart reads it again. */
@@ -102,7 +103,7 @@ export function buildConfig(values: OptionValues, context: BuildContext): BuiltC
   return { config: deepFreeze(config), warnings: warningsOf(values, config) };
 }
 
-function directories(values: OptionValues): Pick<ServerConfig, 'dataDir' | 'walDir'> {
+export function directories(values: OptionValues): Pick<ServerConfig, 'dataDir' | 'walDir'> {
   const dataDir = values.get('data-dir') || `${values.get('name')}.etcd`;
   return { dataDir, walDir: values.get('wal-dir') || join(dataDir, 'member', 'wal') };
 }
@@ -197,7 +198,7 @@ function limits(values: OptionValues): Pick<ServerConfig, LimitField> {
     corruptCheckMs: Math.max(0, values.get('corrupt-check-time')),
     compactHashCheckMs: values.get('compact-hash-check-time'),
     warningApplyMs: values.get('warning-apply-duration'),
-    warningUnaryRequestMs: values.get('warning-unary-request-duration'),
+    warningUnaryRequestMs: values.get('warning-unary-request-duration') || WARNING_UNARY_MS_DEFAULT,
   };
 }
 
@@ -259,7 +260,13 @@ function warningsOf(values: OptionValues, config: ServerConfig): ConfigWarning[]
   for (const gate of gatesWithoutEffect(config.featureGates)) {
     warnings.push({ message: 'feature gate has no effect', fields: { 'feature-gate': gate } });
   }
-  return [...warnings, ...authWarnings(values), ...tlsWarnings(values), ...limitWarnings(values, config)];
+  return [
+    ...warnings,
+    ...logWarnings(values),
+    ...authWarnings(values),
+    ...tlsWarnings(values),
+    ...limitWarnings(values, config),
+  ];
 }
 
 function limitWarnings(values: OptionValues, config: ServerConfig): ConfigWarning[] {

@@ -24,20 +24,26 @@ const TLS12_SUITES: ReadonlyMap<string, string> = new Map([
   ['TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305', 'ECDHE-RSA-CHACHA20-POLY1305'],
 ]);
 
-/** Suites that etcd accepts but Node's OpenSSL no longer offers. */
-const GONE = /^TLS_(?:RSA|ECDHE_RSA|ECDHE_ECDSA)_WITH_(?:RC4_128|3DES_EDE_CBC)_SHA$/;
+/** Suites that etcd offers on request. They are broken, so their names are accepted and they stay off. */
+export const WEAK_SUITES: ReadonlySet<string> = new Set([
+  'TLS_RSA_WITH_RC4_128_SHA',
+  'TLS_RSA_WITH_3DES_EDE_CBC_SHA',
+  'TLS_ECDHE_ECDSA_WITH_RC4_128_SHA',
+  'TLS_ECDHE_RSA_WITH_RC4_128_SHA',
+  'TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA',
+]);
 
-/** Every accepted name. */
+/** Every name that enables a suite. */
 export const CIPHER_SUITE_NAMES: readonly string[] = [...TLS13_SUITES, ...TLS12_SUITES.keys()];
 
 /**
  * Returns OpenSSL's names, separated by colons. As in etcd, the TLS 1.3 suites are always enabled, so a list of only
  * those leaves TLS 1.2 without a suite. Calls `unknown`, which must throw, for a name that is not accepted.
  */
-export function opensslCiphers(names: readonly string[], unknown: (name: string, isGone: boolean) => never): string {
+export function opensslCiphers(names: readonly string[], unknown: (name: string) => never): string {
   const suites = names.flatMap((name) => {
-    if (TLS13_SUITES.includes(name)) return [];
-    return TLS12_SUITES.get(name) ?? unknown(name, GONE.test(name));
+    if (TLS13_SUITES.includes(name) || WEAK_SUITES.has(name)) return [];
+    return TLS12_SUITES.get(name) ?? unknown(name);
   });
   return [...TLS13_SUITES, ...suites].join(':');
 }

@@ -1,7 +1,7 @@
 /** Turns flags, environment variables and the configuration file into a ServerConfig, help text or an error. */
 import { messageOf } from '../base/thrown.ts';
-import { buildConfig } from './build-config.ts';
-import { ConfigError } from './config-error.ts';
+import { buildConfig, directories } from './build-config.ts';
+import { ConfigError, NO_BREAK_HINT, NO_BREAK_SPACE } from './config-error.ts';
 import { parseConfigFile } from './config-file.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import { applyEnvironment, type Environment, variableOf } from './environment.ts';
@@ -11,6 +11,7 @@ import type { OptionName } from './options.ts';
 import { type OptionValues, parseSetting } from './option-values.ts';
 import type { ServerConfig } from './server-config.ts';
 import { decodeText } from './text-encoding.ts';
+import { differsFromDefault } from './validate.ts';
 import { versionText } from './version.ts';
 
 export type CommandLine =
@@ -47,12 +48,25 @@ export function parseCommandLine(
     if (parsed.kind === 'help') return { kind: 'print', text: helpText() };
     if (parsed.flags.values.get('version')) return { kind: 'print', text: versionText() };
     const { values, fromFile, warnings } = readSource(parsed.flags, env, readFile);
+    const ignored = fromFile || !parsed.flags.names.has('discovery') ? dropOldDiscovery(values, memberExists) : [];
     const built = buildConfig(values, { fromFile, memberExists });
-    return { kind: 'run', config: built.config, warnings: [...warnings, ...built.warnings] };
+    return { kind: 'run', config: built.config, warnings: [...warnings, ...ignored, ...built.warnings] };
   } catch (error) {
-    if (error instanceof ConfigError) return { kind: 'error', line: error.message, exitCode: error.exitCode };
-    throw error;
+    if (!(error instanceof ConfigError)) throw error;
+    const { message, exitCode } = error;
+    const needsHint = message.includes(NO_BREAK_SPACE) && !message.includes(NO_BREAK_HINT);
+    return { kind: 'error', line: needsHint ? `${message}; the text ${NO_BREAK_HINT}` : message, exitCode };
   }
+}
+
+/** etcd ignores v2 discovery in a variable or a file. That is safe unless it is the only way to find the peers. */
+function dropOldDiscovery(values: OptionValues, memberExists: (walDir: string) => boolean): ConfigWarning[] {
+  if (values.get('discovery') === '') return [];
+  const others = ['initial-cluster', 'discovery-endpoints', 'discovery-srv'] as const;
+  const hasOtherWay = others.some((name) => differsFromDefault(values, name) && values.text(name) !== '');
+  if (!hasOtherWay && !memberExists(directories(values).walDir)) return [];
+  values.unset('discovery');
+  return [{ message: 'ignoring v2 discovery, which etcd has removed', fields: { flag: '--discovery' } }];
 }
 
 function readSource(flags: Flags, env: Environment, readFile: ReadFile): Source {

@@ -43,6 +43,14 @@ export const COMMANDS = {
   help: { usage: '[command]', description: "show this text (also -h and --help), or a command's options" },
 } as const satisfies Readonly<Record<string, Command>>;
 
+/**
+ * Drops a leading `etcd` or `quorate`. A container command written for etcd's image begins with the program, which this
+ * image already runs.
+ */
+export function withoutProgram(argv: readonly string[]): readonly string[] {
+  return /^(?:.*\/)?(?:etcd|quorate)$/.test(argv[0] ?? '') ? argv.slice(1) : argv;
+}
+
 /** The error message for an unknown command. It begins like etcd's. */
 export function unknownCommand(word: string): string {
   const nearest = nearestCommand(word.toLowerCase());

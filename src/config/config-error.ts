@@ -1,5 +1,8 @@
 import { redactUrlsIn } from '../base/redact-url.ts';
 
+export const NO_BREAK_SPACE = '\u00a0';
+export const NO_BREAK_HINT = 'contains a no-break space (U+00A0): replace it with a plain space';
+
 /** An invalid configuration. The message is one line that names the option and its value. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';

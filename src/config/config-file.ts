@@ -1,10 +1,10 @@
 /** Reads options from a YAML or JSON file. Keys are the flag names, except where the option table sets `fileKey`. */
-import { parseAllDocuments, type ScalarTag, type Tags } from 'yaml';
-import { ConfigError, invalidValue } from './config-error.ts';
+import { type Document, parseAllDocuments, type ScalarTag, type Tags, type YAMLError } from 'yaml';
+import { ConfigError, invalidValue, NO_BREAK_HINT, NO_BREAK_SPACE } from './config-error.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import { valueFromFile, ValueProblem } from './option-value.ts';
 import { OptionValues } from './option-values.ts';
-import { type NamedOption, optionNames } from './options.ts';
+import { isLeftOver, type NamedOption, optionNames } from './options.ts';
 import { parseGoInteger } from './go-values.ts';
 
 export interface FileResult {
@@ -14,6 +14,10 @@ export interface FileResult {
 
 /** Limits alias expansion, so that a small file cannot expand to a huge document. */
 const ALIASES_MAX = 100;
+const REPAIRS_MAX = 100;
+/** Deeper than any key is indented. */
+const INDENT = ' '.repeat(32);
+const COMMENT = /(?:^|[ \t])#.*/;
 
 export const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new Map(
   Array.from(optionNames()).flatMap(([name, option]): [string, readonly [string, NamedOption]][] => {
@@ -39,10 +43,23 @@ function enclosing(key: string): string[] {
 
 /** Throws ConfigError. Unknown keys do nothing, as in etcd, but are warned about. Keys match in any case. */
 export function parseConfigFile(path: string, text: string): FileResult {
+  try {
+    return readDocument(path, text);
+  } catch (error) {
+    // Text that was copied from a web page looks right, and YAML does not take this character for a space.
+    const line = 1 + text.split('\n').findIndex((each) => each.replace(COMMENT, '').includes(NO_BREAK_SPACE));
+    if (!(error instanceof ConfigError) || line === 0) throw error;
+    throw new ConfigError(`${error.message}; line ${line} ${NO_BREAK_HINT}`);
+  }
+}
+
+function readDocument(path: string, text: string): FileResult {
   const result: FileResult = { values: new OptionValues(), warnings: [] };
-  const root = parseYaml(path, text);
-  if (root === null || root === undefined) return result;
+  const root = parseYaml(path, text) ?? {};
   if (!isObject(root)) throw new ConfigError(`--config-file ${path}: it must hold keys with values`);
+  if (Object.keys(root).length === 0) {
+    result.warnings.push({ message: 'the configuration file is empty; using the defaults', fields: { path } });
+  }
   readObject(path, '', root, result);
   return result;
 }
@@ -52,13 +69,17 @@ function readObject(path: string, prefix: string, object: Readonly<Record<string
     const key = prefix + given.toLowerCase();
     const known = OPTION_BY_KEY.get(key);
     if (value === null) continue;
-    if (known !== undefined) {
+    if (known !== undefined && isLeftOver(known[0])) {
+      result.warnings.push({ message: 'ignoring a key that etcd has removed', fields: { path, key } });
+    } else if (known !== undefined) {
       readOption(path, key, known, value, result.values);
     } else if (OBJECT_KEYS.has(key)) {
       if (!isObject(value)) throw invalid(path, key, value, 'it must hold keys with values');
       readObject(path, `${key}/`, value, result);
     } else {
-      result.warnings.push({ message: 'unknown key in the configuration file', fields: { path, key: prefix + given } });
+      const hint = given.includes(NO_BREAK_SPACE) && { hint: `the key ${NO_BREAK_HINT}` };
+      const fields = { path, key: prefix + given, ...hint };
+      result.warnings.push({ message: 'unknown key in the configuration file', fields });
     }
   }
 }
@@ -72,6 +93,8 @@ function readOption(
 ): void {
   // Empty text leaves a URL list or a choice at its default.
   if (given === '' && (spec.type === 'urls' || spec.choices !== undefined)) return;
+  // So does 0 for this option, which the flag rejects.
+  if (given === 0n && spec.name === 'self-signed-cert-validity') return;
   try {
     values.set({
       alias,
@@ -96,20 +119,42 @@ function shown(value: unknown): string {
 /** The first document. YAML 1.1 as Go's library reads it: yes and on are booleans. */
 function parseYaml(path: string, text: string): unknown {
   try {
-    const documents = parseAllDocuments(text, {
-      version: '1.1',
-      uniqueKeys: false,
-      customTags: goYamlTags,
-      logLevel: 'silent',
-    });
-    const [first] = Array.isArray(documents) ? documents : [];
-    const [problem] = first?.errors ?? [];
-    if (problem !== undefined) throw problem;
-    return first?.toJS({ maxAliasCount: ALIASES_MAX });
+    const first = firstDocument(text);
+    const document = first === undefined || first.errors.length === 0 ? first : repairedDocument(text, first);
+    return document?.toJS({ maxAliasCount: ALIASES_MAX });
   } catch (error) {
     const reason = error instanceof Error ? error.message.split('\n', 1)[0] : String(error);
     throw new ConfigError(`--config-file ${path}: ${reason}`);
   }
+}
+
+function firstDocument(text: string): Document | undefined {
+  const options = { version: '1.1', uniqueKeys: false, customTags: goYamlTags, logLevel: 'silent' } as const;
+  return parseAllDocuments(text, options)[0];
+}
+
+/** Inserts the white space that the standard requires and Go's library does not. Throws the first error otherwise. */
+function repairedDocument(given: string, first: Document): Document {
+  let text = given;
+  let document: Document | undefined = first;
+  for (let repairs = 0; repairs < REPAIRS_MAX && document !== undefined; repairs++) {
+    const [problem] = document.errors;
+    if (problem === undefined) return document;
+    const at = missingSpaceAt(text, problem);
+    if (at === undefined) break;
+    text = `${text.slice(0, at)}${INDENT}${text.slice(at)}`;
+    document = firstDocument(text);
+  }
+  throw first.errors[0];
+}
+
+/** White space at these places changes no value: before a comment, and before a continued list, map or quoted text. */
+function missingSpaceAt(text: string, { code, message, pos: [at] }: YAMLError): number | undefined {
+  if (at >= text.trimEnd().length) return undefined;
+  if (code === 'BAD_INDENT' && message.startsWith('Flow')) return at;
+  if (code !== 'MISSING_CHAR') return undefined;
+  if (message.startsWith('Comments')) return at;
+  return message.startsWith('Missing closing') && text[at] === '\n' ? at + 1 : undefined;
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -154,7 +199,9 @@ const REPLACED_FLOATS = new Set(['EXP', 'TIME']);
 /** The tags of YAML 1.1, with these numbers in place of its own. */
 function goYamlTags(tags: Tags): Tags {
   const kept = tags.filter((tag) => {
-    return typeof tag !== 'object' || !(REPLACED_TAGS.has(tag.tag) || REPLACED_FLOATS.has(tag.format ?? ''));
+    if (typeof tag !== 'object') return true;
+    // The library's plain float also matches a lone dot, which is a path.
+    return !(REPLACED_TAGS.has(tag.tag) || REPLACED_FLOATS.has(tag.format ?? '') || tag.test?.test('.') === true);
   });
   return [NUMBER, FLOAT_TAG, ...kept];
 }

@@ -2,7 +2,7 @@
 import { ConfigError } from './config-error.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import type { Flags } from './flags.ts';
-import { findOption, optionNames } from './options.ts';
+import { isLeftOver, optionNames } from './options.ts';
 import { parseSetting } from './option-values.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -39,14 +39,6 @@ export function applyEnvironment(environment: Environment, { values, names }: Fl
     }
   }
   return warnings;
-}
-
-/**
- * Whether the variable of a removed option only causes a warning, as in etcd: environment files outlive releases.
- * Discovery variables are excluded, because ignoring one would bootstrap a new cluster instead of finding the peers.
- */
-function isLeftOver(name: string): boolean {
-  return findOption(name)?.spec.support === 'removed' && !name.startsWith('discovery');
 }
 
 function warning(message: string, variable: string): ConfigWarning {

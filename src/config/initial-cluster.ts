@@ -1,10 +1,9 @@
 /** --initial-cluster: the members that bootstrap the cluster. */
-import { isIP } from 'node:net';
 import type { InitialMember } from '../server/raft/bootstrap.ts';
 import { ConfigError, invalidValue } from './config-error.ts';
 import type { OptionValues } from './option-values.ts';
 import { specOf } from './options.ts';
-import { parseUrlAddress, type UrlAddress, UrlProblem } from './url-address.ts';
+import { canonicalUrl, isBindable, parseUrlAddress, type UrlAddress, UrlProblem } from './url-address.ts';
 
 const DEFAULT_NAME = specOf('name').default;
 const DEFAULT_CLUSTER = specOf('initial-cluster').default;
@@ -21,7 +20,8 @@ export function readInitialCluster(values: OptionValues, memberExists: boolean):
   const text = clusterText(name, advertised, values.get('initial-cluster'));
   try {
     const members = parseInitialCluster(text);
-    checkInitialMembers(members, name, advertised, text);
+    // As in etcd, a joining member's URLs are compared only with those that the cluster has registered.
+    checkInitialMembers(members, name, values.get('initial-cluster-state') === 'new' ? advertised : undefined, text);
     return members;
   } catch (error) {
     if (memberExists && error instanceof ConfigError) return own;
@@ -58,13 +58,13 @@ function peerUrl(url: string, item: string, text: string): string {
 function checkInitialMembers(
   members: readonly InitialMember[],
   name: string,
-  advertised: readonly UrlAddress[],
+  advertised: readonly UrlAddress[] | undefined,
   text: string,
 ): void {
   const own = members.find((member) => member.name === name);
   if (own === undefined) throw invalid(text, `it does not contain this member's --name=${name}`);
-  const advertisedText = advertised.map((url) => url.text).join(',');
-  if (own.peerURLs.join(',') !== advertisedText && !mayBeSame(own.peerURLs, advertised)) {
+  if (advertised !== undefined && !mayBeSame(own.peerURLs.map(parseUrlAddress), advertised)) {
+    const advertisedText = advertised.map((url) => url.text).join(',');
     throw invalid(text, `the URLs of ${name} differ from --initial-advertise-peer-urls=${advertisedText}`);
   }
   const urls = members.flatMap((member) => member.peerURLs);
@@ -72,12 +72,12 @@ function checkInitialMembers(
   if (repeated !== undefined) throw invalid(text, `${repeated} occurs twice`);
 }
 
-/** Whether the URLs could match after DNS resolution, which happens at bootstrap. */
-function mayBeSame(listed: readonly string[], advertised: readonly UrlAddress[]): boolean {
+/** Whether the URLs match, or could match after DNS resolution, which happens at bootstrap. */
+function mayBeSame(listed: readonly UrlAddress[], advertised: readonly UrlAddress[]): boolean {
   if (listed.length !== advertised.length) return false;
-  return [...listed.map(parseUrlAddress), ...advertised].some(
-    (url) => url.kind === 'tcp' && url.host !== 'localhost' && isIP(url.host) === 0,
-  );
+  const keyOf = (urls: readonly UrlAddress[]): string => urls.map(canonicalUrl).sort().join();
+  const hasName = (url: UrlAddress): boolean => !isBindable(url);
+  return keyOf(listed) === keyOf(advertised) || listed.some(hasName) || advertised.some(hasName);
 }
 
 function invalid(text: string, problem: string): ConfigError {

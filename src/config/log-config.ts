@@ -1,5 +1,6 @@
 /** Log outputs, level and format. */
 import { type ConfigError, invalidValue } from './config-error.ts';
+import type { ConfigWarning } from './config-warning.ts';
 import { readLogRotation } from './log-rotation.ts';
 import type { OptionValues } from './option-values.ts';
 import type { LogConfig, LogFormat, LogLevel } from './server-config.ts';
@@ -9,6 +10,7 @@ const LEVELS: ReadonlyMap<string, LogLevel> = new Map([
   ['debug', 'debug'],
   ['info', 'info'],
   ['warn', 'warn'],
+  ['warning', 'warn'],
   ['error', 'error'],
   ['dpanic', 'panic'],
   ['panic', 'panic'],
@@ -19,7 +21,7 @@ const FORMATS: ReadonlyMap<string, LogFormat> = new Map([
   ['json', 'json'],
   ['console', 'console'],
 ]);
-/** Stands for stderr, which systemd passes on to its journal. */
+/** Both stand for stderr, which systemd passes on to its journal. */
 const DEFAULT_OUTPUT = 'default';
 const JOURNAL_OUTPUT = 'systemd/journal';
 /** file:// is the only URL scheme accepted as a log output. */
@@ -42,8 +44,18 @@ export function readLogConfig(values: OptionValues): LogConfig {
     level: logLevelOf(level) ?? raise('log-level', level, 'it must be debug, info, warn, error, panic or fatal'),
     format: FORMATS.get(format) ?? raise('log-format', format, 'it must be json or console'),
     outputs: where,
-    rotation: readLogRotation(values, where),
+    rotation: usesJournal(values) ? undefined : readLogRotation(values, where),
   };
+}
+
+export function logWarnings(values: OptionValues): ConfigWarning[] {
+  if (!usesJournal(values)) return [];
+  const message = 'logging to stderr, which reaches the journal unless the unit redirects it';
+  return [{ message, fields: { flag: `--log-outputs=${JOURNAL_OUTPUT}` } }];
+}
+
+function usesJournal(values: OptionValues): boolean {
+  return values.get('log-outputs').includes(JOURNAL_OUTPUT);
 }
 
 function outputs(values: OptionValues): string[] {
@@ -51,15 +63,11 @@ function outputs(values: OptionValues): string[] {
   const text = values.text('log-outputs');
   const namesNothing = given.includes('') || (given.length === 0 && text === '');
   if (namesNothing) throw invalid('log-outputs', text, 'it must name stderr, stdout or files');
-  if (given.includes(DEFAULT_OUTPUT) && given.length > 1) {
-    throw invalid('log-outputs', text, `${DEFAULT_OUTPUT} must stand alone`);
-  }
-  if (given.includes(JOURNAL_OUTPUT)) {
-    throw invalid('log-outputs', text, 'write to stderr, which systemd passes on to its journal');
-  }
+  const alias = given.find((output) => output === DEFAULT_OUTPUT || output === JOURNAL_OUTPUT);
+  if (alias !== undefined && given.length > 1) throw invalid('log-outputs', text, `${alias} must stand alone`);
   const paths = given.map((output) => output.replace(FILE_URL, ''));
   if (paths.some((path) => URL.test(path))) throw invalid('log-outputs', text, 'it must name stderr, stdout or files');
-  return given.length === 0 || given[0] === DEFAULT_OUTPUT ? ['stderr'] : paths;
+  return given.length === 0 || alias !== undefined ? ['stderr'] : paths;
 }
 
 function raise(name: string, value: string, problem: string): never {

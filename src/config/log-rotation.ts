@@ -16,11 +16,11 @@ export function readLogRotation(values: OptionValues, outputs: readonly string[]
   if (files > 1 || (files === 0 && outputs.length === 1)) {
     throw invalidValue('flag --log-outputs', values.text('log-outputs'), 'log rotation needs exactly one file');
   }
-  const { number, boolean } = new RotationJson(values.get('log-rotation-config-json'));
+  const { number, limit, boolean } = new RotationJson(values.get('log-rotation-config-json'));
   return {
     sizeBytesMax: (number('maxsize') || MEGABYTES_DEFAULT) * MEGABYTE_BYTES,
-    ageMsMax: number('maxage') * DAY_MS,
-    backupsMax: number('maxbackups'),
+    ageMsMax: limit('maxage') * DAY_MS,
+    backupsMax: limit('maxbackups'),
     localTime: boolean('localtime'),
     compress: boolean('compress'),
   };
@@ -33,8 +33,8 @@ class RotationJson {
 
   constructor(text: string) {
     this.#text = text;
-    const parsed = this.#parse();
-    if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw this.#invalid('it is no object');
+    const parsed = this.#parse() ?? {};
+    if (typeof parsed !== 'object' || Array.isArray(parsed)) throw this.#invalid('it is no object');
     this.#fields = new Map(Object.entries(parsed).map(([key, value]) => [key.toLowerCase(), value]));
   }
 
@@ -42,6 +42,12 @@ class RotationJson {
     const value = this.#fields.get(key) ?? 0;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
     throw this.#invalid(`${key} must be a whole number of at least 0`);
+  };
+
+  /** As in etcd, a negative limit is no limit. */
+  readonly limit = (key: string): number => {
+    const value = this.#fields.get(key);
+    return typeof value === 'number' && Number.isInteger(value) && value < 0 ? 0 : this.number(key);
   };
 
   readonly boolean = (key: string): boolean => {

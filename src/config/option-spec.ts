@@ -4,7 +4,7 @@
  * supported: does what etcd's option does.
  * noEffect: accepted; a value other than the default is reported once as without effect.
  * unsupported: recognised; a value other than the default fails startup with a one-line error.
- * removed: like unsupported, for an option that etcd has removed.
+ * removed: like unsupported, for an option that etcd has removed. In a variable or a file it only causes a warning.
  */
 export type Support = 'supported' | 'noEffect' | 'unsupported' | 'removed';
 
@@ -35,7 +35,7 @@ export interface OptionSpec {
   readonly fileKey?: string | null;
   /** Its value is never shown. */
   readonly secret?: true;
-  /** A list whose flag may be given several times. Otherwise the last occurrence wins. */
+  /** Comma-separated values whose flag may be given several times. Otherwise the last occurrence wins. */
   readonly repeatable?: true;
   /** A list that a file nevertheless writes as comma-separated text. */
   readonly fileText?: true;

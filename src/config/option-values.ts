@@ -29,6 +29,10 @@ export class OptionValues {
     this.#settings.set(name, setting);
   }
 
+  unset(name: OptionName): void {
+    this.#settings.delete(name);
+  }
+
   isSetUnderBothNames(name: OptionName): boolean {
     return this.#setTwice.has(name);
   }

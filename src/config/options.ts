@@ -88,6 +88,14 @@ export function findOption(name: string): NamedOption | undefined {
   return BY_NAME.get(name);
 }
 
+/**
+ * Whether a removed option is ignored in a variable or a file, as in etcd: those outlive releases. `discovery` is read,
+ * because ignoring it could bootstrap a new cluster instead of finding the peers.
+ */
+export function isLeftOver(name: string): boolean {
+  return findOption(name)?.spec.support === 'removed' && name !== 'discovery';
+}
+
 export function specOf(name: OptionName): OptionSpec {
   return must(BY_NAME.get(name), `option ${name}`).spec;
 }

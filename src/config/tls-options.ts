@@ -1,7 +1,7 @@
 /** Validates the client and peer TLS options (etcd-behaviour §5.1, §6.3) and builds their settings. */
 import { join } from 'node:path';
 import type { KeyPairFiles, NamedFile, SelfSigned, TlsSettings, TlsVersion } from '../ports/tls-settings.ts';
-import { opensslCiphers } from './cipher-suites.ts';
+import { opensslCiphers, WEAK_SUITES } from './cipher-suites.ts';
 import { ConfigError, invalidValue } from './config-error.ts';
 import type { ConfigWarning } from './config-warning.ts';
 import type { OptionValues } from './option-values.ts';
@@ -25,6 +25,7 @@ const CLIENT = {
   certAuth: 'client-cert-auth',
   ca: 'trusted-ca-file',
   crl: 'client-crl-file',
+  allowedCn: 'client-cert-allowed-cn',
   allowedHostname: 'client-cert-allowed-hostname',
   auto: 'auto-tls',
 } as const;
@@ -38,6 +39,7 @@ const PEER = {
   certAuth: 'peer-client-cert-auth',
   ca: 'peer-trusted-ca-file',
   crl: 'peer-crl-file',
+  allowedCn: 'peer-cert-allowed-cn',
   allowedHostname: 'peer-cert-allowed-hostname',
   auto: 'peer-auto-tls',
 } as const;
@@ -52,7 +54,8 @@ export function readTlsConfig(values: OptionValues, dataDir: string): TlsConfig 
   const secureClient = [...clients, ...values.get('listen-metrics-urls')].find(({ secure }) => secure);
   const peers = values.get('listen-peer-urls');
   const securePeer = peers.find(({ secure }) => secure);
-  checkAllowed(values);
+  checkAllowed(values, CLIENT);
+  checkAllowed(values, PEER);
   const clientTls =
     secureClient === undefined ? undefined : settingsOf(values, CLIENT, secureClient, clients, dataDir, protocol);
   const dialsPeers = securePeer !== undefined || usesPeerTls(values);
@@ -62,7 +65,9 @@ export function readTlsConfig(values: OptionValues, dataDir: string): TlsConfig 
 
 /** Warns about TLS options that are set but ignored. */
 export function tlsWarnings(values: OptionValues): ConfigWarning[] {
+  const weak = values.get('cipher-suites').filter((name) => WEAK_SUITES.has(name));
   return [
+    ...weak.map((suite) => ({ message: 'ignoring a weak cipher suite', fields: { 'cipher-suite': suite } })),
     ...sideWarnings(values, CLIENT, clientUrls(values)),
     ...sideWarnings(values, PEER, values.get('listen-peer-urls')),
   ];
@@ -76,7 +81,7 @@ function sideWarnings(values: OptionValues, side: Side, urls: readonly UrlAddres
     warnings.push({ message: `ignoring ${side.name} auto TLS since certs given`, fields: { flag: `--${side.auto}` } });
   }
   if (isAuto && !hasFiles) {
-    for (const name of [side.certAuth, side.ca, side.crl, side.allowedHostname] as const) {
+    for (const name of [side.certAuth, side.ca, side.crl, side.allowedCn, side.allowedHostname] as const) {
       if (!values.isSet(name) || values.text(name) === '' || values.text(name) === 'false') continue;
       const message = `ignoring a flag since --${side.auto} generates a self-signed certificate`;
       warnings.push({ message, fields: { flag: `--${name}` } });
@@ -117,19 +122,21 @@ function readProtocol(values: OptionValues): Protocol {
   if (versionMin === 'TLSv1.3') {
     throw invalid('cipher-suites', text, 'cipher suites cannot be configured when only TLS1.3 is enabled');
   }
-  const ciphers = opensslCiphers(names, (name, isGone) => {
-    const problem = isGone ? 'is not offered any more' : 'is no TLS cipher suite';
-    throw invalid('cipher-suites', text, `${JSON.stringify(name)} ${problem}`);
+  const ciphers = opensslCiphers(names, (name) => {
+    throw invalid('cipher-suites', text, `${JSON.stringify(name)} is no TLS cipher suite`);
   });
+  if (versionMax === 'TLSv1.2' && names.every((name) => WEAK_SUITES.has(name))) {
+    throw invalid('cipher-suites', text, 'RC4 and 3DES are not offered, so no client could connect with TLS1.2');
+  }
   return { versionMin, versionMax, ciphers };
 }
 
-function checkAllowed(values: OptionValues): void {
-  const names = values.get('peer-cert-allowed-cn');
-  const hosts = values.get('peer-cert-allowed-hostname');
+function checkAllowed(values: OptionValues, side: Side): void {
+  const names = values.get(side.allowedCn);
+  const hosts = values.get(side.allowedHostname);
   if (names.length === 0 || hosts.length === 0) return;
   throw new ConfigError(
-    `--peer-cert-allowed-cn=${names.join(',')} and --peer-cert-allowed-hostname=${hosts.join(',')} are mutually exclusive`,
+    `--${side.allowedCn}=${names.join(',')} and --${side.allowedHostname}=${hosts.join(',')} are mutually exclusive`,
   );
 }
 
@@ -172,7 +179,7 @@ function settingsOf(
     authorities,
     revoked: fileOf(values, side.crl),
     requiresCertificate: authorities !== undefined || values.get(side.certAuth),
-    allowedCommonNames: side === PEER ? values.get('peer-cert-allowed-cn') : [],
+    allowedCommonNames: values.get(side.allowedCn),
     allowedHostnames: values.get(side.allowedHostname),
     dialServerName: side === PEER ? serverNameOf(values, authorities) : undefined,
     checksAddress: side === PEER && !values.get('peer-skip-client-san-verification'),

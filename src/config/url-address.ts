@@ -30,8 +30,8 @@ export class UrlProblem extends Error {
 }
 
 const SCHEME = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\//;
-/** The form unix:path, without slashes after the scheme. */
-const SHORT_UNIX = /^(unixs?):([^/].*)$/is;
+/** The forms unix:path and unix:/path, without two slashes after the scheme. */
+const SHORT_UNIX = /^(unixs?):(\/?[^/].*)$/is;
 const HOST_PORT = /^(?:\[([^[\]]*)\]|([^:[\]]*)):(\d*)$/;
 const PORT_MAX = 65535;
 
@@ -110,6 +110,11 @@ function parseItem(item: string): UrlAddress {
 /** A key that is equal for URLs with the same listen address, whatever their scheme. */
 export function placeOf(address: UrlAddress): string {
   return address.kind === 'unix' ? `unix ${address.path}` : `tcp ${address.host} ${address.port}`;
+}
+
+/** A text that is equal for all spellings of an IPv6 address and a port. */
+export function canonicalUrl(url: UrlAddress): string {
+  return url.kind === 'tcp' ? (URL.parse(url.text)?.origin ?? url.text) : url.text;
 }
 
 /** Whether the address can be bound without a DNS lookup. */

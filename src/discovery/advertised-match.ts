@@ -58,15 +58,24 @@ async function resolveAll(urls: readonly string[], deps: MatchDeps, untilMs: num
 }
 
 async function resolve(text: string, { names, clock }: MatchDeps, untilMs: number): Promise<string> {
-  const [, scheme = '', host = '', port = ''] = /^(https?):\/\/(\[[^\]]*\]|[^:]*):(\d+)$/.exec(text) ?? [];
-  if (scheme === '' || host === 'localhost') return text;
   for (;;) {
     try {
-      const address = await names.address(host.replace(/^\[|\]$/g, ''));
-      return `${scheme}://${address.includes(':') ? `[${address}]` : address}:${port}`;
+      return await resolveUrl(text, names);
     } catch (error) {
       if (clock.monotonicMs() + RETRY_MS > untilMs) throw error;
       await new Promise<void>((done) => void clock.after(RETRY_MS, done));
     }
   }
+}
+
+/**
+ * Replaces the URL's host by its address, in the shortest spelling. As in etcd, localhost is not resolved. Rejects if the
+ * lookup fails.
+ */
+export async function resolveUrl(text: string, names: MatchDeps['names']): Promise<string> {
+  const [, scheme = '', host = '', port = ''] = /^(https?):\/\/(\[[^\]]*\]|[^:]*):(\d+)$/.exec(text) ?? [];
+  if (scheme === '' || host === 'localhost') return text;
+  const address = host.startsWith('[') ? host.slice(1, -1) : await names.address(host);
+  const shown = address.includes(':') ? (URL.parse(`http://[${address}]`)?.hostname ?? `[${address}]`) : address;
+  return `${scheme}://${shown}:${Number(port)}`;
 }

@@ -205,6 +205,7 @@ export const MEMBER_OPTIONS = [
   },
   {
     name: 'feature-gates',
+    repeatable: true,
     type: 'string',
     default: '',
     support: 'supported',

@@ -31,7 +31,7 @@ export const LOGGING_OPTIONS = [
     type: 'list',
     default: 'default',
     support: 'supported',
-    help: 'Where the log goes: stderr, stdout or files, comma-separated; default is stderr, which systemd passes on to its journal.',
+    help: 'Where the log goes: stderr, stdout or files, comma-separated; default and systemd/journal mean stderr, which systemd passes on to its journal.',
   },
   {
     name: 'log-level',

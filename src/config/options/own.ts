@@ -109,4 +109,12 @@ export const OWN_OPTIONS = [
     support: 'supported',
     help: 'Serve clients on port 2379 and metrics on port 2381 of all addresses, unless a flag or variable sets those URLs. The container image uses this when run without arguments.',
   },
+  {
+    name: 'client-cert-allowed-cn',
+    type: 'list',
+    default: '',
+    support: 'supported',
+    fileKey: 'client-transport-security/allowed-cn',
+    help: "Allowed common names; a client's certificate must have one. etcd reads this only from a file.",
+  },
 ] as const satisfies readonly OptionSpec[];

@@ -7,6 +7,7 @@ import { NO_PEERS } from '../../../src/server/peers/no-peers.ts';
 import { PeerCallError, type PeerCalls } from '../../../src/server/peers/peer-transport.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { config } from '../config/run.ts';
+import type { InitialCluster } from '../../../src/bootstrap/initial-members.ts';
 
 function member(id: bigint, name: string, isLearner = false): Member {
   return { id, name, peerURLs: [`http://${name}:2380`], clientURLs: [], isLearner };
@@ -28,7 +29,7 @@ const HEALTHY: PeerCalls = {
 };
 
 /** Joins as `a`. The peers respond with `fault` during the first `faultMs`. */
-async function join(fault: Partial<PeerCalls>, faultMs: number) {
+async function join(fault: Partial<PeerCalls>, faultMs: number, names?: InitialCluster['names']) {
   const clock = new ManualClock();
   const current = (): PeerCalls => (clock.nowMs < faultMs ? { ...HEALTHY, ...fault } : HEALTHY);
   const calls: PeerCalls = {
@@ -39,7 +40,11 @@ async function join(fault: Partial<PeerCalls>, faultMs: number) {
   const warnings: unknown[] = [];
   const logger = { ...silentLogger, warn: (_: string, fields?: object) => void warnings.push(fields) };
   let outcome: string | undefined;
-  prepareJoin(config(['--name=a']), { members: [A, B, C], token: 'token' }, { calls, clock, logger }).then(
+  prepareJoin(
+    config(['--name=a']),
+    { members: [A, B, C], token: 'token', ...(names && { names }) },
+    { calls, clock, logger },
+  ).then(
     ({ self }) => (outcome = `joined as ${self.id}`),
     (error: Error) => (outcome = error.message),
   );
@@ -85,4 +90,34 @@ test.each<[string, Partial<PeerCalls>]>([
 ])('"%s" is reported at once if all peers agree', async (text, fault) => {
   const { outcome, elapsedMs } = await join(fault, Infinity);
   expect([outcome.slice(0, text.length), elapsedMs]).toEqual([text, 0]);
+});
+
+/** The cluster knows `a` and `b` by other URLs than the flags. `c` is spelled alike, and must not be looked up. */
+function joinRespelled(addresses: Record<string, string>): ReturnType<typeof join> {
+  const known = [{ ...A, peerURLs: ['http://[fd00:0::1]:2380'] }, { ...B, peerURLs: ['http://b.example:2380'] }, C];
+  const address = (host: string): Promise<string> => {
+    const found = addresses[host];
+    return found === undefined ? Promise.reject(new Error(`lookup ${host}: no such host`)) : Promise.resolve(found);
+  };
+  return join({ members: () => listing(...known) }, Infinity, { address });
+}
+
+test('peer URLs match if they resolve alike', async () => {
+  const { outcome } = await joinRespelled({ a: 'fd00::1', b: '10.0.0.2', 'b.example': '10.0.0.2' });
+  expect(outcome).toBe('joined as 1');
+});
+
+test('the member fails at once if peer URLs resolve differently', async () => {
+  const { outcome, elapsedMs } = await joinRespelled({ a: 'fd00::1', b: '10.0.0.2', 'b.example': '10.0.0.3' });
+  expect([outcome, elapsedMs]).toEqual([expect.stringContaining('no match found for existing member (2,'), 0]);
+});
+
+test('the member does not guess its ID if two members resolve alike', async () => {
+  const { outcome } = await joinRespelled({ a: 'fd00::1', b: 'fd00::1', 'b.example': 'fd00::1' });
+  expect(outcome).toContain('no match found');
+});
+
+test('a failed lookup is retried', async () => {
+  const { outcome } = await joinRespelled({ a: 'fd00::1', b: '10.0.0.2' });
+  expect(outcome).toContain('lookup b.example: no such host; gave up after 60 s');
 });

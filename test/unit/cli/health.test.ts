@@ -95,6 +95,11 @@ describe('health of a process', () => {
     expect(await healthOfProcess(PID, proc)).toEqual({ isHealthy: true, text: 'ok' });
   });
 
+  test('also after the program word of a command for the image of etcd', async () => {
+    const proc = processWith([...PROGRAM, '/usr/local/bin/etcd', `--listen-metrics-urls=${url}`]);
+    expect(await healthOfProcess(PID, proc)).toEqual({ isHealthy: true, text: 'ok' });
+  });
+
   test('or its variables', async () => {
     const env = ['PATH=/bin', `ETCD_LISTEN_METRICS_URLS=${url}`];
     expect(await healthOfProcess(PID, processWith(PROGRAM, env))).toEqual({ isHealthy: true, text: 'ok' });

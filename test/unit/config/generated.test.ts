@@ -24,10 +24,10 @@ const TAKEN_HERE = `--heartbeat-interval=${HEARTBEAT_MS}`;
 
 /** They decide how far etcd gets, and what it prints where. */
 const LEFT_OUT = new Set(['heartbeat-interval', 'election-timeout', 'config-file', 'version', 'help', 'log-outputs']);
-/** Left over from etcd 3.5, whatever they say: later releases do not know these flags, and only warn of their variables. */
-const LEFT_OVER = new Set(['enable-v2', 'experimental-enable-v2v3', 'proxy']);
+/** Left over from etcd 3.5, whatever they say: later releases do not know these flags, and ignore their variables and keys. */
+const LEFT_OVER = new Set(['enable-v2', 'experimental-enable-v2v3', 'proxy', 'discovery-proxy']);
 /** In a file, etcd checks the first too late to be seen here, and etcd 3.7 ignores those of v2 discovery. */
-const STRICTER = new Set(['v2-deprecation', 'discovery', 'discovery-proxy', 'discovery-fallback']);
+const STRICTER = new Set(['v2-deprecation', 'discovery', 'discovery-fallback']);
 
 const TEXTS = values(
   '5|-1|+1|1|012|0x10|0o7|1_000|1.5|18446744073709551616|true|true |yes|on|text|a,b| |*|5s',
@@ -109,7 +109,7 @@ describe.skipIf(!HAS_ETCD)('values for every option', () => {
     const keys = (await options()).flatMap(([name, option]) => fileKeyOf(name, option) ?? []);
     await expectNone(
       keys
-        .filter((key) => !STRICTER.has(key))
+        .filter((key) => !STRICTER.has(key) && !LEFT_OVER.has(key))
         .flatMap((key) => drawn(LITERALS).map((literal) => fileCase(key, literal))),
     );
   });

@@ -109,7 +109,7 @@ describe.skipIf(!HAS_ETCD)('bad input', () => {
     '--enable-log-rotation --log-outputs=a.log --log-rotation-config-json={"maxsize":"x"}',
     '--enable-log-rotation --log-outputs=a.log --log-rotation-config-json=[]',
     '--log-outputs=http://x/y',
-    '--log-outputs=systemd/journal',
+    '--log-outputs=systemd/journal,stderr',
     '--log-level=nope',
     '--log-outputs=',
     '--log-outputs=default,stderr',

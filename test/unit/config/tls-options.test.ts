@@ -50,7 +50,6 @@ describe('what is wrong together', () => {
       'invalid value "TLS_NOPE" for flag --cipher-suites: "TLS_NOPE" is no TLS cipher suite',
     ],
     ['--cipher-suites=AES128-SHA', '"AES128-SHA" is no TLS cipher suite'],
-    ['--cipher-suites=TLS_RSA_WITH_RC4_128_SHA', '"TLS_RSA_WITH_RC4_128_SHA" is not offered any more'],
     [`${CLIENT} --auto-tls --self-signed-cert-validity=0`, 'invalid value "0" for flag --self-signed-cert-validity'],
     [
       '--listen-client-http-urls=http://localhost:2379',

@@ -238,7 +238,7 @@ describe('logs', () => {
     ['--log-format=xml', 'invalid value "xml" for flag --log-format'],
     ['--log-outputs=', 'invalid value "" for flag --log-outputs'],
     ['--log-outputs=http://x/y', 'invalid value "http://x/y" for flag --log-outputs'],
-    ['--log-outputs=systemd/journal', 'invalid value "systemd/journal" for flag --log-outputs'],
+    ['--log-outputs=systemd/journal,stderr', 'systemd/journal must stand alone'],
     ['--log-outputs=stderr,', 'invalid value "stderr," for flag --log-outputs'],
     ['--log-outputs=default,stderr', 'invalid value "default,stderr" for flag --log-outputs: default must stand alone'],
   ])('%s fails', (flags, line) => expect(failure(flags).line).toContain(line));
@@ -279,7 +279,7 @@ describe('log rotation', () => {
     expect(config('--log-outputs=a.log').log.rotation).toBeUndefined();
   });
 
-  test.each(['', '{', '[]', 'null', '5', '{"maxsize":"x"}', '{"maxsize":1.5}', '{"maxage":-1}', '{"compress":1}'])(
+  test.each(['', '{', '[]', '5', '{"maxsize":"x"}', '{"maxsize":1.5}', '{"maxsize":-1}', '{"compress":1}'])(
     '%j fails',
     (json) => expect(failure(flags + json).line).toContain('for flag --log-rotation-config-json: '),
   );
