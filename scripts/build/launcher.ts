@@ -15,6 +15,8 @@ export function launcherScript(node: string, bundle: string): string {
   const defaults = Object.entries(nodeEnvironment).map(([name, value]) => `${name}="\${${name}-${value}}"`);
   return `#!/bin/sh
 trap '' USR1
+# Node undoes nohup. A child that survives SIGHUP shows that the signal is ignored.
+{ /bin/sh -c 'kill -HUP $$'; } 2>/dev/null && export QUORATE_NOHUP=1
 self=$0
 while [ -L "$self" ]; do
   link=$(readlink "$self")

@@ -3,8 +3,14 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { codeOf, messageOf } from '../base/thrown.ts';
+import { ignoresHangup } from '../platform/nohup.ts';
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
+const SIGNALS: readonly NodeJS.Signals[] = [
+  'SIGINT',
+  'SIGTERM',
+  'SIGQUIT',
+  ...(ignoresHangup() ? [] : ['SIGHUP' as const]),
+];
 /** /dev/shm stays writable when the root file system is read-only. It comes last because it takes memory. */
 const FALLBACK_PARENTS = ['/var/tmp', '/dev/shm'];
 

@@ -4,16 +4,14 @@ import '../platform/end-signals.ts';
 import { setFlagsFromString } from 'node:v8';
 import { versionText } from '../config/version.ts';
 import { loadProgram } from './load-program.ts';
+import { nodeVersionProblem } from './node-version.ts';
 
 /** Set by scripts/build.ts. */
 declare const PROGRAM_FILE: string;
 
-const OLDEST_NODE = [22, 18] as const;
-
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-const [oldestMajor, oldestMinor] = OLDEST_NODE;
-if (major < oldestMajor || (major === oldestMajor && minor < oldestMinor)) {
-  process.stderr.write(`quorate: needs Node ${OLDEST_NODE.join('.')} or newer; this is ${process.version}\n`);
+const problem = nodeVersionProblem(process.versions.node);
+if (problem !== undefined) {
+  process.stderr.write(`quorate: ${problem}\n`);
   process.exitCode = 1;
 } else if (process.argv.length === 3 && process.argv[2] === '--version') {
   process.stdout.write(`${versionText()}\n`);

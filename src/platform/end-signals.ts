@@ -3,6 +3,8 @@
  * process 1 of a container does not receive signals that have no handler. The program has its own copy of this module,
  * which replaces the launcher's handlers.
  */
+import { ignoresHangup } from './nohup.ts';
+
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 export type EndSignal = (typeof SIGNALS)[number];
@@ -10,7 +12,10 @@ export type EndSignal = (typeof SIGNALS)[number];
 /** The default, until there is something to shut down gracefully. */
 let end = (_signal: EndSignal): void => process.exit(0);
 
-const listeners = SIGNALS.map((signal) => {
+// This listener is never removed, so commands survive the signal too.
+if (ignoresHangup()) process.on('SIGHUP', () => {});
+
+const listeners = SIGNALS.filter((signal) => signal !== 'SIGHUP' || !ignoresHangup()).map((signal) => {
   const before = process.listeners(signal);
   const listener = (): void => end(signal);
   // Add before removing. Removing the last listener would drop a signal that has arrived but is not delivered yet.

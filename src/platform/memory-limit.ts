@@ -1,7 +1,80 @@
-import { totalmem } from 'node:os';
+/**
+ * The memory that this process may use. Node's own functions read only the process's cgroup, so they miss a limit on a
+ * systemd slice or a pod. They also take the soft limit of cgroup v1 for a limit, although it is only a reservation.
+ */
+import { readFileSync } from 'node:fs';
+import { freemem, totalmem } from 'node:os';
+import { dirname, join } from 'node:path';
 
-/** The memory available to this process: the container's limit, or the machine's total memory. */
+const MOUNTS_FILE = '/proc/self/mountinfo';
+
+export interface CgroupMemory {
+  /** The lowest limit of the cgroup and its ancestors. Infinity if there is none. */
+  readonly limitBytes: number;
+  /** What the process's own cgroup uses, cached pages included. Undefined if that is not accounted. */
+  readonly usedBytes: number | undefined;
+}
+
+/** Returns undefined for a file that cannot be read. */
+type ReadText = (path: string) => string | undefined;
+
+/** The container's limit, or the machine's total memory. */
 export function memoryLimitBytes(): number {
-  // Without a limit, constrainedMemory() is 0 or more than the machine has.
-  return Math.min(process.constrainedMemory() || Infinity, totalmem());
+  return Math.min(cgroupMemory().limitBytes, totalmem());
+}
+
+export function availableMemoryBytes(): number {
+  const { limitBytes, usedBytes = process.memoryUsage.rss() } = cgroupMemory();
+  return Math.max(0, Math.min(limitBytes - usedBytes, freemem()));
+}
+
+export function cgroupMemory(read: ReadText = readIfPossible): CgroupMemory {
+  const groups = read('/proc/self/cgroup') ?? '';
+  const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1];
+  const group = v1 ?? /^0::(.*)$/m.exec(groups)?.[1];
+  const dirs = group === undefined ? [] : groupDirs(group, v1 !== undefined, read);
+  const [own] = dirs;
+  if (own === undefined) return { limitBytes: Infinity, usedBytes: undefined };
+  const bytesIn = (dir: string, file: string): number | undefined => bytesOf(read(join(dir, file)));
+  const limitFiles = v1 === undefined ? ['memory.max', 'memory.high'] : ['memory.limit_in_bytes'];
+  const limits = dirs.flatMap((dir) => limitFiles.map((file) => bytesIn(dir, file)));
+  // cgroup v1 also reports the limit of ancestors that a container cannot see.
+  const stat = v1 === undefined ? undefined : read(join(own, 'memory.stat'));
+  limits.push(bytesOf(/^hierarchical_memory_limit (\d+)$/m.exec(stat ?? '')?.[1]));
+  return {
+    limitBytes: Math.min(...limits.map((limit) => limit ?? Infinity)),
+    usedBytes: bytesIn(own, v1 === undefined ? 'memory.current' : 'memory.usage_in_bytes'),
+  };
+}
+
+/** The directories of the cgroup and of its visible ancestors, innermost first. */
+function groupDirs(group: string, isV1: boolean, read: ReadText): string[] {
+  const type = isV1 ? / - cgroup \S+ (?:\S*,)?memory(?:,|$)/ : / - cgroup2 /;
+  // A later mount hides an earlier one.
+  const mount = (read(MOUNTS_FILE) ?? '').split('\n').findLast((line) => type.test(line));
+  const [, , , root = '/', mountPoint] = mount?.split(' ') ?? [];
+  if (mountPoint === undefined) return [];
+  // Without a cgroup namespace, a container has its own cgroup mounted, but reads the host's path for it.
+  const isBelowRoot = `${group}/`.startsWith(join(root, '/')) && !group.includes('/..');
+  const dirs: string[] = [];
+  for (let path = join('/', isBelowRoot ? group.slice(root.length) : ''); path !== '/'; path = dirname(path)) {
+    dirs.push(join(mountPoint, path));
+  }
+  return [...dirs, mountPoint];
+}
+
+function bytesOf(text: string | undefined): number | undefined {
+  return text !== undefined && /^\d+\s*$/.test(text) ? Number(text) : undefined;
+}
+
+/** A host can have thousands of mounts, so their list is read once. */
+let mounts: string | undefined;
+
+function readIfPossible(path: string): string | undefined {
+  try {
+    if (path === MOUNTS_FILE) return (mounts ??= readFileSync(path, 'utf8'));
+    return readFileSync(path, 'utf8');
+  } catch {
+    return undefined;
+  }
 }

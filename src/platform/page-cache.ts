@@ -1,4 +1,5 @@
 /** Infers whether a file exceeds the page cache, from the process's block reads. Page faults and all threads count. */
+import { availableMemoryBytes } from './memory-limit.ts';
 
 const SAMPLE_MS = 500;
 const BLOCK_BYTES = 512;
@@ -19,7 +20,7 @@ export interface PageCacheGauges {
 const PROCESS_GAUGES: PageCacheGauges = {
   nowMs: () => performance.now(),
   diskReadBytes: () => process.resourceUsage().fsRead * BLOCK_BYTES,
-  availableBytes: () => process.availableMemory(),
+  availableBytes: availableMemoryBytes,
 };
 
 export class PageCache {

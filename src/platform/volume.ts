@@ -47,6 +47,8 @@ function spaceNow(dir: string): VolumeSpace | undefined {
   }
 }
 
-function spaceOf({ bavail, blocks, bsize }: StatsFs): VolumeSpace | undefined {
-  return blocks > 0 ? { freeBytes: bavail * bsize, totalBytes: blocks * bsize } : undefined;
+/** Blocks are counted in `frsize`, which older Node releases do not report. On virtiofs, `bsize` is 256 times as large. */
+export function spaceOf({ bavail, blocks, bsize, frsize }: StatsFs): VolumeSpace | undefined {
+  const blockBytes = frsize || bsize;
+  return blocks > 0 ? { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes } : undefined;
 }

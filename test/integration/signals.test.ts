@@ -12,6 +12,7 @@ import { openObjectStore } from '../../src/backup/open-store.ts';
 import { listBackup } from '../../src/backup/read-chain.ts';
 import { freePort } from '../support/free-port.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
+import type { Command } from '../support/server-process.ts';
 
 /** Beyond the 1.4 s after which a member is gone whatever still hangs: what a busy machine adds. */
 const END_MS_MAX = 5_000;
@@ -32,11 +33,16 @@ interface Run {
 }
 
 /** A member; with `others` one of three whose others are not there, so that its start does not come to an end. */
-async function start(name: string, others: boolean, flags: readonly string[] = []): Promise<Run> {
+async function start(
+  name: string,
+  others: boolean,
+  flags: readonly string[] = [],
+  command: Pick<Command, 'file' | 'args'> = quorateCommand(),
+): Promise<Run> {
   const [client, peer] = [await freePort(), await freePort()];
   const peerUrl = `http://127.0.0.1:${peer}`;
   const absent = others ? `,o1=http://127.0.0.1:${await freePort()},o2=http://127.0.0.1:${await freePort()}` : '';
-  const { file, args } = quorateCommand();
+  const { file, args } = command;
   const child = spawn(
     file,
     [
@@ -129,4 +135,18 @@ describe('a signal ends a member in order, and soon', () => {
     expect(code).toBe(0);
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
+});
+
+test.each([
+  ['nohup', 'SIGTERM'],
+  ['env', 'SIGHUP'],
+])('started by %s and sent SIGHUP, the command stops only for %s', { timeout: 60_000 }, async (file, signal) => {
+  const repo = join(import.meta.dirname, '..', '..');
+  const path = `PATH=${dirname(process.execPath)}:${process.env['PATH']}`;
+  const run = await start(file, false, [], { file, args: ['env', path, join(repo, 'dist', 'quorate.bin')] });
+  await expect.poll(() => run.log, { timeout: 30_000, interval: 5 }).toContain('ready to serve client requests');
+  run.child.kill('SIGHUP');
+  if (signal === 'SIGHUP') await once(run.child, 'close');
+  else await sleep(HANGING_MS).then(() => ends(run, 'SIGTERM'));
+  await expect.poll(() => run.log.match(/(?<="signal":")\w+/g)).toEqual([signal]);
 });

@@ -36,6 +36,7 @@ import { withTemporaryDirectory } from '../temporary-files.ts';
 import { LiveCluster } from '../undo/live-cluster.ts';
 import { awaitRevision, readReference } from './reference.ts';
 import type { DrillReport } from './report.ts';
+import { spaceOf } from '../../platform/volume.ts';
 
 /** Two copies of the database exist at a time. The third allows for the replayed log and for the formats' overhead. */
 const COPIES = 3;
@@ -176,10 +177,9 @@ async function restoreCopy(
 }
 
 function checkFreeSpace(dir: string, databaseBytes: number): void {
-  const { bavail, bsize, blocks } = statfsSync(dir);
-  const [free, needed] = [bavail * bsize, COPIES * databaseBytes + WAL_BYTES];
+  const [free, needed] = [spaceOf(statfsSync(dir))?.freeBytes, COPIES * databaseBytes + WAL_BYTES];
   // Some file systems report no size.
-  if (blocks === 0 || free >= needed) return;
+  if (free === undefined || free >= needed) return;
   throw new Error(
     `${dir} has ${humanSize(free)} free, and the drill needs about ${humanSize(needed)}: choose another --work-dir`,
   );
