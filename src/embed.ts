@@ -15,7 +15,7 @@ import type { BackupSource } from './bootstrap/repair/repair.ts';
 import { collectIntegrityMetrics } from './member/metrics/integrity-metrics.ts';
 import { Listeners } from './frontend/listeners.ts';
 import { LocalMember } from './member/local-member.ts';
-import type { DataSources, Platform } from './bootstrap/member-state.ts';
+import type { DataSources, Platform, RepairOptions } from './bootstrap/member-state.ts';
 import { collectServerMetrics } from './member/metrics/metrics.ts';
 import { Monitoring } from './frontend/monitoring.ts';
 import { httpPeerNetwork } from './member/peer-network.ts';
@@ -60,6 +60,8 @@ export interface StartParts {
   readonly onFatal: (what: string, error: Error) => void;
   /** Called at most once, when the member has found damaged data. The next start repairs it. Default: onFatal is called. */
   readonly onDamage?: (() => void) | undefined;
+  /** For a caller that may end the process without stop(): see RunMark.stopRequested(). */
+  readonly onRunMark?: RepairOptions['onRunMark'];
   /** @deprecated Accepted and never called: a member installs a snapshot from the leader without a restart. */
   readonly onSnapshotStored?: (() => void) | undefined;
   /** Called once this member was removed from the cluster and its peers know it. The server can then be stopped. */
@@ -122,8 +124,8 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   const network = httpPeerNetwork(config, { clock, logger, metrics, names, tls: tls.peer });
   const staleCheck = await staleDataCheck(config, platform, deps);
   const backup = await openBackup(config, { clock, logger, registry, staleCheck });
-  const { onRemoved, onDamage } = deps;
-  const callbacks = { onFatal, onRemoved, onDamage };
+  const { onRemoved, onDamage, onRunMark } = deps;
+  const callbacks = { onFatal, onRemoved, onDamage, onRunMark };
   const record = await bootstrapRecord(config, logger);
   opened.push(() => record?.stop());
   const member = await LocalMember.open({
@@ -135,9 +137,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     metrics,
     ...callbacks,
     backup: backup?.makeWriter,
-    restorer: await restorer(config, logger),
-    askRecord: record && (() => record.initialClusterState()),
-    checkBackup: checkBackup(config, logger),
+    ...(await dataSources(config, record, logger)),
     backupSource: backupSource(config),
     findInitialCluster: (startConfig) => findInitialCluster(startConfig, { clock, logger }),
   });
@@ -200,6 +200,18 @@ async function bootstrapRecord(config: ServerConfig, logger: RootLogger): Promis
   if (config.bootstrapConfigMap === undefined) return undefined;
   const loaded = await import('./member/bootstrap-record.ts');
   return loaded.BootstrapRecord.open(config, config.bootstrapConfigMap, logger.child('bootstrap'));
+}
+
+async function dataSources(
+  config: ServerConfig,
+  record: BootstrapRecord | undefined,
+  logger: RootLogger,
+): Promise<DataSources> {
+  return {
+    restorer: await restorer(config, logger),
+    askRecord: record && (() => record.initialClusterState()),
+    checkBackup: checkBackup(config, logger),
+  };
 }
 
 /** Loads the restore code only with --restore-from. */

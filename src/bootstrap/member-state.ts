@@ -23,7 +23,7 @@ import type { PeerNetwork } from '../server/peers/peer-transport.ts';
 import type { StorageWorker } from '../server/state/storage-worker.ts';
 import type { Readers } from '../server/state/readers.ts';
 import type { StatVolume } from '../ports/volume.ts';
-import type { WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
+import type { LogLock, WalMetrics, WalOptions } from '../storage/wal/wal-options.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import { CLUSTER_VERSION_MAX } from '../config/version.ts';
 import { readApplied, type AppliedState } from '../server/state/applied-state.ts';
@@ -49,7 +49,7 @@ import { readStateMachines, type StateMachines } from '../server/state/state-mac
 import { DATABASE_FILE } from '../storage/database-files.ts';
 import { installFormatGuard } from '../migrate/format-guard.ts';
 import { upgradeDirectory } from '../migrate/upgrade.ts';
-import { removeWithPrefix } from '../storage/atomic-files.ts';
+import { removeDatabaseFiles } from '../storage/atomic-files.ts';
 import { DataDirectory, type DirectoryState } from './directory/data-directory.ts';
 import { assert, must } from '../base/assert.ts';
 import {
@@ -86,6 +86,7 @@ export interface MemberState extends OpenedLog, StateMachines, RepairFiles {
   /** As the start has left them. Reading them again could fail, which only the start retries. */
   readonly markers: Markers;
   readonly unlock: () => void;
+  readonly logLock: LogLock;
   readonly backend: StoredBackend;
   readonly buffer: WriteBuffer;
   readonly applied: AppliedState;
@@ -130,6 +131,8 @@ export interface RepairOptions {
   readonly backupSource?: BackupSource | undefined;
   /** See RepairDeps.onLoss. With it, the files are always verified. */
   readonly onLoss?: ((warning: string) => void) | undefined;
+  /** Called once the directory records this run, which may be long before the member is open. */
+  readonly onRunMark?: ((mark: RunMark) => void) | undefined;
 }
 
 /** Both functions are called with the directory locked. */
@@ -325,9 +328,10 @@ class Start {
       logger,
     });
     const knownPeers = new KnownPeers(directory.marker('peers'), this.#skipped.has('peers'));
-    const runMark = new RunMark(directory.marker('running'), this.#skipped.has('running'));
+    const runMark = new RunMark(directory, this.#skipped.has('running'));
     this.#repairFiles = { repairs: record, knownPeers, runMark };
     runMark.begin();
+    this.#deps.onRunMark?.(runMark);
     const done = this.#done;
     const open = (): Promise<MemberState> => {
       this.#done = new Set(done);
@@ -351,7 +355,7 @@ class Start {
     const { platform, clock } = this.#deps;
     const { files, databaseDir: dir } = this.#directory;
     installFormatGuard(files, dir);
-    removeWithPrefix(files, dir, DATABASE_FILE);
+    removeDatabaseFiles(files, dir, DATABASE_FILE);
     // This also syncs the removal above: the old database must not reappear after the snapshot is deleted.
     await importIncoming({ files, dir, clock, ...importTools(platform) }, snapshot, join(dir, DATABASE_FILE));
   }
@@ -425,6 +429,7 @@ class Start {
         wantedIndexMin: indexMin,
         rejoining: mark && { ...mark, onCertain: () => directory.write('rejoining', { ...mark, isCertain: true }) },
         walProgress: this.#walProgress,
+        logLock: this.#lock.member,
         unlock: () => {
           repairFiles.runMark.end();
           this.#lock.release();

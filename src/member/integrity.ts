@@ -1,4 +1,4 @@
-/** Wires the detection of damaged data to its repair, which takes place at the next start (bootstrap/repair). */
+/** Wires the detection of damaged data to its repair, which takes place during the restart (bootstrap/repair). */
 import { BOOTSTRAP_TERM } from '../server/raft/bootstrap.ts';
 import { examineWal } from '../storage/wal/examine.ts';
 import { runWithPauses } from '../ports/job.ts';
@@ -6,6 +6,7 @@ import { messageOf } from '../base/thrown.ts';
 import { deleteDamagedDatabase, keepOpenDatabase, lacksSpaceForState } from '../bootstrap/repair/damaged-files.ts';
 import { readsNewFile } from '../bootstrap/repair/examiner.ts';
 import { isSetAsideExpendable, type PendingRepair } from '../bootstrap/repair/repair-record.ts';
+import { hasOnlyWalDamage, rewriteWal } from '../bootstrap/repair/rewrite-wal.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Finding, Verification } from '../ports/verifier.ts';
 import type { Agreement } from '../server/integrity/agreement.ts';
@@ -121,6 +122,22 @@ export class Integrity {
     this.#cancelTick?.();
     this.agreement.save();
     return this.scrubber.stop();
+  }
+
+  /** Whether an orderly stop would repair the WAL from memory. */
+  get rewritesWal(): boolean {
+    const { deps, state } = this.#made;
+    return this.#isDamaged && deps.config.autoRepair && hasOnlyWalDamage(state.repairs);
+  }
+
+  /** Call once the WAL is closed, while the database is still open. */
+  beforeClose(): void {
+    if (!this.rewritesWal) return;
+    try {
+      rewriteWal(this.#made.state, this.#made.consensus.raft);
+    } catch (error) {
+      this.#logger.warn('cannot rewrite the damaged WAL: the next start repairs it', { error: messageOf(error) });
+    }
   }
 
   /** `supply` sends this member's state to a peer, or returns false to refuse. */

@@ -261,6 +261,7 @@ export class LocalMember {
     this.flusher.stop();
     logCompactor.stop();
     await new Promise<void>((resolve) => this.state.log.close(() => resolve()));
+    this.integrity.beforeClose();
     this.state.buffer.close();
     this.state.backend.close();
     this.state.unlock();

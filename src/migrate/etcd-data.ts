@@ -29,7 +29,7 @@ import { installFormatGuard } from './format-guard.ts';
 import { readLegacyState, writesLegacyKey } from './legacy-state.ts';
 import { progressLog } from './progress-log.ts';
 import type { ImportDatabase } from './import-database.ts';
-import { removeIfThere, removeWithPrefix } from '../storage/atomic-files.ts';
+import { removeIfThere, removeDatabaseFiles } from '../storage/atomic-files.ts';
 import { DATABASE_FILE, ETCD_DATABASE_FILE, IMPORT_FILE, MIGRATION_MARKER } from '../storage/database-files.ts';
 
 const CONVERTING = 'converting bbolt database to LMDB';
@@ -68,7 +68,7 @@ export async function migrateEtcdData(deps: EtcdDataDeps): Promise<void> {
     // The data has been validated. From here on, only an I/O error such as a full disk can make the migration fail.
     await runWithPauses(copyAside(deps), 1, deps.pause);
   } catch (error) {
-    removeWithPrefix(files, dir, IMPORT_FILE);
+    removeDatabaseFiles(files, dir, IMPORT_FILE);
     throw error;
   }
   removeIfThere(files, join(dir, `${IMPORT_FILE}-lock`));
@@ -93,7 +93,7 @@ function isNeverUsed({ config: { walDir }, files, dir }: EtcdDataDeps): boolean 
 async function importDatabase(deps: EtcdDataDeps): Promise<void> {
   const { config, files, dir, openBackend, logger, monotonicMs, pause } = deps;
   const { walDir, dataDir } = config;
-  removeWithPrefix(files, dir, IMPORT_FILE);
+  removeDatabaseFiles(files, dir, IMPORT_FILE);
   if (!walExists({ fs: files, dir: walDir })) {
     throw new Error(`the database in ${dataDir} is there, but its WAL in ${walDir} is not`);
   }

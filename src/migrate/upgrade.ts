@@ -20,7 +20,7 @@ import type { Logger } from '../ports/logger.ts';
 import type { StatVolume } from '../ports/volume.ts';
 import type { Verifier } from '../server/integrity/verifier.ts';
 import { readApplied } from '../server/state/applied-state.ts';
-import { removeIfThere, removeWithPrefix } from '../storage/atomic-files.ts';
+import { removeIfThere, removeDatabaseFiles } from '../storage/atomic-files.ts';
 import { DatabaseError } from '../storage/bbolt/database-error.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import { readWalMetadata } from '../storage/wal/recovery.ts';
@@ -65,7 +65,7 @@ export interface UpgradeDeps {
 export async function upgradeDirectory(deps: UpgradeDeps): Promise<void> {
   const { files, dir } = deps;
   const own = findOwnDatabase(files, dir);
-  if (own !== UPGRADE_FILE) removeWithPrefix(files, dir, UPGRADE_FILE);
+  if (own !== UPGRADE_FILE) removeDatabaseFiles(files, dir, UPGRADE_FILE);
   if (own === FORMAT_1_FILE) await convertAndCommit(deps);
   else renameIfThere(deps, FORMAT_1_MIGRATION_MARKER, MIGRATION_MARKER);
   if (files.exists(join(dir, FORMAT_1_SNAPSHOT_METADATA))) {
@@ -77,7 +77,7 @@ export async function upgradeDirectory(deps: UpgradeDeps): Promise<void> {
   for (const name of [UPGRADE_FILE, FORMAT_1_FILE, `${FORMAT_1_FILE}.tmp`, DATABASE_FILE]) {
     removeIfThere(files, join(dir, `${name}-lock`));
   }
-  removeWithPrefix(files, dir, BUILT_SNAPSHOT_FILE);
+  removeDatabaseFiles(files, dir, BUILT_SNAPSHOT_FILE);
   renameIfThere(deps, UPGRADE_FILE, DATABASE_FILE);
 }
 
@@ -97,7 +97,7 @@ async function convertAndCommit(deps: UpgradeDeps): Promise<void> {
   } catch (error) {
     // If only the sync after the guard's rename has failed, the new file is the only database.
     if (hasFormatGuard(files, dir)) throw error;
-    removeWithPrefix(files, dir, UPGRADE_FILE);
+    removeDatabaseFiles(files, dir, UPGRADE_FILE);
     removeIfThere(files, `${path}.tmp`);
     if (isDiskFull(error)) throw noSpace(path, 'the volume filled up', error);
     if (!(error instanceof DatabaseError)) throw error;

@@ -3,6 +3,7 @@ import {
   EntryType,
   MessageType,
   type ConfState,
+  type Entry,
   type HardState,
   type Message,
   type SnapshotMetadata,
@@ -185,6 +186,12 @@ export class Raft {
   /** The term of the entry at `index`; undefined if it is compacted away or not there yet. */
   termAt(index: number): number | undefined {
     return this.#state.log.termAt(index);
+  }
+
+  /** All later entries, durable or not. termAt(index) must be defined. */
+  entriesAfter(index: number): Entry[] {
+    const { log } = this.#state;
+    return log.slice(index + 1, log.lastIndex, Infinity);
   }
 
   /** One unit of time: electionTicks and heartbeatTicks count these. */

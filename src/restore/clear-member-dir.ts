@@ -2,7 +2,7 @@
  * Makes way for a restore. `member` may exist although it holds no data: a playbook creates it, an operator empties it,
  * or a failed start leaves a lock file and a blank database in it.
  */
-import { lstatSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { lstatSync, readdirSync, renameSync, rmSync, statSync, type Dirent } from 'node:fs';
 import { join } from 'node:path';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
@@ -10,9 +10,8 @@ import type { Logger } from '../ports/logger.ts';
 import { LOCK_FILE } from '../storage/directory-lock.ts';
 import { DATABASE_FILE, ETCD_DATABASE_FILE, FORMAT_1_FILE } from '../storage/database-files.ts';
 
-/** What a start creates before it has any data. */
+/** What a start creates in `member/snap` before it has any data. */
 const BLANK_FILES: ReadonlySet<string> = new Set([
-  LOCK_FILE,
   ETCD_DATABASE_FILE,
   ...[DATABASE_FILE, FORMAT_1_FILE].flatMap((name) => [name, `${name}-lock`]),
 ]);
@@ -34,7 +33,10 @@ export function clearMemberDir(dataDir: string, logger: Logger): void {
     }
   }
   const entries = readdirSync(memberDir, { recursive: true, withFileTypes: true });
-  if (entries.every((entry) => entry.isDirectory() || BLANK_FILES.has(entry.name))) {
+  // A file of the same name elsewhere, as in `snap.bak`, may be the operator's only copy.
+  const isBlank = ({ parentPath, name }: Dirent): boolean =>
+    parentPath === databaseDir ? BLANK_FILES.has(name) : parentPath === memberDir && name === LOCK_FILE;
+  if (entries.every((entry) => entry.isDirectory() || isBlank(entry))) {
     rmSync(memberDir, { recursive: true });
     return;
   }

@@ -19,6 +19,7 @@ import { DataDirectory, MEMBER_DIR } from '../bootstrap/directory/data-directory
 import type { Markers } from '../bootstrap/directory/markers.ts';
 import { OUTER_LOCK_FILE, takeOuterLock } from '../bootstrap/directory/outer-lock.ts';
 import { ETCD_DATABASE_FILE } from '../storage/database-files.ts';
+import { isTemporaryWalFile, parseSegmentName } from '../storage/wal/format.ts';
 
 export interface RestoreOptions {
   readonly file: string;
@@ -52,7 +53,6 @@ const PASSED_OVER: ReadonlySet<string> = new Set([UNFINISHED, BACKUP_WORK, OUTER
  * interruption may be removed.
  */
 const LOG_BEGUN = 'wal-dir';
-const LOG_FILE = /\.(wal|tmp)$/;
 
 /** On failure, removes what it wrote and rejects with a one-line Error. */
 export function restore(options: RestoreOptions): Promise<void> {
@@ -177,7 +177,7 @@ function checkEmpty(options: RestoreOptions): void {
   if (walDir === '') return;
   const hasOurs = isBegun(options);
   const isUnrelated = (name: string): boolean => (allowOtherFiles ? !name.endsWith('.wal') : name === LOST_FOUND);
-  const isFree = isEmpty(walDir, (name) => isUnrelated(name) || (hasOurs && LOG_FILE.test(name)));
+  const isFree = isEmpty(walDir, (name) => isUnrelated(name) || (hasOurs && isLogFile(name)));
   if (!isFree) throw new Error(`wal-dir "${walDir}" exists`);
 }
 
@@ -206,5 +206,9 @@ function isBegun({ dataDir, walDir }: Directories): boolean {
 /** Removes the WAL files, but keeps the directory, which existed before the restore. */
 function removeLog(dir: string): void {
   const names = new NodeFileSystem().exists(dir) ? readdirSync(dir) : [];
-  for (const name of names) if (LOG_FILE.test(name)) rmSync(join(dir, name), { force: true });
+  for (const name of names) if (isLogFile(name)) rmSync(join(dir, name), { force: true });
+}
+
+function isLogFile(name: string): boolean {
+  return parseSegmentName(name) !== undefined || isTemporaryWalFile(name);
 }

@@ -20,7 +20,7 @@ import { appliedIndexOf } from '../migrate/applied-index.ts';
 import { readApplied } from '../server/state/applied-state.ts';
 import type { ImportDatabase } from '../migrate/import-database.ts';
 import { copySparseInSteps, readFileBytes } from '../storage/atomic-files.ts';
-import { SNAPSHOT_METADATA } from '../storage/database-files.ts';
+import { INCOMING_FILES, SNAPSHOT_METADATA } from '../storage/database-files.ts';
 import { readFormat1Table } from '../migrate/format-1-file.ts';
 
 /** The database's file name in earlier releases. */
@@ -159,7 +159,7 @@ export function removeLeftovers(files: FileSystem, dir: string): void {
   const metadata = incomingMetadata(files, dir);
   const kept = metadata === undefined ? undefined : databaseOf(files, dir, metadata);
   for (const name of files.list(dir)) {
-    const isOurs = name.startsWith('incoming') && name !== SNAPSHOT_METADATA;
+    const isOurs = INCOMING_FILES.test(name) && name !== SNAPSHOT_METADATA;
     if (isOurs && `${dir}/${name}` !== kept) removeLarge(files, dir, name);
   }
 }

@@ -16,7 +16,7 @@ import type { Compactor } from '../server/state/compactor.ts';
 import type { DurableLog } from '../server/raft/durable-log.ts';
 import type { Flusher } from '../server/state/flusher.ts';
 import type { RaftNode } from '../server/raft/raft-node.ts';
-import { removeWithPrefix } from '../storage/atomic-files.ts';
+import { removeDatabaseFiles } from '../storage/atomic-files.ts';
 import { BUILT_SNAPSHOT_FILE } from '../storage/database-files.ts';
 import { isDiskFull } from '../storage/disk-full.ts';
 import { discardIncoming, importIncoming, type IncomingDeps } from './incoming-snapshot.ts';
@@ -145,7 +145,7 @@ export class SnapshotInstaller {
 
   async #buildOnce(metadata: SnapshotMetadata): Promise<void> {
     const { files, dir } = this.#deps;
-    removeWithPrefix(files, dir, BUILT_SNAPSHOT_FILE);
+    removeDatabaseFiles(files, dir, BUILT_SNAPSHOT_FILE);
     this.#building = new AbortController();
     await importIncoming(this.#deps, metadata, `${dir}/${BUILT_SNAPSHOT_FILE}`, this.#building.signal);
     this.#checkWanted();

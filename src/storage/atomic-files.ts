@@ -2,6 +2,7 @@
 import { runToEnd, type Work } from '../ports/job.ts';
 import type { FileSystem } from '../ports/file-system.ts';
 import { equalBytes } from '../base/bytes.ts';
+import { companionsOf } from './database-files.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 const STEP_BYTES = 32 * CHUNK_BYTES;
@@ -77,9 +78,15 @@ export function removeIfThere(files: FileSystem, path: string): void {
   if (files.exists(path)) files.remove(path);
 }
 
-/** Removes a database together with its lock file and temporary files, whose names extend its own. */
-export function removeWithPrefix(files: FileSystem, dir: string, prefix: string): void {
-  for (const name of files.list(dir)) if (name.startsWith(prefix)) files.remove(`${dir}/${name}`);
+/** Removes the database `name` together with its lock file and temporary files. */
+export function removeDatabaseFiles(files: FileSystem, dir: string, name: string): void {
+  removeIfThere(files, `${dir}/${name}`);
+  removeCompanions(files, dir, name);
+}
+
+/** Removes only the lock file and the temporary files of the database `name`. */
+export function removeCompanions(files: FileSystem, dir: string, name: string): void {
+  for (const companion of companionsOf(name)) removeIfThere(files, `${dir}/${companion}`);
 }
 
 export function fileStartsWith(files: FileSystem, path: string, beginning: Uint8Array): boolean {

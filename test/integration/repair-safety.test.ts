@@ -125,6 +125,26 @@ test('a damaged log stays in place until both other members of three hold theirs
   await expectRepair(victim, 'leader');
 });
 
+test('a running member whose WAL loses its end keeps its log and its vote, also through a kill', async () => {
+  const cluster = await startFilled(THREE, true);
+  const [victim, absent] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+  const leader = await cluster.leader();
+  await terminate(absent.server);
+  for (let at = 0; at < 50; at++) await victim.client.put({ key: '/later', value: `${at}` });
+  const { path, offset } = walRecords(victim.server.dataDir).at(-40) as WalRecord;
+  // The victim's disk is the only one that survives with these writes.
+  truncateSync(path, offset);
+  await leader.server.kill();
+  victim.server.signal('SIGUSR2');
+  await logged(victim, 'repaired damaged data');
+  await victim.server.kill();
+  await Promise.all([victim, absent].map(({ server }) => server.restart()));
+  await expectRepair(victim, 'database');
+  const { kvs } = await absent.client.range({ key: '/later' });
+  expect(kvs.map(({ value }) => Buffer.from(value).toString())).toEqual(['49']);
+  expect(replacedFiles(victim)).toEqual([expect.stringMatching(/\.wal\.damaged$/)]);
+});
+
 test("a flipped bit in the journal's directory is repaired from the revisions", async () => {
   const member = await startSingle(true);
   await terminate(member.server);

@@ -189,8 +189,8 @@ export interface WatchAction {
 export type DiskTrouble =
   'hung' | 'walHung' | 'databaseHung' | 'slow' | 'verySlow' | 'databaseVerySlow' | 'longCommits';
 
-/** `source`: a table from which the indexes derive. */
-export type DamageTarget = 'source' | 'index' | 'wal';
+/** `source`: a table from which the indexes derive. `open-wal`: the WAL, without a crash of its member. */
+export type DamageTarget = 'source' | 'index' | 'wal' | 'open-wal';
 
 export interface ReadFault {
   readonly files: 'database' | 'wal' | 'markers' | 'all';

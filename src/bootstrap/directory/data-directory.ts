@@ -26,6 +26,7 @@ import {
   FORMAT_1_SNAPSHOT_METADATA,
   MIGRATION_MARKER,
   SNAPSHOT_FILES,
+  companionsOf,
   SNAPSHOT_METADATA,
   UPGRADE_FILE,
 } from '../../storage/database-files.ts';
@@ -86,13 +87,17 @@ export class DataDirectory {
     const hasDatabaseDir = files.exists(databaseDir);
     const names = hasDatabaseDir ? files.list(databaseDir) : [];
     const database = findOwnDatabase(files, databaseDir);
-    const isFromFormat1 = (name: string): boolean =>
-      name.startsWith(UPGRADE_FILE) || name === FORMAT_1_MIGRATION_MARKER || name === FORMAT_1_SNAPSHOT_METADATA;
+    const ofUpgrade = [
+      UPGRADE_FILE,
+      ...companionsOf(UPGRADE_FILE),
+      FORMAT_1_MIGRATION_MARKER,
+      FORMAT_1_SNAPSHOT_METADATA,
+    ];
     return {
       hasDatabaseDir,
       hasWal: this.hasWal(),
       database,
-      needsUpgrade: database === FORMAT_1_FILE || names.some(isFromFormat1),
+      needsUpgrade: database === FORMAT_1_FILE || names.some((name) => ofUpgrade.includes(name)),
       etcdDatabase: this.#etcdDatabase(),
       isMigrating: names.includes(MIGRATION_MARKER) || names.includes(FORMAT_1_MIGRATION_MARKER),
       snapshot: this.storedSnapshot(),
@@ -154,6 +159,11 @@ export class DataDirectory {
     if (!this.files.exists(path)) return;
     this.files.remove(path);
     if (name !== 'running') this.files.syncDir(this.memberDir);
+  }
+
+  /** Not durable. It does not block if the disk hangs, and resolves even if the removal fails. */
+  removeInBackground(name: MarkerName): Promise<void> {
+    return new Promise((resolve) => this.files.removeAsync(this.#pathOf(name), () => resolve()));
   }
 
   /** Access to one marker, for the class that maintains it. */

@@ -5,8 +5,15 @@
 import { join } from 'node:path';
 import type { FileSystem } from '../../ports/file-system.ts';
 import type { VolumeSpace } from '../../ports/volume.ts';
-import { removeWithPrefix } from '../../storage/atomic-files.ts';
-import { BUILT_SNAPSHOT_FILE, DAMAGED_FILE, DATABASE_FILE, keptFile } from '../../storage/database-files.ts';
+import { removeCompanions, removeDatabaseFiles } from '../../storage/atomic-files.ts';
+import {
+  BUILT_SNAPSHOT_FILE,
+  DAMAGED_FILE,
+  DATABASE_FILE,
+  REPLACED_FILE,
+  keptFile,
+} from '../../storage/database-files.ts';
+import { parseSegmentName } from '../../storage/wal/format.ts';
 import { replaceWal, type LockedWal, type NewLog } from '../../storage/wal/replace.ts';
 
 const WAL_SUFFIX = '.damaged';
@@ -22,13 +29,13 @@ interface DatabaseFolder {
 export function setDatabaseAside({ files, databaseDir: dir }: DatabaseFolder, isKept: boolean): void {
   const path = join(dir, DATABASE_FILE);
   if (isKept && files.exists(path)) files.rename(path, join(dir, DAMAGED_FILE));
-  removeWithPrefix(files, dir, DATABASE_FILE);
+  removeDatabaseFiles(files, dir, DATABASE_FILE);
   files.syncDir(dir);
 }
 
 /** Reverses setDatabaseAside. The database in place must be empty. */
 export function putDatabaseBack({ files, databaseDir: dir }: DatabaseFolder): void {
-  removeWithPrefix(files, dir, `${DATABASE_FILE}-`);
+  removeCompanions(files, dir, DATABASE_FILE);
   files.rename(join(dir, DAMAGED_FILE), join(dir, DATABASE_FILE));
   files.syncDir(dir);
 }
@@ -58,26 +65,37 @@ function unusedKeptPath(files: FileSystem, dir: string): string {
 
 /** Puts the file that `build` writes in the place of the database. A failed build leaves nothing behind. */
 export async function replaceDatabase(
-  { files, databaseDir: dir }: DatabaseFolder,
+  folder: DatabaseFolder,
   isKept: boolean,
   build: (target: string) => Promise<void>,
 ): Promise<void> {
+  const { files, databaseDir: dir } = folder;
   const [path, target] = [join(dir, DATABASE_FILE), join(dir, BUILT_SNAPSHOT_FILE)];
-  removeWithPrefix(files, dir, BUILT_SNAPSHOT_FILE);
+  removeDatabaseFiles(files, dir, BUILT_SNAPSHOT_FILE);
   try {
     await build(target);
-  } catch (error) {
-    removeWithPrefix(files, dir, BUILT_SNAPSHOT_FILE);
-    throw error;
+    removeCompanions(files, dir, DATABASE_FILE);
+    // Renames keep the old database without hard links and without free space.
+    if (isKept && files.exists(path)) {
+      files.rename(path, join(dir, REPLACED_FILE));
+      files.syncDir(dir);
+    }
+    files.rename(target, path);
+    files.syncDir(dir);
+  } finally {
+    settleReplacement(folder);
+    removeDatabaseFiles(files, dir, BUILT_SNAPSHOT_FILE);
   }
-  // The link keeps the database in place until the rename, so that a crash never leaves the directory without one.
-  const link = `${target}.replaced`;
-  if (isKept && files.exists(path)) linkIfPossible(files, path, link);
-  removeWithPrefix(files, dir, `${DATABASE_FILE}-`);
-  files.rename(target, path);
   files.syncDir(dir);
-  if (files.exists(link)) files.rename(link, join(dir, DAMAGED_FILE));
-  removeWithPrefix(files, dir, BUILT_SNAPSHOT_FILE);
+}
+
+/** Ends replaceDatabase, also after a crash: the old database returns unless the new one is in place. */
+export function settleReplacement({ files, databaseDir: dir }: DatabaseFolder): void {
+  const [path, replaced] = [join(dir, DATABASE_FILE), join(dir, REPLACED_FILE)];
+  if (!files.exists(replaced)) return;
+  // The new database must be durable under its name before the old one gives way.
+  files.syncDir(dir);
+  files.rename(replaced, files.exists(path) ? join(dir, DAMAGED_FILE) : path);
   files.syncDir(dir);
 }
 
@@ -100,16 +118,9 @@ export function deleteDamagedDatabase({ files, databaseDir }: DatabaseFolder): v
 /** With `keepsEarlier`, the segments that an earlier repair has replaced stay too. */
 export function replaceDamagedWal(wal: LockedWal, log: NewLog, keepsEarlier: boolean): void {
   const { files, walDir } = wal;
-  const outdated = keepsEarlier ? [] : files.list(walDir).filter((name) => name.endsWith(WAL_SUFFIX));
+  const isReplaced = (name: string): boolean =>
+    name.endsWith(WAL_SUFFIX) && parseSegmentName(name.slice(0, -WAL_SUFFIX.length)) !== undefined;
+  const outdated = keepsEarlier ? [] : files.list(walDir).filter(isReplaced);
   for (const name of outdated) files.remove(join(walDir, name));
   replaceWal(wal, log, WAL_SUFFIX);
-}
-
-/** The replacement is complete by now, so a file system without links does without the copy. */
-function linkIfPossible(files: FileSystem, from: string, to: string): void {
-  try {
-    files.link(from, to);
-  } catch (error) {
-    if (!(error instanceof Error && 'code' in error)) throw error;
-  }
 }

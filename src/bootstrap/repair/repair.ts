@@ -33,6 +33,7 @@ import {
   replaceDamagedWal,
   replaceDatabase,
   setDatabaseAside,
+  settleReplacement,
 } from './damaged-files.ts';
 import { EMPTY_STATE, Examiner, type Examination, type ExaminerDeps } from './examiner.ts';
 import type { KnownCluster } from './known-peers.ts';
@@ -96,6 +97,7 @@ export class Repair {
    * pending. With `scope` set to `database`, the WAL is read only if the database is not sound.
    */
   async run(scope: 'all' | 'database'): Promise<void> {
+    if (this.#deps.record.pending !== undefined) settleReplacement(this.#deps.directory);
     await this.#backOff();
     if (scope === 'database' && (await this.#examiner.isDatabaseSound())) return;
     for (let found = await this.#examiner.examine(); ;) {

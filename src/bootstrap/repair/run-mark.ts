@@ -1,9 +1,9 @@
 /**
- * The file `member/running`, which a clean stop removes. Damage that is read through LMDB's memory map kills the process
+ * The file `member/running`, which a requested stop removes. Damage that is read through LMDB's memory map kills the process
  * without a trace, and this file makes a later start verify the database. Its length counts the runs since the last clean stop
  * or complete verification. It is not synced, and a failure to write it is ignored: a full disk must not prevent a start.
  */
-import type { Marker } from '../directory/marker.ts';
+import type { DataDirectory } from '../directory/data-directory.ts';
 
 /** Assumed if the count is unreadable. It is enough to have a database of any size verified. */
 const UNKNOWN_EXITS = 2;
@@ -11,11 +11,13 @@ const UNKNOWN_EXITS = 2;
 export class RunMark {
   /** The consecutive runs before this one that ended abnormally. */
   readonly abnormalExits: number;
-  readonly #marker: Marker<number>;
+  readonly #directory: DataDirectory;
+  /** This run must not create the file again. */
+  #isEnded = false;
 
-  constructor(marker: Marker<number>, isUnreadable: boolean = false) {
-    this.#marker = marker;
-    this.abnormalExits = isUnreadable ? UNKNOWN_EXITS : (marker.read() ?? 0);
+  constructor(directory: DataDirectory, isUnreadable: boolean = false) {
+    this.#directory = directory;
+    this.abnormalExits = isUnreadable ? UNKNOWN_EXITS : (directory.read('running') ?? 0);
   }
 
   begin(): void {
@@ -30,16 +32,32 @@ export class RunMark {
   /** The start was refused. */
   undo(): void {
     this.#set(this.abnormalExits);
+    this.#isEnded = true;
   }
 
   end(): void {
-    this.#set(0);
+    this.#write(0);
+    this.#isEnded = true;
+  }
+
+  /**
+   * Like end(), for a process that was asked to stop and may exit before it has closed its files. Earlier exits are forgotten
+   * too: a supervisor may have ended this start because the verification takes longer than it waits.
+   */
+  async stopRequested(): Promise<void> {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    await this.#directory.removeInBackground('running');
   }
 
   #set(runs: number): void {
+    if (!this.#isEnded) this.#write(runs);
+  }
+
+  #write(runs: number): void {
     try {
-      if (runs === 0) this.#marker.remove();
-      else this.#marker.write(runs);
+      if (runs === 0) this.#directory.remove('running');
+      else this.#directory.write('running', runs);
     } catch {
       // See above.
     }

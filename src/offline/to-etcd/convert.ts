@@ -30,17 +30,17 @@ import { restartWal } from './restart-wal.ts';
 import { StoredState } from './stored-state.ts';
 import { DataDirectory, type DirectoryState } from '../../bootstrap/directory/data-directory.ts';
 import {
-  AUXILIARY_FILES,
   DATABASE_FILE,
   ETCD_DATABASE_FILE,
+  ETCD_SNAPSHOT_FILES,
   FORMAT_1_FILE,
+  isAuxiliaryFile,
   TO_ETCD_MARKER,
   UPGRADE_FILE,
 } from '../../storage/database-files.ts';
 
 /** A starting member removes files with this suffix. */
 const UNFINISHED = 'to-etcd.snapshot.tmp';
-const SNAP_FILE = /\.snap(\.db)?$/;
 
 export interface ConversionDeps {
   readonly files: FileSystem;
@@ -110,7 +110,7 @@ async function writeEtcdFiles(
     writeSnapFile(files, snapDir, { data: state.legacyStore(), metadata: applied });
     restartWal({ files, walDir, lock }, log, applied);
     const current = snapName(applied.term, applied.index);
-    removeMatching(directory, (name) => SNAP_FILE.test(name) && name !== current);
+    removeMatching(directory, (name) => ETCD_SNAPSHOT_FILES.test(name) && name !== current);
     writeFileAtomic(files, join(snapDir, TO_ETCD_MARKER), utf8Encode(state.clusterVersion ?? ''));
     files.rename(unfinished, join(snapDir, ETCD_DATABASE_FILE));
   } catch (error) {
@@ -133,7 +133,7 @@ function removeQuorateFiles(directory: Directory): void {
   // The rename of step 3 must be durable first, even if an interrupted run made it.
   directory.files.syncDir(directory.snapDir);
   removeMatching(directory, (name) => name === DATABASE_FILE);
-  removeMatching(directory, (name) => AUXILIARY_FILES.test(name));
+  removeMatching(directory, isAuxiliaryFile);
   removeMatching(directory, (name) => name === FORMAT_1_FILE);
   removeMatching(directory, (name) => name === TO_ETCD_MARKER);
 }

@@ -12,6 +12,7 @@ import type { Histogram } from '../../ports/metrics.ts';
 import type { SnapshotOrder, SnapshotStream } from '../../server/state/readers.ts';
 import type { DatabaseSnapshot, SnapshotSource } from '../../server/state/snapshot-source.ts';
 import { fileChunks } from '../file-chunks.ts';
+import { TEMPORARY_SNAPSHOT_FILES } from '../database-files.ts';
 import { type FileJob, SnapshotCopy, type SnapshotCopyDeps } from './snapshot-copy.ts';
 import { SnapshotFileJob } from './snapshot-file-job.ts';
 import type { MetaRows } from './snapshot-job.ts';
@@ -63,7 +64,7 @@ export class DatabaseSnapshots implements SnapshotSource {
   constructor(deps: DatabaseSnapshotsDeps) {
     this.#deps = deps;
     for (const name of deps.files.list(deps.dir)) {
-      if (name.endsWith(SUFFIX)) deps.files.remove(`${deps.dir}/${name}`);
+      if (TEMPORARY_SNAPSHOT_FILES.test(name)) deps.files.remove(`${deps.dir}/${name}`);
     }
   }
 

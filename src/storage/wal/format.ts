@@ -42,6 +42,11 @@ export function parseSegmentName(name: string): SegmentName | undefined {
   return { seq: Number.parseInt(match[1] as string, 16), index: Number.parseInt(match[2] as string, 16), name };
 }
 
+/** Whether quorate or etcd creates this file in a WAL directory: a prepared segment, a new WAL, or the probe of a repair. */
+export function isTemporaryWalFile(name: string): boolean {
+  return /^(\d+|[0-9a-f]{16}-[0-9a-f]{16}\.wal|probe\.wal)\.tmp$/.test(name);
+}
+
 function hex16(value: number): string {
   return value.toString(16).padStart(16, '0');
 }

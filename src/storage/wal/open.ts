@@ -2,7 +2,15 @@ import { encodeMetadata, type MetadataInit } from '../../gen/etcdserver.ts';
 import type { HardState } from '../../gen/raftpb.ts';
 import { encodeSnapshot } from '../../gen/walpb.ts';
 import { WalError } from './errors.ts';
-import { FRAME_HEADER_BYTES, RecordType, SEGMENT_BYTES, TEMP_SUFFIX, segmentName, type SegmentName } from './format.ts';
+import {
+  FRAME_HEADER_BYTES,
+  RecordType,
+  SEGMENT_BYTES,
+  TEMP_SUFFIX,
+  isTemporaryWalFile,
+  segmentName,
+  type SegmentName,
+} from './format.ts';
 import type { KeptWindow } from './log-assembler.ts';
 import { RecordEncoder } from './record-encoder.ts';
 import { listSegments, readWal, type WalContents } from './recovery.ts';
@@ -103,7 +111,7 @@ function openLast(options: WalOptions, contents: WalContents): SegmentFile {
 }
 
 function removeTemporary({ fs, dir }: WalOptions): void {
-  for (const name of fs.list(dir)) if (name.endsWith(TEMP_SUFFIX)) fs.remove(`${dir}/${name}`);
+  for (const name of fs.list(dir)) if (isTemporaryWalFile(name)) fs.remove(`${dir}/${name}`);
 }
 
 function parentOf(dir: string): string {

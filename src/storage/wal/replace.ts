@@ -10,7 +10,7 @@ import { encodeSnapshot } from '../../gen/walpb.ts';
 import type { FileSystem } from '../../ports/file-system.ts';
 import type { SnapshotMarkInit } from '../../server/raft/durable-log.ts';
 import { writeFileAtomic } from '../atomic-files.ts';
-import { RecordType, TEMP_SUFFIX, segmentName } from './format.ts';
+import { RecordType, isTemporaryWalFile, segmentName } from './format.ts';
 import { RecordEncoder } from './record-encoder.ts';
 import { presentSegments } from './recovery.ts';
 import type { LogLock } from './wal-options.ts';
@@ -35,7 +35,7 @@ export interface NewLog {
 export function replaceWal({ files, walDir, lock }: LockedWal, log: NewLog, keptSuffix?: string): void {
   const old = presentSegments(files, walDir);
   // etcd would reuse a prepared segment without erasing it.
-  for (const name of files.list(walDir)) if (name.endsWith(TEMP_SUFFIX)) files.remove(join(walDir, name));
+  for (const name of files.list(walDir)) if (isTemporaryWalFile(name)) files.remove(join(walDir, name));
   const path = join(walDir, segmentName((old.at(-1)?.seq ?? -1) + 1, 0).name);
   writeFileAtomic(files, path, encodeSegment(log));
   lock.prepare(path);

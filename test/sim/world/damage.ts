@@ -63,7 +63,8 @@ export class Damage {
     }
   }
 
-  inflict(node: SimNode, target: DamageTarget, downMs: number | undefined): void {
+  inflict(node: SimNode, planned: DamageTarget, downMs: number | undefined): void {
+    const target = planned === 'open-wal' ? 'wal' : planned;
     const { marks, roster } = this.#world;
     const others = this.isUnrepaired ? [...this.#victims.keys()].filter((victim) => victim !== node) : [];
     const isAccessible = [node, ...others].every(
@@ -73,7 +74,7 @@ export class Damage {
     if (!this.#isSurvivable(node, target, others)) return;
     // Members that went on unaware could delete the entries that the healthy one lacks.
     for (const other of others) if (other.serving !== undefined) other.crash(false, OTHERS_DOWN_MS);
-    if (downMs !== undefined || others.length > 0 || target === 'wal') node.crash(false, downMs ?? OTHERS_DOWN_MS);
+    if (downMs !== undefined || others.length > 0 || planned === 'wal') node.crash(false, downMs ?? OTHERS_DOWN_MS);
     if (!(target === 'wal' ? this.#damageWal(node) : this.#damageDatabase(node, target))) return;
     marks.hit(this.#victims.has(node) ? 'damageDuringRepair' : others.length > 0 ? 'damageOnTwoMembers' : 'damage');
     this.#victims.set(node, target === 'wal' || this.#victims.get(node) === true);

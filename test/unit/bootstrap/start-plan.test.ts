@@ -1,4 +1,5 @@
 /** The planner's invariants in every combination of facts, and an interrupted start from every state of the table. */
+import { dirname } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { messageOf } from '../../../src/base/thrown.ts';
 import type { MemberState } from '../../../src/bootstrap/member-state.ts';
@@ -6,12 +7,22 @@ import { planStart, type Action, type StartConfig, type StartState } from '../..
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { silentLogger, type Logger } from '../../../src/ports/logger.ts';
 import { membersAfter } from '../../../src/server/raft/forced-cluster.ts';
+import { writeFileAtomic } from '../../../src/storage/atomic-files.ts';
 import { DATABASE_FILE, FORMAT_1_FILE } from '../../../src/storage/database-files.ts';
-import { closeState, confStateOf, DATABASE_DIR } from './data-directory.ts';
+import { closeState, confStateOf, DATABASE_DIR, WAL_DIR } from './data-directory.ts';
 import { CheckedDirectory, START_STATES, type StartCase } from './start-states.ts';
 
 /** A power loss keeps a random part of the unsynced changes. A kill keeps all of them. */
 const CRASHES = ['kill', 'crash'] as const;
+
+/** Names that extend, or end like, those that a start deletes. */
+const OPERATOR_COPIES = [
+  ...['quorate-2.mdb', 'quorate.mdb', 'import.mdb', 'upgrade.mdb', 'taken.mdb', 'incoming-9.db'].flatMap((name) =>
+    ['.bak', '-old'].map((suffix) => `${DATABASE_DIR}/${name}${suffix}`),
+  ),
+  `${WAL_DIR}/copy.tmp`,
+  `${WAL_DIR}/copy.damaged`,
+];
 
 async function prepare({ parts }: StartCase, seed = 1): Promise<CheckedDirectory> {
   const directory = new CheckedDirectory(seed);
@@ -67,6 +78,15 @@ describe.each(Object.entries(START_STATES))('%s', (_name, row) => {
     const outcome = await outcomeOf(open(await prepare(row), row, logger));
     expect(outcome).toEqual(row.refusal === undefined ? expect.any(Object) : expect.stringMatching(row.refusal));
     expect(steps.join(' ')).toBe(row.steps);
+  });
+
+  test("keeps the operator's copies", async () => {
+    const directory = await prepare(row);
+    const { files } = directory;
+    const copies = OPERATOR_COPIES.filter((path) => files.exists(dirname(path)));
+    for (const path of copies) writeFileAtomic(files, path, Uint8Array.of(1));
+    await outcomeOf(open(directory, row));
+    expect(copies.filter((path) => !files.exists(path))).toEqual([]);
   });
 
   test('reaches the same result after a crash in any file operation', async () => {
