@@ -14,7 +14,7 @@ interface Write {
 }
 
 /** Call for each process before its member starts. */
-export function checkAbandonedWrites({ raft, server }: LocalMember, world: SimWorld): void {
+export function checkAbandonedWrites({ raft, server }: LocalMember, clock: SimClock, world: SimWorld): void {
   const { proposals, node } = server;
   const writes = new WeakMap<Uint8Array, Write>();
   /** The terms in which this member campaigned or was asked for its vote. */
@@ -43,7 +43,7 @@ export function checkAbandonedWrites({ raft, server }: LocalMember, world: SimWo
     return wasLeader || (nextTerm > term && !elections.has(nextTerm));
   };
   const check = ({ caller, attempt }: Write): void => {
-    const eventMs = (server.clock as SimClock).monotonicOf(world.nowMs);
+    const eventMs = clock.monotonicOf(world.nowMs);
     const isAbandoned = caller.cancelled || (caller.deadlineMs ?? Infinity) <= eventMs;
     require(!isAbandoned, 'proposed after its client gave up', () => `by member ${raft.id} in term ${raft.term}`);
     if (attempt === undefined) return;

@@ -2,14 +2,12 @@
  * What goes between machines. So far between clients and members only: every message takes its time, those of one stream
  * stay in order, and a connection breaks when the process at its end dies.
  */
-import { must } from '../../../src/base/assert.ts';
 import { EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { DEFAULT_WATCH_HUB_OPTIONS } from '../../../src/watch/watch-hub.ts';
 import { SimContext, SimStream } from './calls.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
-import type { SimClock } from './sim-clock.ts';
 import type { SimNode, SimProcess } from './sim-node.ts';
 import { Violation } from './violation.ts';
 
@@ -115,8 +113,7 @@ export class SimNetwork {
 
   #contextOf(process: SimProcess, path: string, patience: Patience | undefined, onGiveUp: () => void): SimContext {
     const { deadlineMs, giveUpMs } = patience ?? {};
-    const clock = must(process.member, 'serving member').server.clock as SimClock;
-    const arrivedMs = clock.monotonicOf(this.#scheduler.nowMs);
+    const arrivedMs = process.clock.monotonicOf(this.#scheduler.nowMs);
     const context = new SimContext(path, deadlineMs === undefined ? undefined : arrivedMs + deadlineMs);
     if (giveUpMs === undefined) return context;
     this.#scheduler.after(giveUpMs, 'client gives up', onGiveUp);

@@ -371,7 +371,8 @@ export class SimProcess {
   #left = false;
   #callsUnderWay = 0;
   readonly peers: SimPeers;
-  readonly #clock: SimClock;
+  /** Without a planted bug, unlike the member's. */
+  readonly clock: SimClock;
   /** Whether the disk or the database failed under it. */
   hadFault = false;
   isServing = false;
@@ -384,8 +385,8 @@ export class SimProcess {
     this.#host = host;
     this.name = name;
     this.hadFault = node.disk.faulty;
-    this.#clock = new SimClock(host.scheduler, random, node.machine, name, () => this.alive);
-    this.peers = new SimPeers(host, this, random, (nowMs) => this.#clock.monotonicOf(nowMs));
+    this.clock = new SimClock(host.scheduler, random, node.machine, name, () => this.alive);
+    this.peers = new SimPeers(host, this, random, (nowMs) => this.clock.monotonicOf(nowMs));
   }
 
   /** From the moment of its death on, nothing that it does counts. */
@@ -591,7 +592,7 @@ export class SimProcess {
       network: this.peers,
       onRemoved: () => this.#leave(),
       onDamage: () => this.#restart(),
-      clock: mutation?.clock?.(this.#clock) ?? this.#clock,
+      clock: mutation?.clock?.(this.clock) ?? this.clock,
       logger: this.#logger(),
       metrics: METRICS,
       onFatal: (what, error) => this.#fatal(what, error),

@@ -194,7 +194,7 @@ export class SimWorld implements NodeHost {
     this.raftLogs.opened(process);
     this.incidents.opened(process);
     const member = must(process.member, 'opened member');
-    checkAbandonedWrites(member, this);
+    checkAbandonedWrites(member, process.clock, this);
     followProposals(member, this.plan, this.#random, this.marks);
   }
 
