@@ -8,6 +8,7 @@ import { endProcess, endWhenIdle } from './platform/end-process.ts';
 import { leaveEndSignals, onEndSignal } from './platform/end-signals.ts';
 import { writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
+import type { RunMark } from './bootstrap/repair/run-mark.ts';
 import { runSubcommand } from './cli/run-subcommand.ts';
 import { isSubcommand } from './cli/subcommands.ts';
 import { parseCommandLine } from './config/command-line.ts';
@@ -26,6 +27,10 @@ import { presentSegments } from './storage/wal/recovery.ts';
 const EXIT_FATAL = 2;
 /** The process exits within 1.5 s of a signal, even if something hangs. Only finishing a backup extends that. */
 const STOP_DEADLINE_MS = 1400;
+/** The last step of a stop rewrites a damaged WAL. Without it, the member may have to wait for its peers. */
+const REWRITE_DEADLINE_MS = 10_000;
+/** How long an exit without an orderly stop waits for its records: the run mark and the service manager's notification. */
+const RECORD_DEADLINE_MS = 1000;
 
 /** The server of this process, once it serves. */
 let server: RunningServer | undefined;
@@ -34,6 +39,8 @@ export const isServing = (): boolean => server !== undefined;
 let isEnding = false;
 /** The member has found damaged data, which it repairs when it starts. The process restarts in place of any exit but a requested one. */
 let mustRestart = false;
+/** Set once the data directory records this run. */
+let runMark: RunMark | undefined;
 
 type OnFatal = (what: string, error: Error) => never;
 
@@ -86,7 +93,8 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
   // An orderly stop transfers leadership, and flushes what a damaged WAL may no longer hold.
   const onDamage = (): void => {
     mustRestart = true;
-    setTimeout(restart, STOP_DEADLINE_MS);
+    const rewritesWal = server?.member.integrity.rewritesWal === true;
+    setTimeout(restart, rewritesWal ? REWRITE_DEADLINE_MS + finishBackupMs(config) : STOP_DEADLINE_MS);
     setImmediate(() => void Promise.resolve(server?.stop()).then(restart, restart));
   };
   const onFatal: OnFatal = (what, error) => {
@@ -103,34 +111,60 @@ async function run(config: ServerConfig, warnings: readonly ConfigWarning[]): Pr
     shutDown(config, onFatal);
   });
   process.on('SIGUSR2', () => server?.member.integrity.scrubber.trigger());
-  // Exit with status 0, so that a supervisor need not restart the process.
+  const notifyReady = serviceNotifier(logger);
+  // Exit with status 0, so that a supervisor need not restart the process. To systemd, any exit before READY=1 is a failure.
   const onRemoved = (): void => {
     logger.warn('the member has been permanently removed from the cluster; its data directory is of no use any more');
-    shutDown(config, onFatal);
+    shutDown(config, onFatal, server === undefined ? notifyReady() : undefined);
   };
-  const { NOTIFY_SOCKET: address = '' } = process.env;
-  const notifyReady = address === '' ? undefined : readyNotifier(address);
+  const onRunMark = (mark: RunMark): void => {
+    runMark = mark;
+    if (isEnding) void mark.stopRequested();
+  };
   try {
-    server = await runServer(config, { logger, onFatal, onRemoved, onDamage, configFile, transport: transportName() });
+    server = await runServer(config, {
+      logger,
+      onFatal,
+      onRemoved,
+      onDamage,
+      onRunMark,
+      configFile,
+      transport: transportName(),
+    });
   } catch (error) {
+    // shutDown() ends the process.
+    if (isEnding) return;
     if (mustRestart) restart();
     const text = messageOf(error);
     logger.fatal('failed to start', { error: text });
     fail(text, 1);
   }
-  await notifyReady?.().catch((error: unknown) => {
-    logger.warn('cannot tell the service manager that the server is ready', { address, error: String(error) });
-  });
+  await notifyReady();
+}
+
+/** Returns a function that tells the service manager, if there is one, that the start has ended. It never rejects. */
+function serviceNotifier(logger: RootLogger): () => Promise<void> {
+  const { NOTIFY_SOCKET: address = '' } = process.env;
+  const notify = address === '' ? undefined : readyNotifier(address);
+  return async () => {
+    await notify?.().catch((error: unknown) => {
+      logger.warn('cannot tell the service manager that the server is ready', { address, error: String(error) });
+    });
+  };
 }
 
 /**
- * Shuts down gracefully and exits with status 0. A server that is not serving yet has acknowledged nothing, so it exits
- * at once.
+ * Shuts down gracefully and exits with status 0. A server that is not serving yet has acknowledged nothing, so it waits
+ * only for its run mark and for `notified`.
  */
-function shutDown(config: ServerConfig, onFatal: OnFatal): void {
+function shutDown(config: ServerConfig, onFatal: OnFatal, notified?: Promise<void>): void {
   if (isEnding) return;
   isEnding = true;
-  if (server === undefined || mustRestart) endProcess(0);
+  const recorded = Promise.all([runMark?.stopRequested(), notified]);
+  if (server === undefined || mustRestart) {
+    setTimeout(() => endProcess(0), RECORD_DEADLINE_MS);
+    return void recorded.then(() => endProcess(0));
+  }
   const endWithin = (ms: number): void => void setTimeout(() => endProcess(0), ms).unref();
   endWithin(STOP_DEADLINE_MS + finishBackupMs(config));
   void server.member.backup?.finished.then(() => endWithin(STOP_DEADLINE_MS));
@@ -154,8 +188,11 @@ function nameProcess(): void {
 }
 
 function openLog({ log }: ServerConfig): RootLogger {
+  const outputs = log.outputs.map((output) => repairRestart.logOutput(output));
   try {
-    return createLogger(log);
+    const logger = createLogger({ ...log, outputs: [...new Set(outputs.map((output) => output ?? 'stderr'))] });
+    if (outputs.includes(undefined)) logger.warn('the restart has closed a log output: logging to stderr instead');
+    return logger;
   } catch (error) {
     const reason = messageOf(error);
     return fail(`invalid value ${JSON.stringify(log.outputs.join())} for flag --log-outputs: ${reason}`, 1);

@@ -71,8 +71,10 @@ export class BackupCheck {
   }
 }
 
-function writerProblem({ latest, isIncomplete }: Inspection, own: RestorableState): Problem<'backup'> | undefined {
+function writerProblem(inspection: Inspection, own: RestorableState): Problem<'backup'> | undefined {
+  const { latest, isIncomplete, shadowing } = inspection;
   if (isIncomplete) return { name: 'incomplete', detail: `${own.generation} does not reach index ${own.index}` };
-  if (latest?.generation === own.generation) return undefined;
+  if (latest?.generation === own.generation)
+    return shadowing === undefined ? undefined : { name: 'shadowing', detail: shadowing };
   return { name: 'superseded', detail: `a restore would choose ${latest?.generation} instead of ${own.generation}` };
 }

@@ -3,6 +3,7 @@ import { messageOf } from '../base/thrown.ts';
 import { latestChain, newestChain, type Generation } from './catalog.ts';
 import type { HousekeepingDeps } from './housekeeping.ts';
 import { listBackup } from './read-chain.ts';
+import { findShadowing, shadowingText } from './shadowing.ts';
 
 export interface RestorableState {
   /** The generation's name. */
@@ -17,6 +18,8 @@ export interface Inspection {
   /** Whether the listing lacks a part of what the caller has written. */
   readonly isIncomplete: boolean;
   readonly writeError: string | undefined;
+  /** Set to a description if `latest` began empty beside an earlier generation with data. */
+  readonly shadowing?: string | undefined;
 }
 
 /** `written`: what the caller had written before this call, if it is the writer. Rejects if the listing fails. */
@@ -40,7 +43,8 @@ export async function inspect(
   } catch (error) {
     writeError = messageOf(error);
   }
-  return { latest, isIncomplete: lacks(generations, written), writeError };
+  const found = findShadowing(generations);
+  return { latest, isIncomplete: lacks(generations, written), writeError, shadowing: found && shadowingText(found) };
 }
 
 function lacks(generations: readonly Generation[], written: RestorableState | undefined): boolean {

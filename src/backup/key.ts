@@ -12,10 +12,11 @@ export interface BackupKey {
 
 /** Throws an Error with a one-line message. */
 export function readBackupKey(path: string): BackupKey {
-  return parseKey(path, readFileSync(path));
+  return parseBackupKey(path, readFileSync(path));
 }
 
-function parseKey(path: string, content: Buffer): BackupKey {
+/** `path` is for messages. */
+export function parseBackupKey(path: string, content: Buffer): BackupKey {
   if (content.length < BYTES_MIN) {
     throw new Error(`the key in ${path} has ${content.length} bytes: at least ${BYTES_MIN} are needed`);
   }
@@ -35,7 +36,7 @@ export function readEncryptionKey(path: string): BackupKey {
 
 /** `path` is for messages. */
 export function parseEncryptionKey(path: string, content: Buffer): BackupKey {
-  const key = parseKey(path, content);
+  const key = parseBackupKey(path, content);
   if (key.bytes.length > 0) return key;
   throw new Error(`the key in ${path} is empty apart from line ends: create one with \`head -c 32 /dev/urandom\``);
 }

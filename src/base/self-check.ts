@@ -21,6 +21,7 @@ export const SELF_CHECK_PROBLEMS = {
     behind: 'finds only an outdated backup at its destination',
     incomplete: 'finds objects missing that it wrote to the backup',
     superseded: 'writes a generation that a restore would not choose',
+    shadowing: 'writes a generation that began empty, beside an earlier one with data',
     error: 'cannot list the backup destination',
   },
 } as const;

@@ -1,12 +1,12 @@
 /** The platform dependencies of auth: bcrypt, random tokens and JWT keys. */
 import { messageOf } from '../base/thrown.ts';
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import type { AuthDeps } from '../apply/auth-command.ts';
 import { must } from '../base/assert.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import { SimpleTokens } from '../auth/simple-tokens.ts';
 import type { AuthConfig, JwtConfig } from '../config/auth-config.ts';
+import { readGivenFile } from '../platform/given-files.ts';
 import { BcryptHasher, bcryptNow } from '../platform/bcrypt-hasher.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { PasswordHasher } from '../server/callers/password-hasher.ts';
@@ -69,7 +69,7 @@ export async function openJwt(config: JwtConfig, clock: Clock, read: typeof read
 }
 
 function readKey(file: string | undefined): Uint8Array | undefined {
-  return file === undefined ? undefined : readFileSync(file);
+  return file === undefined ? undefined : readGivenFile(file);
 }
 
 /** Uses rejection sampling, so that all letters are equally likely. */

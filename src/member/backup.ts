@@ -8,6 +8,7 @@ import { redactUrl } from '../base/redact-url.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { RootLogger } from '../observability/logger.ts';
 import type { MetricRegistry } from '../observability/metric-registry.ts';
+import { readGivenFile } from '../platform/given-files.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { ListBackup } from './backup-overview.ts';
@@ -54,9 +55,9 @@ export async function openBackup(
   const { BackupWriter: Writer } = await import('../backup/writer.ts');
   const { BackupCheck: Check } = await import('../backup/backup-check.ts');
   const { ArchiveThread } = await import('../workers/archive-thread.ts');
-  const { keyId, readEncryptionKey } = await import('../backup/key.ts');
+  const { keyId, parseEncryptionKey } = await import('../backup/key.ts');
   const { registerBackupIdentity, registerBackupMetrics } = await import('../observability/backup-metrics.ts');
-  const key = backup.keyFile === '' ? undefined : readEncryptionKey(backup.keyFile);
+  const key = backup.keyFile === '' ? undefined : parseEncryptionKey(backup.keyFile, readGivenFile(backup.keyFile));
   // Start the thread before any client is served, rather than when this member becomes the leader.
   const archive = await ArchiveThread.open({ url: backup.to, key });
   const writerLogger = logger.child('backup');

@@ -9,6 +9,7 @@ import { messageOf } from '../base/thrown.ts';
 import type { CommandLine } from '../config/command-line.ts';
 import type { ServerConfig } from '../config/server-config.ts';
 import type { SelfCheck } from '../observability/self-checks.ts';
+import { isDescriptorPath } from '../platform/given-files.ts';
 import { checkTlsFiles } from '../platform/tls/credentials.ts';
 import type { Clock } from '../ports/clock.ts';
 import { DATABASE_FILE } from '../storage/database-files.ts';
@@ -81,8 +82,9 @@ export class StartCheck implements SelfCheck<'start'> {
   }
 }
 
-/** Resolves to undefined for a pipe or a device. */
+/** Resolves to undefined for a pipe or a device, and for a descriptor, which the next start gets anew. */
 async function readIfRegular(path: string): Promise<Buffer | undefined> {
+  if (isDescriptorPath(path)) return undefined;
   const stats = await stat(path);
   // Reading a directory fails, as it would at a start. A container runtime creates one in place of a missing file.
   return stats.isFile() || stats.isDirectory() ? readFile(path) : undefined;

@@ -3,7 +3,7 @@
  * a bootstrap, because an empty cluster would become the backup's newest generation. member/stale-data-check.ts covers a member with data.
  */
 import type { Generation } from '../backup/catalog.ts';
-import { keyId, readBackupKey, type BackupKey } from '../backup/key.ts';
+import { keyId, parseBackupKey, type BackupKey } from '../backup/key.ts';
 import { supersede } from '../backup/lineage.ts';
 import { openObjectStore } from '../backup/open-store.ts';
 import { redactUrl } from '../backup/redact-url.ts';
@@ -16,6 +16,7 @@ import type { ServerConfig } from '../config/server-config.ts';
 import { clearMemberDir } from './clear-member-dir.ts';
 import { freeName } from '../migrate/etcd-aside.ts';
 import { listWithin } from './list-within.ts';
+import { readGivenFile } from '../platform/given-files.ts';
 import type { DirectoryAccess } from '../ports/directory-access.ts';
 import type { Member } from '../membership/member.ts';
 import { NodeFileSystem } from '../platform/node-file-system.ts';
@@ -124,8 +125,9 @@ function checkVoters(voters: readonly Member[], { url, otherVotersGone }: Restor
 
 /** Reads the key files at once, so that a wrong path is reported whichever key is needed. */
 function keyChooser(from: RestoreFromConfig, generations: readonly Generation[], logger: Logger): KeyChooser {
-  const current = from.keyFile === '' ? undefined : readBackupKey(from.keyFile);
-  const earlier = (from.earlierKeyFiles ?? []).map((file) => (file === NO_KEY ? undefined : readBackupKey(file)));
+  const read = (path: string): BackupKey => parseBackupKey(path, readGivenFile(path));
+  const current = from.keyFile === '' ? undefined : read(from.keyFile);
+  const earlier = (from.earlierKeyFiles ?? []).map((file) => (file === NO_KEY ? undefined : read(file)));
   // Encryption is being turned on. Later an unencrypted generation is suspect, because writing one needs no key.
   const hasEncrypted = generations.some(({ name, snapshots }) => name.key !== 'plain' && snapshots.length > 0);
   const keys = [current, ...earlier, ...(hasEncrypted ? [] : [undefined])];

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { lastRestorePoint, type Chain, type Generation } from '../backup/catalog.ts';
-import { keyId, readBackupKey } from '../backup/key.ts';
+import { keyId, parseBackupKey } from '../backup/key.ts';
 import { openObjectStore } from '../backup/open-store.ts';
 import { DamagedObject } from '../backup/read-chain.ts';
 import { markOf } from '../backup/recent-entries.ts';
@@ -12,6 +12,7 @@ import { planRestore } from './restore-plan.ts';
 import type { BackupConfig } from '../config/backup-config.ts';
 import { listWithin } from './list-within.ts';
 import { BACKUP_WORK } from './restore-work.ts';
+import { readGivenFile } from '../platform/given-files.ts';
 import type { DirectoryAccess } from '../ports/directory-access.ts';
 
 const LIST_TIMEOUT_MS = 60_000;
@@ -24,7 +25,7 @@ export async function stateFromBackup(
   range: WalRange,
   use: (file: string) => Promise<void>,
 ): Promise<void> {
-  const key = keyFile === '' ? undefined : readBackupKey(keyFile);
+  const key = keyFile === '' ? undefined : parseBackupKey(keyFile, readGivenFile(keyFile));
   const listed = await listWithin(to, LIST_TIMEOUT_MS);
   const generations = listed.filter(({ name, snapshots }) => name.key === keyId(key) && snapshots.length > 0);
   const store = await openObjectStore(to);

@@ -1,5 +1,5 @@
 /** A repair acts only on proof and with a source, so a cluster with intact data always serves it again. */
-import { readFileSync, readdirSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
@@ -20,6 +20,7 @@ import {
   terminate,
 } from '../support/filled-cluster.ts';
 import { sample } from '../support/metrics.ts';
+import { quorateCommand } from '../support/quorate-process.ts';
 import type { ClusterMember } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -145,6 +146,18 @@ test('a running member whose WAL loses its end keeps its log and its vote, also 
   expect(replacedFiles(victim)).toEqual([expect.stringMatching(/\.wal\.damaged$/)]);
 });
 
+test('a stop that is requested while a member waits for its peers is no abnormal exit', async () => {
+  const { members } = await startFilled(THREE.slice(0, 2), false);
+  await Promise.all(members.map(({ server }) => terminate(server)));
+  const [{ server }] = members as [ClusterMember];
+  const mark = join(server.dataDir, 'member/running');
+  const started = server.restart().catch(() => {});
+  await until('the start has recorded its run', () => Promise.resolve(existsSync(mark)), 40_000);
+  await terminate(server);
+  await started;
+  expect(existsSync(mark)).toBe(false);
+});
+
 test("a flipped bit in the journal's directory is repaired from the revisions", async () => {
   const member = await startSingle(true);
   await terminate(member.server);
@@ -179,4 +192,23 @@ test('a restart for a repair keeps the configuration file as the process has rea
   writeFileSync(file, JSON.stringify({ name, 'data-dir': temporaryDir(), ...urls }));
   await expectRepair(member, 'wal');
   expect(server.pid).toBe(pid);
+});
+
+test('a restart for a repair keeps a key from a pipe, and a log file that is a descriptor', async () => {
+  const dir = temporaryDir();
+  const log = join(dir, 'log');
+  const { file, args } = quorateCommand();
+  // $0 is the log file.
+  const script = 'exec "$@" 3< <(printf %032d 7) 4>>"$0"';
+  const quorate = { kind: 'quorate', file: 'bash', args: ['-c', script, log, file, ...args] } as const;
+  const flags = [`--backup-to=file://${dir}/backup`, '--backup-key-file=/dev/fd/3', '--log-outputs=stderr,/dev/fd/4'];
+  const [member] = (await startFilled(THREE.slice(0, 1), false, flags, { quorate })).members as [ClusterMember];
+  const { server } = member;
+  await terminate(server);
+  flipValue(server);
+  await server.restart();
+  const { pid } = server;
+  await expectRepair(member, 'wal');
+  expect(server.pid).toBe(pid);
+  expect(readFileSync(log, 'utf8')).toContain('repaired damaged data');
 });

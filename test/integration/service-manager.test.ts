@@ -4,9 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { quorateCommand } from '../support/quorate-process.ts';
 import { ServerProcess } from '../support/server-process.ts';
+import { TestCluster, type ClusterMember } from '../support/test-cluster.ts';
 
 const { DgramSocketWrap } = createRequire(import.meta.url)('node-unix-socket-linux-x64-gnu');
 
@@ -61,3 +62,23 @@ test.each(['/nowhere/notify', '@quorate-nobody'])(
     expect(running.running).toBe(true);
   },
 );
+
+test('a member that was removed while it was down ends its start before it exits', { timeout: 120_000 }, async () => {
+  const command = quorateCommand();
+  const quorate = {
+    ...command,
+    file: 'env',
+    args: [`NOTIFY_SOCKET=${join(dir, 'notify')}`, command.file, ...command.args],
+  };
+  const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--strict-reconfig-check=false'], {
+    quorate,
+  });
+  onTestFinished(() => cluster.stop());
+  await expect.poll(() => told, { timeout: 10_000 }).toHaveLength(3);
+  const [removed] = (await cluster.followers()) as [ClusterMember];
+  await removed.server.kill();
+  await (await cluster.leader()).client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: removed.id });
+  await expect(removed.server.restart()).rejects.toThrow('permanently removed');
+  expect(await removed.server.exited()).toBe(0);
+  await expect.poll(() => told, { timeout: 10_000 }).toHaveLength(4);
+});

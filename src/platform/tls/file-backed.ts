@@ -2,7 +2,8 @@
  * A value that is built from files and rebuilt when they change, because certificates are renewed while a server runs.
  */
 import { messageOf } from '../../base/thrown.ts';
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { hasFixedContent, readGivenFile } from '../given-files.ts';
 import type { NamedFile } from '../../ports/tls-settings.ts';
 
 /** A file that cannot be used. The message is one line for the operator, and names the flag and the file. */
@@ -81,7 +82,7 @@ function read<T>({ files, make }: FileBackedOptions<T>): T {
   return make(
     files.map((file) => {
       try {
-        return readFileSync(file.path);
+        return readGivenFile(file.path);
       } catch (error) {
         throw new FileProblem(file, error);
       }
@@ -95,9 +96,12 @@ function fingerprintOf(files: readonly NamedFile[]): string {
 }
 
 function stateOf({ path }: NamedFile): string {
+  if (hasFixedContent(path)) return 'fixed';
   try {
-    const { dev, ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
-    return `${dev}:${ino}:${size}:${mtimeNs}:${ctimeNs}`;
+    const stats = statSync(path, { bigint: true });
+    const { dev, ino, size, mtimeNs, ctimeNs } = stats;
+    // A pipe is about to be read for the only time.
+    return stats.isFIFO() ? 'fixed' : `${dev}:${ino}:${size}:${mtimeNs}:${ctimeNs}`;
   } catch {
     // The read that follows reports the cause.
     return 'unreadable';

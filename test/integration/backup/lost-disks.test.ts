@@ -2,6 +2,8 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SELF_CHECK_PARAMETER } from '../../../src/base/self-check.ts';
+import { sample } from '../../support/metrics.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { BackupPlace } from './backup-place.ts';
@@ -88,6 +90,12 @@ test('a cluster that began empty while the backup was unreachable is not restore
   await member.server.restart();
   await expect.poll(() => backup.lines(), { timeout: 30_000 }).toHaveLength(2);
   const [earlier, newest] = (await backup.lines()).map(({ generation }) => generation);
+
+  const problem = async (): Promise<number | undefined> => {
+    await fetch(`http://${member.server.endpoint}/metrics?${SELF_CHECK_PARAMETER}`);
+    return sample(member.server.endpoint, 'quorate_self_check_problem', { check: 'backup', problem: 'shadowing' });
+  };
+  await expect.poll(problem, { timeout: 30_000, interval: 300 }).toBe(1);
 
   const drill = ['drill', backup.url, `--endpoints=${member.server.endpoint}`];
   const drilled = await runQuorate(...drill);
