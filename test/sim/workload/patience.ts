@@ -4,8 +4,8 @@ import type { Plan } from '../plan.ts';
 import type { Patience } from '../world/sim-network.ts';
 
 const PLAN_SEED = 19_000_013;
-/** Longer than any run. */
-const DISTANT_MS = 86_400_000;
+/** Beyond the end of any run, also on a wall clock, which a planted bug uses in place of the monotonic one. */
+const DISTANT_MS = 1e15;
 
 /** Clients give up in one plan of four. The rest of the plan does not depend on it. */
 export function withImpatientClients(plan: Plan): Plan {

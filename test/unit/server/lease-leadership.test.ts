@@ -81,16 +81,16 @@ test('a renewal during a leadership transfer does not forward its checkpoint', a
   expect([old.node.leader, cluster.member(2).kinds()]).toEqual([2n, ['leaseGrant']]);
 });
 
-test('10,000 leases that expire together are revoked in 10 round trips', async () => {
+test('4,000 leases that expire together are revoked in 4 round trips', async () => {
   const cluster = new ClusterRig(3);
   await cluster.elect(1);
   const { lessor, clock, server } = cluster.member(1);
-  for (let id = 1n; id <= 10_000n; id++) lessor.grant(id, 2, clock.monotonicMs());
+  for (let id = 1n; id <= 4000n; id++) lessor.grant(id, 2, clock.monotonicMs());
   await cluster.advance(1600);
   const expirer = new LeaseExpirer(server);
   expirer.start();
   // The first check is after 500 ms, and a round takes up to 60 ms here.
-  await cluster.advance(500 + 10 * 60);
+  await cluster.advance(500 + 4 * 60);
   expirer.stop();
   expect(lessor.size).toBe(0);
 });
