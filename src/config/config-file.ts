@@ -49,7 +49,7 @@ export function parseConfigFile(path: string, text: string): FileResult {
     // Text that was copied from a web page looks right, and YAML does not take this character for a space.
     const line = 1 + text.split('\n').findIndex((each) => each.replace(COMMENT, '').includes(NO_BREAK_SPACE));
     if (!(error instanceof ConfigError) || line === 0) throw error;
-    throw new ConfigError(`${error.message}; line ${line} ${NO_BREAK_HINT}`);
+    throw new ConfigError(`${error.message.replace(/:$/, '')}; line ${line} ${NO_BREAK_HINT}`);
   }
 }
 
