@@ -16,6 +16,11 @@ const EARLY_BYTES_MAX = 32 * 1024;
 const RUN_MS = 20_000;
 /** Time budget for starting handshakes in each event-loop iteration. */
 const SLICE_MS = 2;
+/**
+ * Node accepts one connection per iteration. While connections arrive, handshakes skip up to this many iterations, so
+ * that a burst waits here, where addresses are served round-robin, and not in the kernel's FIFO backlog.
+ */
+const SKIPPED_ITERATIONS_MAX = 16;
 
 const RECORD_HEAD_BYTES = 5;
 const RECORD_HANDSHAKE = 0x16;
@@ -41,6 +46,8 @@ export class HandshakeGate {
   readonly #handBack = new WeakMap<Socket, () => void>();
   readonly #running = new Map<Socket, NodeJS.Timeout>();
   #isPumping = false;
+  #hasAccepted = false;
+  #skippedIterations = 0;
 
   constructor(options: HandshakeGateOptions) {
     this.#options = options;
@@ -52,6 +59,7 @@ export class HandshakeGate {
   }
 
   accept(socket: Socket): void {
+    this.#hasAccepted = true;
     if (this.#silent.size >= SILENT_MAX) this.#dropOldestSilent();
     let head: Buffer = Buffer.alloc(0);
     const timer = setTimeout(() => this.#drop(socket, 'TLS handshake timeout'), this.#options.waitMs).unref();
@@ -112,6 +120,10 @@ export class HandshakeGate {
     this.#isPumping = true;
     setImmediate(() => {
       this.#isPumping = false;
+      const skips = this.#hasAccepted && this.#skippedIterations < SKIPPED_ITERATIONS_MAX;
+      this.#hasAccepted = false;
+      this.#skippedIterations = skips ? this.#skippedIterations + 1 : 0;
+      if (skips) return this.#pumpLater();
       const startMs = performance.now();
       while (this.#running.size < RUNNING_MAX && this.#queuedCount > 0) {
         this.#beginNext();

@@ -337,6 +337,8 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     if ((flags & Flag.EndHeaders) === 0) return;
     this.#headerBlock = undefined;
     this.memoryChanged(-block.bytes);
+    // That is not progress: the stream keeps the decoded headers.
+    this.#releasedBytes -= block.bytes;
     const joined = block.joined();
     this.#onHeaderBlock(streamId, block.isEndOfStream, this.#decoder.decode(joined, 0, joined.length));
   }

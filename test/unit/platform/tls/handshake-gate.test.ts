@@ -122,6 +122,18 @@ describe('HandshakeGate', () => {
     expect(silent[0]?.destroyed).toBe(true);
   });
 
+  it('accepts a burst before it starts handshakes, but does not postpone them indefinitely', async () => {
+    const { begun, connect } = rig();
+    const counts: number[] = [];
+    for (let i = 0; i < 20; i++) {
+      connect('a').receive(HELLO);
+      await turn();
+      counts.push(begun.length);
+    }
+    expect(counts[10]).toBe(0);
+    expect(counts[19]).toBeGreaterThan(0);
+  });
+
   it('drops a queued connection that keeps sending', async () => {
     const { begun, dropped, connect } = rig();
     const socket = connect('a');
