@@ -88,7 +88,7 @@ export class BackupWriter {
   readonly #damaged: string[] = [];
   #isListingIncomplete = false;
   /** Counters since the process started. */
-  readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0 };
+  readonly totals = { failures: 0, bytes: 0, snapshots: 0, clockJumps: 0, damagedObjects: 0, losses: 0 };
 
   constructor(deps: BackupWriterDeps) {
     const { clock, logger, settings, randomTag = () => randomBytes(2).toString('hex') } = deps;
@@ -458,6 +458,7 @@ export class BackupWriter {
     if (damaged !== undefined) this.#noteDamage(position, damaged, 'an object');
     if (unlisted !== undefined || restorableTo >= writtenTo) return;
     position.base = undefined;
+    this.totals.losses++;
     logger.warn('objects of the backup are missing: writing a new snapshot', { writtenTo, restorableTo });
   }
 

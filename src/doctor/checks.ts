@@ -1,12 +1,14 @@
 /** The table of checks, and the report that they yield. */
 import { checkFaultTolerance, checkLag, checkMembers, checkQuorum } from './availability.ts';
 import { checkBackup } from './backup.ts';
+import { checkDisk } from './disk.ts';
 import { checkClocks, checkVersions } from './environment.ts';
 import type { ClusterFacts } from './facts.ts';
-import { STATUSES, type Finding, type Findings, type Status } from './finding.ts';
+import { SEE_MEMBERS, STATUSES, type Finding, type Findings, type Status } from './finding.ts';
 import { checkData, checkRepair, checkScrub } from './integrity.ts';
 import { checkAuthentication, checkCertificates, checkPeerCertificates } from './security.ts';
-import { checkAlarms, checkCompaction, checkDisk, checkQuota } from './storage.ts';
+import { checkRestart, checkSettings } from './self-checks.ts';
+import { checkAlarms, checkCompaction, checkQuota } from './storage.ts';
 
 const CHECKS = {
   members: checkMembers,
@@ -20,6 +22,8 @@ const CHECKS = {
   certificates: checkCertificates,
   'peer-certificates': checkPeerCertificates,
   authentication: checkAuthentication,
+  restart: checkRestart,
+  settings: checkSettings,
   versions: checkVersions,
   clocks: checkClocks,
   data: checkData,
@@ -46,7 +50,10 @@ export interface Report {
 
 export function runChecks(facts: ClusterFacts, skipped: readonly CheckName[]): Report {
   const checks = CHECK_NAMES.filter((name) => !skipped.includes(name)).map((name): CheckResult => {
-    const findings = merged([CHECKS[name](facts)].flat());
+    const all = merged([CHECKS[name](facts)].flat());
+    // A member that was not reached is reported once. Every other check names the members that it has examined.
+    const own = skipped.includes('members') ? all : all.filter(({ next }) => next !== SEE_MEMBERS);
+    const findings = own.length > 0 ? own : all;
     return { name, status: worstOf(findings), findings };
   });
   return { status: worstOf(checks), checks, skipped };

@@ -7,19 +7,23 @@ import { eachMember, note, ok, warning, type Finding, type Findings, ADD_METRICS
 /** Earlier releases of each series apply some writes that quorate rejects (docs/migrate-from-etcd.md). */
 const OLDEST_PEERS = ['3.5.36', '3.6.14', '3.7.1'];
 const CLOCK_OFFSET_MS_MAX = 5000;
-/** Its members do not export their own release. */
-const QUORATE = 'quorate';
+const QUORATE = 'quorate ';
+/** These releases do not export their version. */
+const EARLY_QUORATE = `${QUORATE}0.3.0 or earlier`;
 
 export function checkVersions(facts: ClusterFacts): Findings {
   const all = new Set(facts.members.flatMap((member) => known(versionOf(member)) ?? []));
-  const newest = Math.max(...Array.from(all, minorOf));
+  const etcds = [...all].filter((version) => !version.startsWith(QUORATE));
+  const newest = Math.max(...etcds.map(minorOf));
   const judge = (version: string): Finding => {
-    const name = version === QUORATE ? version : `etcd ${version}`;
-    const needed = version === QUORATE ? undefined : neededUpgrade(version);
-    if (version !== QUORATE && newest - minorOf(version) > 1) {
+    if (version === EARLY_QUORATE) return note(version, 'run `quorate --version` on its machine');
+    const isEtcd = etcds.includes(version);
+    const name = isEtcd ? `etcd ${version}` : version;
+    const needed = isEtcd ? neededUpgrade(version) : undefined;
+    if (isEtcd && newest - minorOf(version) > 1) {
       return warning(`${name} is more than one minor version behind another etcd member`, 'upgrade it');
     }
-    if (needed !== undefined && all.has(QUORATE)) {
+    if (needed !== undefined && all.size > etcds.length) {
       return warning(`${name} applies some writes that quorate rejects`, `upgrade it to ${needed}, or replace it`);
     }
     if (needed !== undefined) return note(name, `upgrade to ${needed} or later before a quorate member joins`);
@@ -30,7 +34,8 @@ export function checkVersions(facts: ClusterFacts): Findings {
 
 function versionOf({ scrape, state }: MemberFacts): Observed<string> {
   if (scrape instanceof Missing) return scrape;
-  if (isQuorate(scrape)) return QUORATE;
+  const release = scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'];
+  if (isQuorate(scrape)) return release === undefined ? EARLY_QUORATE : QUORATE + release;
   return state instanceof Missing ? state : state.version;
 }
 

@@ -23,10 +23,19 @@ export interface ClusterFacts {
   readonly missingList: Missing | undefined;
   readonly members: readonly MemberFacts[];
   readonly strays: readonly StrayEndpoint[];
+  /** Empty unless the serving members keep disagreeing about their leader or their members. */
+  readonly differingViews: readonly ClusterView[];
   /** That of --cert. */
   readonly ownCertificate: Certificate | undefined;
   /** By member ID. undefined without --deep. */
   readonly hashes: ReadonlyMap<string, Observed<MemberHash>> | undefined;
+}
+
+/** What one member says of its cluster. A field is undefined if it did not say. */
+export interface ClusterView {
+  readonly memberId: string;
+  readonly leaderId: string | undefined;
+  readonly memberIds: readonly string[] | undefined;
 }
 
 export interface MemberFacts {
@@ -41,7 +50,7 @@ export interface MemberFacts {
   readonly ports: readonly ClientPort[];
   /** Its advertised client URLs at which it did not. */
   readonly deadUrls: readonly StrayEndpoint[];
-  readonly peerCertificates: readonly Observed<readonly Certificate[]>[];
+  readonly peerPorts: readonly PeerPort[];
   readonly state: Observed<MemberState>;
   readonly scrape: Observed<Scrape>;
   /** How many entries it has not applied CATCH_UP_MS after another member had committed them. */
@@ -61,9 +70,14 @@ export interface ClientPort {
   readonly certificates: Observed<readonly Certificate[]>;
 }
 
+export interface PeerPort extends Pick<ClientPort, 'url' | 'certificates'> {
+  /** What a client without credentials gets: no connection, the peer protocol, or also the keys. */
+  readonly access: Observed<'closed' | 'open' | 'keys'>;
+}
+
 /** An endpoint at which no member, or not the expected one, responded. */
-export interface StrayEndpoint extends Pick<ClientPort, 'url' | 'certificates'> {
-  readonly kind: 'unreachable' | 'unidentified' | 'foreign';
+export interface StrayEndpoint extends Pick<ClientPort, 'url' | 'certificates' | 'requires'> {
+  readonly kind: 'unreachable' | 'unidentified' | 'foreign' | 'proxy';
   /** Names the URL. */
   readonly reason: string;
 }
@@ -91,10 +105,25 @@ export interface Scrape {
   /** By how much that clock is at least ahead of this machine's; negative if it is behind. */
   readonly clockOffsetMs: Observed<number>;
   readonly flags: VisibleFlags;
+  /** Set if doctor has scraped this process more than once. `metrics` are then the last ones. */
+  readonly watch?: {
+    readonly first: Metrics;
+    /** The time from before the request for the self-checks until after the last response. */
+    readonly sinceRequestMs: number;
+  };
 }
 
-/** From the member's command line. An absent flag may still be set by a variable or a configuration file. */
+/** From the settings that the member exports, or else from its command line. */
 export interface VisibleFlags {
+  /** If false, an absent flag may still be set by a variable or a configuration file. */
+  readonly isComplete?: boolean;
+  readonly unsafeNoFsync?: boolean;
+  readonly forceNewCluster?: boolean;
+  readonly listenPeerUrls?: readonly string[] | undefined;
+  /** The --listen-client-http-urls, unless the JSON gateway is off. */
+  readonly gatewayUrls?: readonly string[] | undefined;
+  /** The retention as a time. A bare number counts as hours, although it may mean revisions. */
+  readonly compactionRetentionMs?: number | undefined;
   readonly listenClientUrls?: readonly string[] | undefined;
   readonly compactionRetention?: string | undefined;
   readonly scrubIntervalMs?: number | undefined;
@@ -117,6 +146,10 @@ export interface MemberHash {
 /** 0 for a metric without samples. */
 export function metric({ metrics }: Scrape, name: string): number {
   return total(metrics, name) ?? 0;
+}
+
+export function isLinkedTo({ metrics }: Scrape, peerId: string): boolean {
+  return (total(metrics, 'etcd_network_active_peers', ({ Remote }) => Remote === peerId) ?? 0) > 0;
 }
 
 export function isQuorate({ metrics }: Scrape): boolean {

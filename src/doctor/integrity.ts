@@ -18,6 +18,7 @@ import {
   notApplicable,
   note,
   ok,
+  SEE_MEMBERS,
   unknown,
   warning,
   type Finding,
@@ -35,6 +36,7 @@ const DIFFERENT_DATA =
 export function checkData(facts: ClusterFacts): Findings {
   const { members, missingList, hashes } = facts;
   if (missingList === undefined && members.length === 1) return notApplicable('a single member');
+  if (facts.differingViews.length > 0) return unknown('the members form different clusters', SEE_MEMBERS);
   const reported = eachScrape(facts, (scrape) => {
     if (metric(scrape, 'quorate_inherited_differences') > 0)
       return failure("its data differs from a peer's", DIFFERENT_DATA);

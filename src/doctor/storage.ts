@@ -1,7 +1,6 @@
-/** Checks of disks and space. */
+/** Checks of alarms and space. */
 import { DAY_MS, humanDuration } from '../base/human-duration.ts';
 import { humanSize } from '../base/human-size.ts';
-import { buckets } from '../base/metrics-text.ts';
 import {
   ageMs,
   isQuorate,
@@ -26,30 +25,11 @@ import {
   ADD_METRICS,
 } from './finding.ts';
 
-/** A bound of the histogram's buckets. */
-const SLOW_SYNC_SECONDS = 0.256;
-/** A few slow syncs would dominate the p99 of a member that has just started. */
-const SLOW_SYNCS_MIN = 5;
 const QUOTA_WARNING = 0.8;
 const QUOTA_FAILURE = 0.95;
 const PREFIX_QUOTA_WARNING = 0.9;
 const LONG_HISTORY_REVISIONS = 10_000;
 const FREE_SPACE = 'run `quorate usage`, and see "The database is full" in docs/operations.md';
-
-export function checkDisk(facts: ClusterFacts): Findings {
-  const next = 'check its volume, its IOPS limit, and what else writes to it';
-  return eachScrape(facts, (scrape) => {
-    if (metric(scrape, 'quorate_disk_stalled') > 0) {
-      return failure('its disk completes no writes', 'see "A disk is stalled" in docs/operations.md');
-    }
-    if (metric(scrape, 'quorate_disk_slower_than_peers') > 0) return warning('syncs much slower than its peers', next);
-    const syncs = buckets(scrape.metrics, 'etcd_disk_wal_fsync_duration_seconds');
-    const [all, fast] = [syncs.get(Infinity), syncs.get(SLOW_SYNC_SECONDS)];
-    if (all === undefined || fast === undefined) return unknown('exports no durations of WAL syncs', 'upgrade it');
-    if (all - fast < Math.max(SLOW_SYNCS_MIN, all / 100)) return ok('WAL syncs are not slow');
-    return warning(`${all - fast} of ${all} WAL syncs since its start took over ${1000 * SLOW_SYNC_SECONDS} ms`, next);
-  });
-}
 
 export function checkAlarms(facts: ClusterFacts): Findings {
   const raised = (alarm: string): Finding =>
@@ -99,19 +79,24 @@ export function checkCompaction(facts: ClusterFacts): Findings {
 }
 
 function compactionFinding(scrape: Scrape): Finding {
-  const { compactionRetention, listenClientUrls } = scrape.flags;
-  if (compactionRetention !== undefined) return ok(`--auto-compaction-retention is ${compactionRetention}`);
+  const { compactionRetention, compactionRetentionMs = 0, listenClientUrls } = scrape.flags;
   const compacted = Math.max(0, metric(scrape, 'etcd_debugging_mvcc_compact_revision'));
   const revisions = metric(scrape, 'etcd_debugging_mvcc_current_revision') - compacted;
   const isLong = revisions >= LONG_HISTORY_REVISIONS;
   const quietMs = ageMs(scrape, 'etcd_debugging_mvcc_db_compaction_last');
-  const next = 'unless kube-apiserver or a setting will compact it, set --auto-compaction-retention=1h on every member';
+  const isOverdue = quietMs >= Math.max(DAY_MS, 2 * compactionRetentionMs);
+  const next =
+    compactionRetention === undefined
+      ? 'unless kube-apiserver or a setting will compact it, set --auto-compaction-retention=1h on every member'
+      : 'only the leader compacts, so check that every member has --auto-compaction-retention';
   if (compacted > 0) {
-    if (!isLong || quietMs < DAY_MS) return ok(`compacted up to revision ${compacted}`);
+    if (!isLong || !isOverdue) return ok(`compacted up to revision ${compacted}`);
     return warning(`no compaction for ${humanDuration(quietMs)}, with ${revisions} revisions of history`, next);
   }
+  if (compactionRetention !== undefined && !(isLong && isOverdue))
+    return note(`the history has not been compacted yet; --auto-compaction-retention is ${compactionRetention}`);
   // A member that is not configured by its command line may have a retention that has not elapsed yet.
-  const mayBePending = listenClientUrls === undefined && quietMs < DAY_MS;
+  const mayBePending = listenClientUrls === undefined && !isOverdue;
   if (!isLong || mayBePending) return note('the history has not been compacted yet', next);
   return warning(`never compacted, with ${revisions} revisions of history`, next);
 }

@@ -6,7 +6,9 @@ export interface BackupState {
   readonly behindSeconds: number;
   readonly snapshotTimeSeconds: number;
   readonly isListingIncomplete: boolean;
-  readonly totals: Readonly<Record<'failures' | 'bytes' | 'snapshots' | 'clockJumps' | 'damagedObjects', number>>;
+  readonly totals: Readonly<
+    Record<'failures' | 'bytes' | 'snapshots' | 'clockJumps' | 'damagedObjects' | 'losses', number>
+  >;
 }
 
 /** Members whose keys or generations differ cannot continue each other's backup. */
@@ -52,6 +54,9 @@ export function registerBackupMetrics(registry: MetricRegistry, state: BackupSta
   registry
     .counter('quorate_backup_clock_jumps_total', 'Wall-clock jumps that the writer recorded in the backup.')
     .collect(() => state.totals.clockJumps);
+  registry
+    .counter('quorate_backup_losses_total', 'Times that the writer found objects of the newest state missing.')
+    .collect(() => state.totals.losses);
   registry
     .counter('quorate_backup_damaged_objects_total', 'Objects in the backup that the writer found damaged.')
     .collect(() => state.totals.damagedObjects);

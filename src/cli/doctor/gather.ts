@@ -9,6 +9,7 @@ import { SystemNameService } from '../../discovery/system-name-service.ts';
 import type { CheckName } from '../../doctor/checks.ts';
 import {
   CATCH_UP_MS,
+  isQuorate,
   known,
   metric,
   Missing,
@@ -16,6 +17,7 @@ import {
   type MemberFacts,
   type MemberState,
   type Observed,
+  type PeerPort,
   type StrayEndpoint,
 } from '../../doctor/facts.ts';
 import type { Member } from '../../gen/rpc.ts';
@@ -23,9 +25,12 @@ import { tlsFiles } from '../client/channel.ts';
 import type { ConnectionSettings } from '../client/options.ts';
 import { routesOf, type Route } from '../client/routes.ts';
 import { readHashes } from './hashes.ts';
-import { certificateOf, readCertificates, readScrape } from './http-facts.ts';
+import { certificateOf, readScrape } from './http-facts.ts';
 import { stateOf } from './member-state.ts';
-import { observe, Prober, readStatus, type Probe, type RpcProbe, type Session } from './prober.ts';
+import { examinePeerPort } from './peer-ports.ts';
+import { observe, Prober, PROXY, readStatus, type Probe, type RpcProbe, type Session } from './prober.ts';
+import { differingViews } from './views.ts';
+import { watchMember } from './watch.ts';
 
 const POLL_MS = 250;
 const NOT_REACHED = new Missing('not reached');
@@ -78,7 +83,11 @@ async function gather(prober: Prober, options: GatherOptions): Promise<ClusterFa
   const sources = ids.map((id, at) => sourcesOf(id, listed?.[at], advertised[at] ?? [], own));
 
   const commitIndex = Math.max(0, ...sources.map((each) => known(firstState(each))?.commitIndex ?? 0));
-  const members = await Promise.all(sources.map((each) => memberFacts(each, commitIndex, options)));
+  const servingIds = sources.flatMap(({ id, rpc }) => (rpc !== undefined && rpc.readError === undefined ? id : []));
+  const [members, views] = await Promise.all([
+    Promise.all(sources.map((each) => memberFacts(each, { commitIndex, servingIds }, options))),
+    differingViews(sources.flatMap(({ rpc }) => rpc ?? [])),
+  ]);
   const voters = sources.flatMap(({ rpc }, at) => (members[at]?.isLearner === true ? [] : (rpc ?? [])));
   // An endpoint of a member that is down is reported with that member.
   const isOfAbsentMember = (probe: Probe): boolean =>
@@ -90,6 +99,7 @@ async function gather(prober: Prober, options: GatherOptions): Promise<ClusterFa
     missingList: list instanceof Missing ? list : undefined,
     members: members.toSorted((a, b) => a.name.localeCompare(b.name)),
     strays: given.filter((probe) => !isOfMember(probe) && !isOfAbsentMember(probe)).map(strayOf),
+    differingViews: views,
     ownCertificate: cert === null ? undefined : certificateOf(cert),
     hashes: hashTimeoutMs === undefined || ids.length < 2 ? undefined : await readHashes(voters, hashTimeoutMs),
   };
@@ -133,7 +143,8 @@ function isForeign(probe: Probe, all: readonly Probe[], clusterId: string | unde
 
 function strayOf(probe: Probe): StrayEndpoint {
   const { route, certificates, rpc } = probe;
-  const stray = { url: route.endpoint, certificates };
+  const stray = { url: route.endpoint, certificates, requires: rpc instanceof Missing ? rpc : rpc.requires };
+  if (known(rpc)?.list === PROXY) return { ...stray, kind: 'proxy', reason: `${stray.url} ${PROXY.reason}` };
   const id = idOf(probe);
   if (id !== undefined) {
     const clusterId = known(rpc)?.clusterId;
@@ -154,8 +165,9 @@ function sourcesOf(
   const reached = own.filter(({ rpc }) => known(rpc)?.memberId === id);
   const rpcs = reached.flatMap(({ rpc }) => known(rpc) ?? []);
   const rpc = rpcs.find(({ status }) => !(status instanceof Missing)) ?? rpcs[0];
-  // A client port is preferred, because it also serves the command line.
-  const scraped = [...reached, ...own].find(({ scrape }) => known(scrape)?.memberId === id);
+  // A client port is preferred, because it also serves the command line. An advertised one is no load balancer.
+  const direct = advertised.filter((probe) => reached.includes(probe));
+  const scraped = [...direct, ...reached, ...own].find(({ scrape }) => known(scrape)?.memberId === id);
   return { id, listed, advertised, reached, rpc, scraped };
 }
 
@@ -170,17 +182,20 @@ function firstState(sources: Sources): Observed<MemberState> {
 
 async function memberFacts(
   sources: Sources,
-  commitIndex: number,
-  { settings, skipped }: GatherOptions,
+  { commitIndex, servingIds }: { readonly commitIndex: number; readonly servingIds: readonly string[] },
+  options: GatherOptions,
 ): Promise<MemberFacts> {
-  const { id, listed, reached, advertised } = sources;
+  const { settings, skipped } = options;
+  const { id, listed, reached, advertised, scraped } = sources;
   const state = firstState(sources);
-  const peerUrls = skipped.includes('peer-certificates') ? [] : (listed?.peerURLs ?? []);
-  const [entriesBehind, peerCertificates] = await Promise.all([
+  const first = scrapeOf(sources);
+  const peerIds = servingIds.includes(id) ? servingIds.filter((other) => other !== id) : [];
+  const [entriesBehind, peerPorts, scrape] = await Promise.all([
     skipped.includes('lag') ? new Missing('skipped') : awaitCatchUp(sources, commitIndex, settings),
-    Promise.all(
-      peerUrls.map((url) => observe(routeTo(url, settings).then((route) => readCertificates(route, settings)))),
-    ),
+    examinePeerPorts(sources, options),
+    scraped === undefined || first instanceof Missing
+      ? first
+      : watchMember(scraped.route, first, { settings, skipped, peerIds }),
   ]);
   return {
     id,
@@ -192,11 +207,25 @@ async function memberFacts(
       return { url: route.endpoint, isTls: route.isTls, certificates, readError, requires };
     }),
     deadUrls: advertised.filter((probe) => !reached.includes(probe)).map(strayOf),
-    peerCertificates,
+    peerPorts,
     state,
-    scrape: scrapeOf(sources),
+    scrape,
     entriesBehind,
   };
+}
+
+function examinePeerPorts(sources: Sources, { settings, skipped }: GatherOptions): Promise<PeerPort[]> {
+  const scrape = known(scrapeOf(sources));
+  const options = {
+    checksCertificates: !skipped.includes('peer-certificates'),
+    checksAccess: !skipped.includes('authentication') && sources.reached.length > 0,
+    mayServeKeys: scrape === undefined || !isQuorate(scrape),
+  };
+  const examine = async (url: string): Promise<PeerPort> => {
+    const port = await observe(routeTo(url, settings).then((route) => examinePeerPort(route, settings, options)));
+    return port instanceof Missing ? { url, certificates: port, access: port } : port;
+  };
+  return Promise.all((sources.listed?.peerURLs ?? []).map(examine));
 }
 
 /** Members are probed at different times, so a difference between their indexes is a lag only if it lasts. */

@@ -1,8 +1,8 @@
 /** The facts that need no login: metrics, the command line, the clock and certificates. */
 import { X509Certificate } from 'node:crypto';
-import { parseMetrics } from '../../base/metrics-text.ts';
+import { parseMetrics, type Metrics } from '../../base/metrics-text.ts';
 import { messageOf } from '../../base/thrown.ts';
-import { parseGoDurationMs } from '../../config/go-values.ts';
+import { parseGoBool, parseGoDurationMs } from '../../config/go-values.ts';
 import { Missing, type Certificate, type Observed, type Scrape, type VisibleFlags } from '../../doctor/facts.ts';
 import { HttpClient } from '../client/http.ts';
 import type { ConnectionSettings } from '../client/options.ts';
@@ -10,20 +10,23 @@ import type { Route } from '../client/routes.ts';
 
 /** The Date header is rounded down to seconds. */
 const DATE_PRECISION_MS = 1000;
+/** Flags that take no value from the next word. */
+const SWITCHES: readonly string[] = ['unsafe-no-fsync', 'force-new-cluster', 'enable-grpc-gateway'];
 
-export function readScrape(route: Route, settings: ConnectionSettings): Promise<Observed<Scrape>> {
+/** `again`: for a member whose flags are known already. */
+export function readScrape(
+  route: Route,
+  settings: ConnectionSettings,
+  again?: { readonly query: string; readonly flags: VisibleFlags },
+): Promise<Observed<Scrape>> {
   return withClient(route, settings, 'metrics', async (client) => {
     const sentMs = Date.now();
-    const { body, dateMs } = await client.get('/metrics');
+    const { body, dateMs } = await client.get(`/metrics${again?.query ?? ''}`);
     const receivedMs = Date.now();
     const metrics = parseMetrics(body);
     const memberId = metrics.get('etcd_server_id')?.[0]?.labels['server_id'];
     if (memberId === undefined) throw new Error('they name no member, so it may still be opening its data');
-    // A metrics port does not serve this page.
-    const flags = await client
-      .get('/debug/vars')
-      .then((page) => visibleFlags((JSON.parse(page.body) as { cmdline: string[] }).cmdline))
-      .catch(() => ({}));
+    const flags = exportedFlags(metrics) ?? again?.flags ?? (await commandLineFlags(client));
     const clockOffsetMs = Number.isNaN(dateMs)
       ? new Missing('its responses have no Date header')
       : Math.max(0, dateMs - receivedMs) + Math.min(0, dateMs + DATE_PRECISION_MS - sentMs);
@@ -31,21 +34,46 @@ export function readScrape(route: Route, settings: ConnectionSettings): Promise<
   });
 }
 
+function exportedFlags(metrics: Metrics): VisibleFlags | undefined {
+  const settings = metrics.get('quorate_setting_info')?.map(({ labels }) => [labels['name'], labels['value']] as const);
+  return settings && { ...visibleFlags(new Map(settings)), isComplete: true };
+}
+
 /** Not the server's parser, which rejects the flags of other releases. */
-function visibleFlags(words: readonly string[]): VisibleFlags {
+async function commandLineFlags(client: HttpClient): Promise<VisibleFlags> {
   const values = new Map<string, string | undefined>();
-  for (const [at, word] of words.entries()) {
-    const [, name, value = words[at + 1]] = /^--?([\w-]+)(?:=(.*))?$/s.exec(word) ?? [];
-    if (name !== undefined) values.set(name, value);
+  try {
+    const { cmdline: words } = JSON.parse((await client.get('/debug/vars')).body) as { cmdline: string[] };
+    for (const [at, word] of words.entries()) {
+      const [, name, value] = /^--?([\w-]+)(?:=(.*))?$/s.exec(word) ?? [];
+      if (name !== undefined) values.set(name, value ?? (SWITCHES.includes(name) ? 'true' : words[at + 1]));
+    }
+  } catch {
+    // A metrics port does not serve this page.
+    return {};
   }
   // A configuration file replaces all flags.
-  if (values.has('config-file')) return {};
-  const retention = values.get('auto-compaction-retention') ?? '';
+  return values.has('config-file') ? {} : visibleFlags(values);
+}
+
+function visibleFlags(values: ReadonlyMap<string | undefined, string | undefined>): VisibleFlags {
+  const text = (name: string): string => values.get(name) ?? '';
+  const urls = (name: string): string[] | undefined =>
+    values
+      .get(name)
+      ?.split(',')
+      .filter((url) => url !== '');
+  const retention = text('auto-compaction-retention');
   return {
-    listenClientUrls: values.get('listen-client-urls')?.split(','),
+    unsafeNoFsync: parseGoBool(text('unsafe-no-fsync')) === true,
+    forceNewCluster: parseGoBool(text('force-new-cluster')) === true,
+    listenClientUrls: urls('listen-client-urls'),
+    listenPeerUrls: urls('listen-peer-urls'),
+    gatewayUrls: parseGoBool(text('enable-grpc-gateway')) === false ? [] : urls('listen-client-http-urls'),
     compactionRetention: /[1-9]/.test(retention) ? retention : undefined,
-    scrubIntervalMs: parseGoDurationMs(values.get('scrub-interval') ?? ''),
-    backupIntervalMs: parseGoDurationMs(values.get('backup-interval') ?? ''),
+    compactionRetentionMs: parseGoDurationMs(/^\d+$/.test(retention) ? `${retention}h` : retention),
+    scrubIntervalMs: parseGoDurationMs(text('scrub-interval')),
+    backupIntervalMs: parseGoDurationMs(text('backup-interval')),
   };
 }
 

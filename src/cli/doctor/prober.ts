@@ -20,6 +20,7 @@ import type { Route } from '../client/routes.ts';
 import { readCertificates, readScrape } from './http-facts.ts';
 
 const RETRY_MS = 200;
+export const PROXY: Missing = new Missing('is a gRPC proxy, which hides the members behind it');
 export const PROBE_KEY: Uint8Array = Buffer.from('health');
 
 /** A token is valid on all members, including learners, which cannot issue one. */
@@ -95,13 +96,22 @@ export class Prober {
     const [status, list, requires, scrape] = await Promise.all([
       readStatus(call),
       observe(call('Cluster/MemberList', EMPTY).then(decodeMemberListResponse)),
-      this.#checksAccess ? this.#requirement(route) : new Missing('skipped'),
+      this.#checksAccess ? readAnonymously(route, this.#settings) : new Missing('skipped'),
       readScrape(route, this.#settings),
     ]);
+    const rpc = { call, status, list, readError, requires };
+    // etcd's gRPC proxy lists itself, without an ID, and forwards everything else to any member.
+    if (known(list)?.members.some(({ ID }) => ID === 0n) === true)
+      return {
+        route,
+        certificates,
+        scrape: PROXY,
+        rpc: { ...rpc, memberId: undefined, clusterId: undefined, list: PROXY },
+      };
     const header = known(status)?.header ?? known(list)?.header;
     const memberId = header?.memberId.toString(16) ?? known(scrape)?.memberId;
     const clusterId = header?.clusterId.toString(16);
-    return { route, certificates, scrape, rpc: { call, memberId, clusterId, status, list, readError, requires } };
+    return { route, certificates, scrape, rpc: { ...rpc, memberId, clusterId } };
   }
 
   /** A token that was obtained over TLS is never sent without it. */
@@ -123,20 +133,20 @@ export class Prober {
       }
     }
   }
+}
 
-  async #requirement(route: Route): Promise<ClientPort['requires']> {
-    const anonymous = new Channel(route, { ...this.#settings, cert: '', key: '' });
-    try {
-      const request = encodeRangeRequest({ key: PROBE_KEY, countOnly: true, serializable: true });
-      await anonymous.send('/etcdserverpb.KV/Range', request, new Metadata());
-      return 'nothing';
-    } catch (error) {
-      if (isEtcdError(error, 'UserEmpty')) return 'a login';
-      const isRejected =
-        error instanceof EtcdError && failureCause(error.message, route, false) === CERTIFICATE_REQUIRED;
-      return isRejected && this.#settings.cert !== '' ? 'a client certificate' : new Missing(messageOf(error));
-    } finally {
-      anonymous.client.close();
-    }
+/** Tries a read without credentials, and resolves to what it lacked. */
+export async function readAnonymously(route: Route, settings: ConnectionSettings): Promise<ClientPort['requires']> {
+  const anonymous = new Channel(route, { ...settings, cert: '', key: '' });
+  try {
+    const request = encodeRangeRequest({ key: PROBE_KEY, countOnly: true, serializable: true });
+    await anonymous.send('/etcdserverpb.KV/Range', request, new Metadata());
+    return 'nothing';
+  } catch (error) {
+    if (isEtcdError(error, 'UserEmpty')) return 'a login';
+    const isRejected = error instanceof EtcdError && failureCause(error.message, route, false) === CERTIFICATE_REQUIRED;
+    return isRejected && settings.cert !== '' ? 'a client certificate' : new Missing(messageOf(error));
+  } finally {
+    anonymous.client.close();
   }
 }

@@ -1,14 +1,16 @@
 /** `quorate doctor` on clusters of several members. */
+import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test, vi, type TestContext } from 'vitest';
+import { QUORATE_VERSION } from '../../../src/config/version.ts';
 import { alterDatabase } from '../../support/altered-database.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { databasePath } from '../../support/file-damage.ts';
 import { startFilled, THREE, terminate } from '../../support/filled-cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
-import { etcdBinDir, etcdIsAtLeast, FETCHED_ETCD_DIR, NO_ETCD } from '../../support/real-etcd.ts';
+import { etcdBinDir, etcdIsAtLeast, etcdToolPath, FETCHED_ETCD_DIR, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { BackupPlace } from '../backup/backup-place.ts';
@@ -50,7 +52,10 @@ describe('doctor', { concurrent: true }, () => {
     expect([busy.problems, busy.exitCode]).toEqual([[], 0]);
     expect(busy.data).toMatch(/^ok \[m1,m2,m3\] hash \d+/);
     expect(busy['fault-tolerance']).toMatch(/^ok .*1 may fail/);
-    expect(busy).toMatchObject({ lag: 'ok [m1,m2,m3] caught up', versions: 'ok [m1,m2,m3] quorate' });
+    expect(busy).toMatchObject({
+      lag: 'ok [m1,m2,m3] caught up',
+      versions: `ok [m1,m2,m3] quorate ${QUORATE_VERSION}`,
+    });
     await expectSoon(m1.server, 'data', /^ok \[m1,m2,m3\] the continuous comparison reports no difference$/);
 
     await m1.client.unary('etcdserverpb.Auth', 'UserAdd', { name: 'root', password: 'secret' });
@@ -63,18 +68,19 @@ describe('doctor', { concurrent: true }, () => {
     const hanging = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
     expect(hanging.quorum).toMatch(/^ok/);
     expect(hanging.members).toMatch(/^(?:unknown|failure) \[m3\].*no response/);
-    expect(hanging.repair).toBe('unknown [m3] not reached\nok [m1,m2] none pending');
+    expect(hanging.repair).toBe('ok [m1,m2] none pending');
 
     await m3.server.kill();
     const down = await examine(m1.server, '--user=root:secret', '--dial-timeout=700ms');
     expect(down.members).toMatch(/^failure \[m3\] is down/);
     expect(down['fault-tolerance']).toMatch(/^warning .*2 of 3 voters serve.*none may fail/);
+    expect(down.problems).toHaveLength(2);
 
     // No login succeeds without a quorum.
     await m2.server.kill();
     const lost = await examine(m1.server, '--user=root:secret', ...SHORT_TIMEOUTS);
     expect([lost.exitCode, lost.quorum]).toEqual([1, expect.stringMatching(/^failure/)]);
-    expect(lost.quota).toMatch(/^unknown.*\nok .*% of/);
+    expect(lost.quota).toMatch(/^ok .*% of/);
     expect(lost.members).toMatch(/^failure \[\w+\] serves no linearizable reads/m);
     expect(lost.members).toMatch(/^unknown \[\] cannot list the members/m);
     expect(lost['fault-tolerance']).toBe('unknown [] not all members are known');
@@ -91,6 +97,17 @@ describe('doctor', { concurrent: true }, () => {
     expect(healthy.compaction).toBe('ok [m1,m2,m3] compacted up to revision 2');
     const { version } = await m1.client.status();
     expect(healthy.versions).toBe(`${isTooOld(version) ? 'note' : 'ok'} [m1,m2,m3] etcd ${version}`);
+
+    const proxy = `127.0.0.1:${await freePort()}`;
+    const words = ['grpc-proxy', 'start', `--endpoints=${m1.server.endpoint}`, `--listen-addr=${proxy}`];
+    const proxyProcess = spawn(etcdToolPath('etcd'), [...words, `--data-dir=${m1.server.dataDir}/proxy`], {
+      stdio: 'ignore',
+    });
+    context.onTestFinished(() => void proxyProcess.kill('SIGKILL'));
+    const hidden = await examine({ clientUrl: `http://${proxy}` }, '--dial-timeout=30s');
+    expect([hidden.exitCode, hidden.members]).toEqual([3, expect.stringMatching(/^unknown .* is a gRPC proxy/)]);
+    expect(hidden['fault-tolerance']).toBe('unknown [] not all members are known');
+    proxyProcess.kill('SIGKILL');
 
     await terminate(m3.server);
     await alterDatabase(m3.server.dataDir, 'the right value', 'the wrong value');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { afterAll, describe, expect, test, vi, type TestContext } from 'vitest';
 import { parse } from 'yaml';
+import { PROBE_NAME } from '../../../src/backup/s3/conditional-writes.ts';
 import { DAY_MS } from '../../../src/base/human-duration.ts';
 import { WallClock } from '../../faults/machine/wall-clock.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -235,8 +236,8 @@ describe('doctor', { concurrent: true }, () => {
     const { proxy, place } = await startBucket(ends);
     const holdUploads = (): (() => void) => {
       const { promise, resolve } = Promise.withResolvers<void>();
-      proxy.handler = async ({ method, forward }) => {
-        if (method !== 'GET') await promise;
+      proxy.handler = async ({ method, url, forward }) => {
+        if (method !== 'GET' && !url.includes(PROBE_NAME)) await promise;
         return forward();
       };
       return resolve;
@@ -276,7 +277,9 @@ describe('doctor', { concurrent: true }, () => {
       await server.restart([`--quota-backend-bytes=${Math.round(Number(dbSizeInUse) / share)}`]);
       const { quota, compaction } = await examine(server);
       expect(quota).toMatch(new RegExp(`^${status} .*% of .* used`));
-      expect(compaction).toBe('ok [n1] --auto-compaction-retention is 1h');
+      expect(compaction).toBe(
+        'note [n1] the history has not been compacted yet; --auto-compaction-retention is 1h0m0s',
+      );
     }
   });
 

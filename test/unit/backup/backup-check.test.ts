@@ -49,7 +49,7 @@ test.for(['', 'snapshot-', 'log-'])('the writer finds the objects "%s" removed, 
   store.removeAll(part);
   expect(await problems()).toEqual(['incomplete']);
   await until('a new snapshot', async () => (await restorableTo(store)) === history.last);
-  expect(await problems()).toEqual([]);
+  expect([await problems(), leader.writer.totals.losses]).toEqual([[], 1]);
 });
 
 test('the writer finds that a restore would choose another cluster', async () => {

@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: A quorate member could not continue the backup, or finds it incomplete.
           description: '{{ $labels.instance }} reports the problem "{{ $labels.problem }}". Its log has the details. Run `quorate doctor`.'
+      - alert: quorateBackupObjectsLost
+        expr: increase(quorate_backup_losses_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Objects have disappeared from the backup of a quorate cluster.
+          description: '{{ $labels.instance }} replaces them with a new snapshot, but earlier restore points may be lost. Find out what removed them.'
       # Allows for the upload of the first snapshot.
       - alert: quorateBackupNotFound
         expr: quorate_self_check_problem{check="backup",problem="no-backup"} == 1
