@@ -31,6 +31,7 @@ export const LONG: readonly string[] = [
   'integration/corruption',
   'integration/discovery',
   'integration/doctor',
+  'doctor/',
   'integration/documented-commands',
   'integration/downgrade',
   'integration/emptied-member',

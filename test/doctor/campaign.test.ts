@@ -1,0 +1,50 @@
+/** A few rounds of the doctor campaign, and rounds that show that its trials detect false claims. */
+import { expect, test, vi } from 'vitest';
+import type { CheckName, Report } from '../../src/doctor/checks.ts';
+import { withBundleForFile } from '../support/bundle-for-file.ts';
+import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
+import type { ServerKind } from '../support/server-process.ts';
+import { planRound, type FaultName, type Plan } from './plan.ts';
+import { runRound } from './round.ts';
+
+vi.setConfig({ testTimeout: 240_000, maxConcurrency: 3 });
+withBundleForFile();
+
+function planOf(kinds: ServerKind[], faults: FaultName[]): Plan {
+  const targets = new Map(faults.map((name) => [name, kinds.length - 1]));
+  return { ...planRound(1), kinds, access: 'certificates', faults: targets };
+}
+
+const three = (kind: ServerKind): ServerKind[] => [kind, kind, kind];
+
+test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
+  ['quorate', ['other-backup-key', 'cut-followers'], [/m2\] has the backup key/, /m1 and m2 are not connected/]],
+  ['quorate', ['peer-certificate-of-other-ca', 'backup-key-removed'], [/new TLS connection/, /key cannot be loaded/]],
+  ['etcd', ['plaintext-peer-port', 'split'], [/form different clusters/, /still has --force-new-cluster/]],
+])('doctor makes no false claim about %s with %s', async ([kind, faults, expected], { skip }) => {
+  if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
+  const { outcome, detail, findings } = await runRound(planOf(three(kind), faults), { hasLongTimeouts: true });
+  expect(outcome, detail).toBe('passed');
+  for (const finding of expected) expect(findings).toContainEqual(expect.stringMatching(finding));
+});
+
+test.concurrent('every claim about a healthy cluster holds', async () => {
+  const { outcome, detail, findings, trials } = await runRound(planOf(three('quorate'), []));
+  expect(outcome, [detail, ...findings].join('\n')).toBe('passed');
+  expect(trials).toEqual(
+    expect.arrayContaining(['anonymous read', 'restore', 'takeover', 'stop and write', 'restart']),
+  );
+});
+
+test.concurrent.for<[FaultName, CheckName[], RegExp]>([
+  ['certificate-without-key', ['certificates', 'restart'], /ended before it was ready/],
+  ['plaintext-client-port', ['authentication'], /served a key without credentials/],
+])('the trials refute a report that passes %s', async ([fault, passed, refutation]) => {
+  const findings = [{ status: 'ok', members: ['m0'], evidence: 'fine' }] as const;
+  const tamper = (report: Report): Report => ({
+    ...report,
+    checks: report.checks.map((check) => (passed.includes(check.name) ? { ...check, findings } : check)),
+  });
+  const { outcome, detail } = await runRound(planOf(['quorate'], [fault]), { tamper, hasLongTimeouts: true });
+  expect([outcome, detail]).toEqual(['false claim', expect.stringMatching(refutation)]);
+});

@@ -1,0 +1,96 @@
+/** Injects the faults that strike a running cluster. cluster.ts applies those of the configuration. */
+import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { must } from '../../src/base/assert.ts';
+import { CLEAR } from '../faults/network/network.ts';
+import type { Cluster, Member } from './cluster.ts';
+import type { FaultName } from './plan.ts';
+
+/** What the faults leave for the trials to know. */
+export interface Injected {
+  /** Members that run but do not respond. */
+  readonly hanging: Member[];
+  /** Set while all disks are slow. Ends that, and resolves to the shortest duration of a write meanwhile. */
+  endSlowDisks?: () => Promise<number>;
+}
+
+type Inject = (cluster: Cluster, target: Member, injected: Injected) => unknown;
+
+const INJECT: Partial<Record<FaultName, Inject>> = {
+  split: async (cluster, target) => {
+    await stop(target);
+    for (const other of cluster.members) if (other !== target) cut(cluster, target, other);
+    await target.server.restart(['--force-new-cluster']);
+    await cluster.read(target);
+  },
+  'cut-followers': (cluster) => cut(cluster, cluster.members[1] as Member, cluster.members[2] as Member),
+  'certificate-without-key': async ({ folder }, { files }) => {
+    const renewed = await (await folder.authority('renewal')).issue('renewed');
+    copyFileSync(renewed.certFile, files.client.certFile);
+  },
+  'ca-file-emptied': (_, { files }) => writeFileSync(files.ca, ''),
+  'peer-certificate-of-other-ca': async ({ folder }, { name }) =>
+    (await folder.authority('other')).issue(`${name}-peer`),
+  'backup-key-removed': (_, { files }) => rmSync(files.backupKey),
+  'slow-disks': slowDown,
+  'backup-emptied': ({ backupDir }) => {
+    for (const name of readdirSync(backupDir)) rmSync(join(backupDir, name), { recursive: true, maxRetries: 10 });
+  },
+  'snapshot-removed': ({ backupDir }) => {
+    for (const generation of readdirSync(backupDir)) {
+      const snapshots = readdirSync(join(backupDir, generation)).filter((name) => name.startsWith('snapshot-'));
+      for (const name of snapshots) rmSync(join(backupDir, generation, name));
+    }
+  },
+  'member-down': (_, { server }) => server.kill(),
+  'member-hangs': (_, target, { hanging }) => {
+    target.server.signal('SIGSTOP');
+    hanging.push(target);
+  },
+};
+
+export async function injectFaults(cluster: Cluster): Promise<Injected> {
+  const injected: Injected = { hanging: [] };
+  for (const [name, at] of cluster.plan.faults) await INJECT[name]?.(cluster, cluster.members[at] as Member, injected);
+  return injected;
+}
+
+export async function stop({ server }: Member): Promise<void> {
+  server.signal('SIGTERM');
+  // etcd waits for seconds if it cannot transfer its leadership.
+  const force = setTimeout(() => void server.kill(), 2000);
+  await server.exited();
+  clearTimeout(force);
+}
+
+function cut({ network }: Cluster, a: Member, b: Member): void {
+  const links = must(network, 'a network of proxies');
+  links.set(a.name, b.name, { ...CLEAR, blocked: 'drop' });
+  links.set(b.name, a.name, { ...CLEAR, blocked: 'drop' });
+  links.cut(a.name, b.name);
+}
+
+/** A client keeps writing. Resolves once its first slow write is complete. */
+async function slowDown(cluster: Cluster, _target: Member, injected: Injected): Promise<void> {
+  const ends = cluster.members.map(({ name }) => must(cluster.disks, 'faulty disks').inject(name, 'slow'));
+  const first = cluster.members[0] as Member;
+  const durations: number[] = [];
+  let isSlow = true;
+  const write = async (): Promise<void> => {
+    const startMs = performance.now();
+    await cluster.call(first, (client) => client.put({ key: 'load', value: '' }));
+    if (isSlow) durations.push(performance.now() - startMs);
+  };
+  await write().catch(() => {});
+  const load = (async (): Promise<void> => {
+    // Another fault may end the writes.
+    // oxlint-disable-next-line no-unmodified-loop-condition
+    while (isSlow) await write();
+  })().catch(() => {});
+  injected.endSlowDisks = async () => {
+    isSlow = false;
+    for (const end of ends) end();
+    await load;
+    return Math.min(...durations);
+  };
+}
