@@ -74,7 +74,8 @@ export class WriteWindow {
     if (backlog > 0) this.#idleSinceMs = nowMs;
     const steps = Math.floor((nowMs - this.#idleSinceMs) / GROWTH_MS);
     this.#idleSinceMs += steps * GROWTH_MS;
-    this.#bytes = Math.min(this.#bytes + steps * this.baseBytes, this.#bytesMax);
+    // At most doubles, because a long gap between two calls may mean a busy event loop and not an idle member.
+    this.#bytes = Math.min(this.#bytes + steps * this.baseBytes, 2 * this.#bytes, this.#bytesMax);
   }
 
   tick(nowMs: number): void {
