@@ -18,7 +18,8 @@ import {
 
 /** Without a quorum, no member can be removed or replaced. */
 const RESTORE_QUORUM =
-  'start or reconnect the missing voters; if they are lost, see "Quorum loss" in docs/operations.md';
+  'start or reconnect the missing voters; if they are lost, see "Quorum loss" in docs/operations.md. ' +
+  'A backup may be newer than the survivors: compare them with `quorate inspect DIR --backup URL`';
 
 const BRING_BACK = 'bring the others back before you restart any member';
 

@@ -32,6 +32,10 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ['other-key', SAME_KEY],
   ['incomplete', 'find out what removed them; the member writes a new snapshot, so run doctor again'],
   ['superseded', 'run `quorate backups`, and give each cluster its own --backup-to'],
+  [
+    'shadowing',
+    'if the cluster has lost its data, restore the earlier generation: see "When all disks are lost" in docs/backup.md',
+  ],
 ]);
 /** The problems that do not depend on what the leader has written. */
 const ACCESS_PROBLEMS: readonly string[] = ['unwritable', 'error'];
@@ -117,7 +121,9 @@ function writerFindings(scrape: Scrape): Finding[] {
   }
   if (problems instanceof Missing) return [...unverified, unknown(problems.reason, NO_RESULT)];
   const shown = problems.filter(({ name }) => hadSnapshot(scrape) || ACCESS_PROBLEMS.includes(name));
-  if (shown.length > 0) return shown.map((problem) => failure(problem.text, adviceFor(problem)));
+  // The operator may have meant to start empty.
+  const severityOf = ({ name }: ReportedProblem): typeof failure => (name === 'shadowing' ? warning : failure);
+  if (shown.length > 0) return shown.map((problem) => severityOf(problem)(problem.text, adviceFor(problem)));
   if (metric(scrape, 'quorate_backup_losses_total') === 0) return [progress];
   const lost = 'has replaced missing objects since its start, so earlier restore points may be lost';
   return [progress, note(lost, 'find out what removed them, and run `quorate backups`')];

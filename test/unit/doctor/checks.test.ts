@@ -191,6 +191,11 @@ test.for<[string, Record<string, Change>, RegExp]>([
     /^failure backup \[a\] finds objects missing/,
   ],
   [
+    'a generation that began empty',
+    { a: { series: problem('backup', 'shadowing') } },
+    /^warning backup \[a\] writes a generation that began empty/,
+  ],
+  [
     'replaced objects',
     { a: { series: { quorate_backup_losses_total: 1 } } },
     /^note backup \[a\] has replaced missing objects/,
@@ -254,7 +259,7 @@ describe('members that are down', () => {
     const ports = member('a').ports.map((port) => ({ ...port, readError: 'no leader' }));
     const { report } = examine({ a: { ports, series: { [link('b')]: 0, [link('c')]: 0 } }, all: DOWN });
     const advice = reportText(report).match(/(?<=next: ).*/g) ?? [];
-    expect(advice[0]).toMatch(/^start or reconnect the missing voters.*Quorum loss/);
+    expect(advice[0]).toMatch(/^start or reconnect the missing voters.*Quorum loss.*inspect DIR --backup/);
     expect(advice.join()).not.toContain('One member is lost');
   });
 });
