@@ -63,6 +63,12 @@ export async function stop({ server }: Member): Promise<void> {
   clearTimeout(force);
 }
 
+export function reconnectFollowers({ plan: { faults }, network }: Cluster): void {
+  if (!faults.has('cut-followers') || faults.has('split')) return;
+  network?.set('m1', 'm2', CLEAR);
+  network?.set('m2', 'm1', CLEAR);
+}
+
 function cut({ network }: Cluster, a: Member, b: Member): void {
   const links = must(network, 'a network of proxies');
   links.set(a.name, b.name, { ...CLEAR, blocked: 'drop' });

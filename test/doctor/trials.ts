@@ -8,7 +8,7 @@ import type { CheckName, Report } from '../../src/doctor/checks.ts';
 import type { Finding } from '../../src/doctor/finding.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
 import type { Cluster, Member } from './cluster.ts';
-import { stop, type Injected } from './faults.ts';
+import { reconnectFollowers, stop, type Injected } from './faults.ts';
 import { run } from './run.ts';
 
 const SLOW_WRITE_MS = 256;
@@ -125,7 +125,12 @@ export class Trials {
     );
     // A restart that doctor has warned of may break the cluster, and would then void its other claims.
     if (mayFail === 0 || (isWarned && this.#cluster.plan.prefersRestarts)) {
-      for (const member of restartable) await this.#restart([member], () => stop(member));
+      // After an election, a follower may be cut off from its leader, whatever its files.
+      reconnectFollowers(this.#cluster);
+      for (const member of restartable) {
+        await stop(member);
+        await this.#restart([member]);
+      }
       return;
     }
     for (const at of inOrder.keys()) {
@@ -151,8 +156,7 @@ export class Trials {
     );
   }
 
-  async #restart(members: readonly Member[], before?: () => Promise<void>): Promise<void> {
-    await before?.();
+  async #restart(members: readonly Member[]): Promise<void> {
     const names = members.map(({ name }) => name).join();
     await this.#try('restart', `${names}: certificates and files are fine`, async () => {
       await Promise.all(members.map(({ server }) => server.restart()));
