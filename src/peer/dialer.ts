@@ -61,6 +61,14 @@ export class Connections {
     this.https = new TlsPool({ ...options, maxCachedSessions: 0 });
   }
 
+  /** Closes the idle connections to the other end of `socket`. */
+  closeIdle({ remoteAddress, remotePort }: Socket): void {
+    const idle = [this.http, this.https].flatMap((agent) => Object.values(agent.freeSockets).flat());
+    for (const other of idle) {
+      if (other?.remoteAddress === remoteAddress && other?.remotePort === remotePort) other?.destroy();
+    }
+  }
+
   close(): void {
     this.http.destroy();
     this.https.destroy();
@@ -182,7 +190,11 @@ export class Dialer {
       const headers = { ...options.headers, 'Content-Length': body.length };
       let cancel = (): void => {};
       const request = this.request(address, { ...options, headers }, () => {
-        cancel = this.#clock.after(responseMs, () => request.destroy(new Error(`no answer after ${responseMs} ms`)));
+        cancel = this.#clock.after(responseMs, () => {
+          // A host that vanishes closes nothing, so each of hundreds of idle connections would cost another timeout.
+          if (request.socket !== null) options.connections?.closeIdle(request.socket);
+          request.destroy(new Error(`no answer after ${responseMs} ms`));
+        });
       });
       const abort = (): void => void request.destroy(new Error('stopped'));
       signal?.addEventListener('abort', abort);

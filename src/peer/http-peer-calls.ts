@@ -1,4 +1,5 @@
 /** Requests to other members' peer ports (etcd-behaviour §5.4). */
+import { setMaxListeners } from 'node:events';
 import type { OutgoingHttpHeaders } from 'node:http';
 import { messageOf } from '../base/thrown.ts';
 import { utf8Encode } from '../base/utf8.ts';
@@ -70,7 +71,8 @@ export class HttpPeerCalls implements PeerCalls {
   readonly #connections = new Connections(CONNECTIONS_PER_MEMBER_MAX);
   /** By the URLs of the member. No window is idle. */
   readonly #windows = new Map<string, CallWindow>();
-  #isClosed = false;
+  /** Without it, a call whose connection close() has destroyed would be repeated on a new one. */
+  readonly #closing = new AbortController();
   readonly #responseMs: number;
   readonly #longResponseMs: number;
 
@@ -80,6 +82,7 @@ export class HttpPeerCalls implements PeerCalls {
     this.#dialer = new Dialer({ clock, tls, names, localAddress, timing: { ...DEFAULT_TIMING, dialMs } });
     this.#responseMs = options.responseMs ?? DEFAULT_TIMING.responseMs;
     this.#longResponseMs = options.longResponseMs ?? 60_000;
+    setMaxListeners(0, this.#closing.signal);
   }
 
   members(urls: readonly string[]): Promise<PeerMembers> {
@@ -199,7 +202,7 @@ export class HttpPeerCalls implements PeerCalls {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#closing.abort();
     this.#connections.close();
   }
 
@@ -208,9 +211,8 @@ export class HttpPeerCalls implements PeerCalls {
     const key = urls.join();
     const window = this.#windows.get(key) ?? new CallWindow(this.#options.clock);
     this.#windows.set(key, window);
-    const send = (): Promise<T> => (this.#isClosed ? Promise.reject(etcdError('Stopped')) : this.#call(urls, call));
     try {
-      return await window.run(send, this.#responseMs);
+      return await window.run(() => this.#call(urls, call), this.#responseMs);
     } finally {
       if (window.isIdle && this.#windows.get(key) === window) this.#windows.delete(key);
     }
@@ -238,7 +240,7 @@ export class HttpPeerCalls implements PeerCalls {
   #exchange<T>(address: PeerAddress, call: Call<T>): Promise<PeerResponse> {
     const { method, path, headers = {}, body = EMPTY, responseMs = this.#responseMs, responseBytesMax } = call;
     const options = { method, path, headers, connections: this.#connections, isRepeatable: true, responseBytesMax };
-    return this.#dialer.exchange(address, options, body, responseMs);
+    return this.#dialer.exchange(address, options, body, responseMs, this.#closing.signal);
   }
 }
 

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { EMPTY } from '../../../src/base/bytes.ts';
 import { Dialer } from '../../../src/peer/dialer.ts';
+import { HttpPeerCalls } from '../../../src/peer/http-peer-calls.ts';
 import { NameLookup } from '../../../src/peer/name-lookup.ts';
 import { parsePeerAddress } from '../../../src/peer/peer-address.ts';
 import { DEFAULT_TIMING } from '../../../src/peer/timing.ts';
@@ -64,4 +65,42 @@ test('the TLS handshake has a timeout of its own', async () => {
   await hello;
   clock.advance(DEFAULT_TIMING.handshakeMs);
   await expect(response).rejects.toThrow('no TLS handshake after 10000 ms');
+});
+
+/** Peer calls with a pool of four idle connections, on which the peer no longer responds. */
+async function silentPool() {
+  const seen = { connections: 0, unanswered: 0 };
+  const silent = new Set<Socket>();
+  const server = createServer(({ socket }, response) => {
+    if (silent.has(socket)) seen.unanswered++;
+    else response.end('{"etcdserver":"3.7.0","etcdcluster":"3.7.0"}');
+    silent.add(socket);
+  }).on('connection', () => seen.connections++);
+  const url = `http://127.0.0.1:${await listen(server)}`;
+  const clock = new ManualClock();
+  const calls = new HttpPeerCalls({ clock, clusterId: undefined });
+  cleanups.push(() => calls.close());
+  await Promise.all(Array.from({ length: 4 }, () => calls.versions([url])));
+  await expect.poll(() => clock.hasTimers).toBe(false);
+  return { url, clock, calls, seen };
+}
+
+test('one timeout discards all idle connections to a peer that has vanished', async () => {
+  const { url, clock, calls, seen } = await silentPool();
+  const lost = calls.versions([url]);
+  await expect.poll(() => seen.unanswered).toBe(1);
+  clock.advance(DEFAULT_TIMING.responseMs);
+  await expect(lost).rejects.toThrow('no answer');
+  const next = calls.versions([url]);
+  await expect.poll(() => seen).toEqual({ connections: 5, unanswered: 1 });
+  await next;
+});
+
+test('closing ends a call in flight, which is neither repeated nor sent to the next URL', async () => {
+  const { url, calls, seen } = await silentPool();
+  const call = calls.versions([url, url]);
+  await expect.poll(() => seen.unanswered).toBe(1);
+  calls.close();
+  await expect(call).rejects.toThrow('no member answered');
+  expect(seen.connections).toBe(4);
 });
