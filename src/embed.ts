@@ -33,7 +33,7 @@ import { MetricRegistry } from './observability/metric-registry.ts';
 import { registerProcessMetrics } from './observability/process-metrics.ts';
 import { NameLookup } from './peer/name-lookup.ts';
 import { flockHolder } from './platform/flock-holder.ts';
-import { memoryLimitBytes } from './platform/memory-limit.ts';
+import { availableMemoryBytes, memoryLimitBytes } from './platform/memory-limit.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { volumeSpace } from './platform/volume.ts';
 import { NodeFileSystem } from './platform/node-file-system.ts';
@@ -266,8 +266,8 @@ function nodePlatform(): Platform {
     files: new NodeFileSystem(),
     flockHolder,
     takeOuterLock,
-    openBackend: (path, noSync) => openDatabase({ path, noSync }),
-    warmIndex,
+    openBackend: (path, noSync) => openDatabase({ path, noSync, availableMemoryBytes }),
+    warmIndex: (path) => warmIndex(path, availableMemoryBytes()),
     openReaders: openReaderThreads,
     openStorageWorker: openStorageThread,
     verifier: threadVerifier,

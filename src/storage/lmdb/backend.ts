@@ -28,15 +28,14 @@ export interface LmdbBackendOptions {
   readonly mapSizeBytes?: number;
   /** Commits are reported before they are durable: for tests. */
   readonly noSync?: boolean;
+  /** Limits the warm-up of a replaced file. Default: Node's figure, which misses the limit of a parent cgroup. */
+  readonly availableMemoryBytes?: () => number;
 }
 
 /** Creates the file if there is none. Throws an Error that names the path if it is damaged or not a database. */
 export function openLmdbBackend(options: LmdbBackendOptions): LmdbBackend {
-  return new LmdbBackend({
-    path: options.path,
-    mapSizeBytes: options.mapSizeBytes ?? mapSizeBytes(),
-    noSync: options.noSync ?? false,
-  });
+  const { path, noSync = false, availableMemoryBytes } = options;
+  return new LmdbBackend({ path, mapSizeBytes: options.mapSizeBytes ?? mapSizeBytes(), noSync }, availableMemoryBytes);
 }
 
 /** Version of the table and row formats (docs/formats.md). */
@@ -48,6 +47,7 @@ export class LmdbBackend implements StoredBackend {
   /** Includes the architecture, because LMDB stores numbers in the processor's native format. */
   readonly imageForm = `lmdb${FORMAT_VERSION}-tables${TABLES_VERSION}-${process.arch}`;
   readonly #options: DataFileOptions;
+  readonly #availableMemoryBytes: () => number;
   #environment: Environment;
   /** Identifies the current data file. Incremented whenever the file is replaced. */
   #file = 0;
@@ -62,7 +62,8 @@ export class LmdbBackend implements StoredBackend {
   #warmUp: WarmUp | undefined;
   #rewriting: Rewriting | undefined;
 
-  constructor(options: DataFileOptions) {
+  constructor(options: DataFileOptions, availableMemoryBytes = (): number => process.availableMemory()) {
+    this.#availableMemoryBytes = availableMemoryBytes;
     this.#options = options;
     this.#environment = openDataFile(options);
     this.#committer = new Committer(this.#environment);
@@ -209,7 +210,7 @@ export class LmdbBackend implements StoredBackend {
     this.#warmUp?.stop();
     // The former file's pages leave the page cache when it is freed. Reading more than half of the available memory
     // would evict other data.
-    this.#warmUp = new WarmUp(this.#options.path, process.availableMemory() / 2);
+    this.#warmUp = new WarmUp(this.#options.path, this.#availableMemoryBytes() / 2);
     if (former.activeTxns === 0) rewritten.retire(former);
     else this.#formers.set(former, rewritten);
   }

@@ -66,3 +66,11 @@ test('a defragmented file comes into memory by itself', async (context) => {
   await vi.waitFor(() => expect(cachedBytes()).toBeGreaterThan(wanted), { timeout: 20_000 });
   backend.close();
 });
+
+test('the warm-up after a defragmentation asks the caller for the available memory', async () => {
+  const availableMemoryBytes = vi.fn<() => number>(() => 0);
+  const backend = openLmdbBackend({ path: join(dir, 'data.mdb'), availableMemoryBytes });
+  await defragment(backend);
+  backend.close();
+  expect(availableMemoryBytes).toHaveBeenCalledOnce();
+});
