@@ -8,8 +8,10 @@ import { readDiscoveryConfig } from './discovery-config.ts';
 import { gateOf, gatesWithoutEffect, readFeatureGates } from './feature-gates.ts';
 import { readInitialCluster } from './initial-cluster.ts';
 import { logWarnings, readLogConfig } from './log-config.ts';
+import { isListenOption } from './option-value.ts';
 import { type OptionValues } from './option-values.ts';
 import { type OptionName, specOf } from './options.ts';
+import { listenAddresses } from './url-address.ts';
 import { readKubernetesPrefixes, readQuotaSettings } from './prefix-quota.ts';
 import type { GrpcKeepaliveConfig, ServerConfig, TracingConfig } from './server-config.ts';
 import { readTlsConfig, tlsWarnings } from './tls-options.ts';
@@ -262,11 +264,26 @@ function warningsOf(values: OptionValues, config: ServerConfig): ConfigWarning[]
   }
   return [
     ...warnings,
+    ...listenWarnings(values),
     ...logWarnings(values),
     ...authWarnings(values),
     ...tlsWarnings(values),
     ...limitWarnings(values, config),
   ];
+}
+
+function listenWarnings(values: OptionValues): ConfigWarning[] {
+  return [...values.settings()].flatMap(([name, { text }]) => {
+    const spec = specOf(name);
+    if (!isListenOption(spec)) return [];
+    const flag = `--${name}`;
+    if (text === '' && spec.default !== '') {
+      return { message: 'an empty flag turns the listener off; omit the flag to keep the default', fields: { flag } };
+    }
+    const using = listenAddresses(text);
+    if (using === text) return [];
+    return { message: 'only the scheme, host and port of a listen URL count', fields: { flag, using } };
+  });
 }
 
 function limitWarnings(values: OptionValues, config: ServerConfig): ConfigWarning[] {

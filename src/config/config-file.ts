@@ -17,6 +17,8 @@ const ALIASES_MAX = 100;
 const REPAIRS_MAX = 100;
 /** Deeper than any key is indented. */
 const INDENT = ' '.repeat(32);
+/** etcd 3.7 starts whatever these keys hold. */
+const UNREAD_BY_ETCD = /^(?:experimental-|v2-deprecation$)/;
 const COMMENT = /(?:^|[ \t])#.*/;
 
 export const OPTION_BY_KEY: ReadonlyMap<string, readonly [string, NamedOption]> = new Map(
@@ -72,7 +74,7 @@ function readObject(path: string, prefix: string, object: Readonly<Record<string
     if (known !== undefined && isLeftOver(known[0])) {
       result.warnings.push({ message: 'ignoring a key that etcd has removed', fields: { path, key } });
     } else if (known !== undefined) {
-      readOption(path, key, known, value, result.values);
+      readOption(path, key, known, value, result);
     } else if (OBJECT_KEYS.has(key)) {
       if (!isObject(value)) throw invalid(path, key, value, 'it must hold keys with values');
       readObject(path, `${key}/`, value, result);
@@ -89,7 +91,7 @@ function readOption(
   key: string,
   [alias, { spec }]: readonly [string, NamedOption],
   given: unknown,
-  values: OptionValues,
+  { values, warnings }: FileResult,
 ): void {
   // Empty text leaves a URL list or a choice at its default.
   if (given === '' && (spec.type === 'urls' || spec.choices !== undefined)) return;
@@ -102,8 +104,10 @@ function readOption(
       text: shown(given),
     });
   } catch (error) {
-    if (error instanceof ValueProblem) throw invalid(path, key, given, error.message);
-    throw error;
+    if (!(error instanceof ValueProblem)) throw error;
+    const problem = invalid(path, key, given, error.message);
+    if (!UNREAD_BY_ETCD.test(key)) throw problem;
+    warnings.push({ message: 'ignoring an invalid value', fields: { error: problem.message } });
   }
 }
 
@@ -154,7 +158,8 @@ function missingSpaceAt(text: string, { code, message, pos: [at] }: YAMLError): 
   if (code === 'BAD_INDENT' && message.startsWith('Flow')) return at;
   if (code !== 'MISSING_CHAR') return undefined;
   if (message.startsWith('Comments')) return at;
-  return message.startsWith('Missing closing') && text[at] === '\n' ? at + 1 : undefined;
+  const lineBreak = /^\r?\n/.exec(text.slice(at))?.[0];
+  return message.startsWith('Missing closing') && lineBreak !== undefined ? at + lineBreak.length : undefined;
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

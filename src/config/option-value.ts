@@ -3,7 +3,7 @@ import { unreachable } from '../base/assert.ts';
 import { nanosecondsToMs, parseGoBool, parseGoDurationMs, parseGoInteger } from './go-values.ts';
 import type { OptionSpec } from './option-spec.ts';
 import type { AnyOptionValue } from './options.ts';
-import { parseUrlList, UrlProblem } from './url-address.ts';
+import { listenAddresses, parseUrlList, UrlProblem } from './url-address.ts';
 
 /** An invalid value. The caller prefixes the message with the option and the value. */
 export class ValueProblem extends Error {
@@ -26,7 +26,7 @@ export function valueFromText(spec: OptionSpec, text: string): AnyOptionValue {
     case 'duration':
       return found(parseGoDurationMs(text), 'it must be a duration such as 300ms or 1h30m');
     case 'urls':
-      return orProblem(() => parseUrlList(text));
+      return orProblem(() => parseUrlList(isListenOption(spec) ? listenAddresses(text) : text));
     case 'origins':
       return origins(text);
     case 'list':
@@ -50,11 +50,21 @@ export function valueFromFile(spec: OptionSpec, value: unknown): AnyOptionValue 
       return nanosecondsToMs(bounded('int', integer(value, 'a whole number of nanoseconds')));
     case 'list':
       if (spec.fileText === true) return valueFromText(spec, fileText(value));
-      if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
-      throw new ValueProblem('it must be a list of texts');
+      return fileList(value);
     default:
       return valueFromText(spec, fileText(value));
   }
+}
+
+export function isListenOption({ name, type }: OptionSpec): boolean {
+  return type === 'urls' && name.startsWith('listen-');
+}
+
+/** As in etcd, a null item is empty text. Dropping it could turn a list of allowed names into no restriction. */
+function fileList(value: unknown): string[] {
+  const items = Array.isArray(value) ? value.map((item: unknown) => item ?? '') : undefined;
+  if (items?.every((item) => typeof item === 'string') === true) return items;
+  throw new ValueProblem('it must be a list of texts');
 }
 
 function fileText(value: unknown): string {

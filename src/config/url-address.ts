@@ -97,6 +97,15 @@ export function parseUrlList(text: string): UrlAddress[] {
   return [...byText.values()].sort((a, b) => (a.text < b.text ? -1 : 1));
 }
 
+/** Drops from comma-separated listen URLs what etcd ignores: user info, a query and a fragment. An empty port is 0. */
+export function listenAddresses(text: string): string {
+  const addressOf = (url: string): string => {
+    const [, scheme, hostPort] = /^(\s*https?:\/\/)(?:[^/?#]*@)?([^/?#]*)(?:[?#].*)?$/is.exec(url) ?? [];
+    return hostPort === undefined ? url : `${scheme}${hostPort.replace(/:\s*$/, ':0')}`;
+  };
+  return text.split(',').map(addressOf).join();
+}
+
 /** Parses one URL of a list, and names it in the error. */
 function parseItem(item: string): UrlAddress {
   try {

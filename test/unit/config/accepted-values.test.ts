@@ -100,3 +100,38 @@ test.each([
 test.each(['data-dir: "a\nname: b\n', 'log-outputs: [a\nname: b\n'])('an unclosed value is an error: %j', (file) => {
   expect(fileFailure(file)).toMatch(/Missing closing|end with a \]/);
 });
+
+test('quoted text continues on the next line in a file with CRLF', () => {
+  expect(fromFile('data-dir: "a\r\nb"\r\n').dataDir).toBe('a b');
+});
+
+test.each(['v2-deprecation: never', 'experimental-compaction-batch-limit: many'])(
+  'an invalid value of a key that etcd does not read is ignored: %s',
+  (file) => {
+    expect(fileWarnings(file)).toContain('ignoring an invalid value');
+    expect(fromFile(file)).toEqual(fromFile(''));
+  },
+);
+
+test('a null item of a list is empty text, so a list of allowed names stays a restriction', () => {
+  const { peerTls } = fromFile('peer-transport-security:\n  cert-file: c\n  key-file: k\n  allowed-cn:\n  -\n');
+  expect(peerTls?.allowedCommonNames).toEqual(['']);
+});
+
+test.each([
+  ['http://user:secret@127.0.0.1:1', 'http://127.0.0.1:1'],
+  ['http://[::1]:1?secret#a, http://127.0.0.1:2#', 'http://[::1]:1,http://127.0.0.1:2'],
+  ['http://127.0.0.1:', 'http://127.0.0.1:0'],
+])('only the scheme, host and port of the listen URL %s count', (given, meant) => {
+  expect(config([`--listen-peer-urls=${given}`])).toEqual(config(`--listen-peer-urls=${meant}`));
+  const logged = JSON.stringify(warnings([`--listen-peer-urls=${given}`]));
+  expect(logged).toContain('only the scheme, host and port');
+  expect(logged).not.toContain('secret');
+  expect(failure([`--advertise-client-urls=${given}`]).line).toContain('invalid value');
+});
+
+test('an empty listen flag turns the listener off, with a warning', () => {
+  expect(config('--listen-peer-urls=').listenPeerUrls).toEqual([]);
+  expect(warnings('--listen-peer-urls=')).toMatchObject([{ fields: { flag: '--listen-peer-urls' } }]);
+  expect(warnings('--listen-metrics-urls= --listen-peer-urls=unix://a@b?c')).toEqual([]);
+});
