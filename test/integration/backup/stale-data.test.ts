@@ -149,7 +149,8 @@ test('starts after a key rotation, and beside the generation of an unrelated clu
 
   const bringBackReal = await member.copyVolume();
   await member.loseVolume();
-  await server.restart(['--restore-from=']);
+  expect(await member.refusal('--restore-from=')).toContain('holds an earlier cluster');
+  await server.restart(['--restore-from=', '--initial-cluster-token=unrelated']);
   await member.untilLogged('wrote a snapshot');
   await member.putAndStop('unrelated');
   await bringBackReal();
