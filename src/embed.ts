@@ -273,5 +273,6 @@ function nodePlatform(): Platform {
     verifier: threadVerifier,
     importDatabase: importInThread,
     volume: volumeSpace,
+    memoryBytes: memoryLimitBytes(),
   };
 }

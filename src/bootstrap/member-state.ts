@@ -112,6 +112,8 @@ export interface Platform extends LockPlatform {
     ((backend: StoredBackend, threads: number | undefined, logger: Logger) => Readers | undefined) | undefined;
   /** Default: the main thread does all storage work. */
   readonly openStorageWorker?: ((backend: StoredBackend, logger: Logger) => StorageWorker | undefined) | undefined;
+  /** The memory that the process may use. Default: unlimited. */
+  readonly memoryBytes?: number | undefined;
   /** For tests with few clients: see WriteAdmissionDeps. */
   readonly writeWindowBytes?: number | undefined;
   /** Default: the files are neither scrubbed nor repaired. */

@@ -74,6 +74,7 @@ export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
     },
     waitingBytesMax: logMemoryBytes(platform),
     windowBytes: platform.writeWindowBytes,
+    memoryBytes: platform.memoryBytes,
   });
   const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites }, applied.index, applied.term);
   const membership = makeMembership(deps, state, transport, node);

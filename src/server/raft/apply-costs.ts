@@ -25,7 +25,7 @@ export class ApplyCost {
 
   /** The rising presumption keeps a first burst of slow writes out of the log, and costs a single write nothing. */
   noteAdmitted(): void {
-    this.ms += this.#stepMs;
+    this.ms = Math.min(this.ms + this.#stepMs, SAMPLE_MS_MAX);
   }
 
   noteApplied(applyMs: number): void {

@@ -40,7 +40,7 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
   readonly #round = new Queue<Flow<T>>();
   readonly #costOf: (item: T) => number;
   #size = 0;
-  /** The cost of all items served so far. */
+  /** The cost of all items served so far, except early ones: they would keep each other early, and starve cheap ones. */
   #sentBytes = 0;
 
   /** An item's cost may change while it waits. */
@@ -72,9 +72,10 @@ export class FairQueue<T extends { readonly sizeBytes: number; readonly sinceMs:
     for (let flow = this.#round.peek(); flow !== undefined; flow = this.#round.peek()) {
       const { item } = oldestOf(flow);
       const costBytes = this.#costOf(item);
-      if (costBytes <= flow.deficitBytes || this.#sentBytes - flow.sentAtBytes >= OVERTAKEN_BYTES_MAX) {
+      const isDue = costBytes <= flow.deficitBytes;
+      if (isDue || this.#sentBytes - flow.sentAtBytes >= OVERTAKEN_BYTES_MAX) {
         flow.deficitBytes = Math.max(0, flow.deficitBytes - costBytes);
-        this.#sentBytes += costBytes;
+        if (isDue) this.#sentBytes += costBytes;
         flow.sentAtBytes = this.#sentBytes;
         this.#removeOldest(flow);
         if (flow.items.size === 0) this.#round.shift();

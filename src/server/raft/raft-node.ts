@@ -47,6 +47,7 @@ export interface RaftNodeDeps {
   readonly waitingBytesMax: number;
   /** See WriteAdmissionDeps. */
   readonly windowBytes?: number | undefined;
+  readonly memoryBytes?: number | undefined;
 }
 
 /** Collaborators that depend on the node. They are constructed after it, and passed to start() or replay(). */

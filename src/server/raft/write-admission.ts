@@ -26,6 +26,8 @@ const WRITE_OVERHEAD_BYTES = 1024;
 const BYTES_PER_APPLY_MS = 25 * 1024;
 /** Beyond this much memory in pending proposals, connections with a queue are refused. */
 const PENDING_BYTES_MAX = 512 * 1024 ** 2;
+/** The limit is at most this share of the available memory. */
+const PENDING_MEMORY_SHARE = 1 / 4;
 /** The memory of a pending call, besides its request. */
 const CALL_BYTES = 2048;
 /** The limit is higher by these factors for other connections, and for requests that bypass the queues. */
@@ -61,6 +63,8 @@ export interface WriteAdmissionDeps {
   readonly proposals: Proposals;
   readonly propose: (write: Pick<Write, 'id' | 'data'>) => void;
   readonly unappliedEntries: () => number;
+  /** The memory that the process may use. Default: unlimited. */
+  readonly memoryBytes?: number | undefined;
   /** Overrides the smallest window, for tests with few clients. */
   readonly windowBytes?: number | undefined;
 }
@@ -70,6 +74,7 @@ export class WriteAdmission {
   readonly #queue = new FairQueue<Write>(costOf);
   readonly #applyCosts = new ApplyCosts();
   readonly #window: WriteWindow;
+  readonly #pendingBytesMax: number;
   /** The queue's clock, and the real time at which it last advanced. */
   #serviceMs = 0;
   #progressMs = 0;
@@ -78,6 +83,7 @@ export class WriteAdmission {
   constructor(deps: WriteAdmissionDeps) {
     this.#deps = deps;
     this.#window = new WriteWindow(() => deps.proposals.endedOffset, deps.windowBytes);
+    this.#pendingBytesMax = Math.min(PENDING_BYTES_MAX, (deps.memoryBytes ?? Infinity) * PENDING_MEMORY_SHARE);
   }
 
   get queued(): number {
@@ -93,7 +99,7 @@ export class WriteAdmission {
     const { proposals, clock } = this.#deps;
     const hasQueue = client !== undefined && this.#queue.has(client.connection);
     const factor = client === undefined ? URGENT_FACTOR : hasQueue ? 1 : UNQUEUED_FACTOR;
-    if (proposals.bytes + proposals.size * CALL_BYTES >= factor * PENDING_BYTES_MAX) throw this.#refuse();
+    if (proposals.bytes + proposals.size * CALL_BYTES >= factor * this.#pendingBytesMax) throw this.#refuse();
     // No queue moves while the member is far behind, so its delay says nothing about the connection.
     if (!hasQueue || this.#isFarBehind()) return;
     const delayMs = this.#queue.delayMs(client.connection, this.#serviceMs, this.#window.baseBytes);

@@ -10,8 +10,8 @@ const BASE_BYTES = 768 * 1024;
 /** A full window grows by the smallest one for each such interval without an apply backlog. */
 const GROWTH_MS = 15;
 /**
- * The window shrinks by at most this share of what completes. Writes that commit together would otherwise stop all
- * admission until they are applied, and the member would then idle for a round trip.
+ * A window that had to grow shrinks by at most this share of what completes. Writes that commit together would otherwise
+ * stop all admission until they are applied, and the member would then idle for a round trip.
  */
 const SHRINK_SHARE = 1 / 2;
 /** In multiples of the smallest window. The second is about Raft's replication window. */
@@ -32,6 +32,8 @@ export class WriteWindow {
   #offset = 0;
   #meanCostBytes = 0;
   #shrunkAtOffset = 0;
+  /** The initial size is no evidence of slow commits, so it shrinks at once. */
+  #hasGrown = false;
   /** Since when the window has been full, with no apply backlog and no growth. */
   #idleSinceMs = 0;
   #sample = { atMs: 0, endedOffset: 0 };
@@ -66,7 +68,7 @@ export class WriteWindow {
     const uncommittedBytes = Math.max(0, this.#inFlightBytes - backlog * this.#meanCostBytes);
     const usedBytes = Math.min(this.#bytes, this.#inFlightBytes + endedBytes + this.baseBytes);
     const targetBytes = Math.min(usedBytes, uncommittedBytes + this.baseBytes);
-    this.#bytes = Math.max(targetBytes, usedBytes - SHRINK_SHARE * endedBytes);
+    this.#bytes = this.#hasGrown ? Math.max(targetBytes, usedBytes - SHRINK_SHARE * endedBytes) : targetBytes;
   }
 
   /** Call while writes queue. */
@@ -74,6 +76,7 @@ export class WriteWindow {
     if (backlog > 0) this.#idleSinceMs = nowMs;
     const steps = Math.floor((nowMs - this.#idleSinceMs) / GROWTH_MS);
     this.#idleSinceMs += steps * GROWTH_MS;
+    if (steps > 0) this.#hasGrown = true;
     // At most doubles, because a long gap between two calls may mean a busy event loop and not an idle member.
     this.#bytes = Math.min(this.#bytes + steps * this.baseBytes, 2 * this.#bytes, this.#bytesMax);
   }

@@ -4,6 +4,7 @@ import { received } from '../../../src/apply/proposal.ts';
 import { utf8Encode } from '../../../src/base/utf8.ts';
 import { encodeCompactionRequest, encodePutRequest, encodeTxnRequest } from '../../../src/gen/rpc.ts';
 import { type Caller, SELF } from '../../../src/server/callers/caller.ts';
+import { ApplyCosts } from '../../../src/server/raft/apply-costs.ts';
 import { Proposals } from '../../../src/server/raft/proposals.ts';
 import { WriteAdmission } from '../../../src/server/raft/write-admission.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -25,16 +26,7 @@ class Member {
   readonly proposals = new Proposals(REQUEST_MS);
   /** Proposed and not applied. */
   readonly log: bigint[] = [];
-  readonly admission = new WriteAdmission({
-    clock: this.clock,
-    proposals: this.proposals,
-    unappliedEntries: () => this.unappliedEntries,
-    propose: ({ id, data }) => {
-      this.#linkFreeMs = Math.max(this.#linkFreeMs, this.clock.nowMs) + data.length / this.bytesPerMs;
-      this.#pendingOf(id).committedMs = this.#linkFreeMs + this.commitMs;
-      this.log.push(id);
-    },
-  });
+  readonly admission: WriteAdmission;
   isStalled = false;
   unappliedEntries = 0;
   commitMs = 0;
@@ -44,6 +36,20 @@ class Member {
   #linkFreeMs = 0;
   /** Time in which the member could have applied. */
   #spareMs = 0;
+
+  constructor(memoryBytes?: number) {
+    this.admission = new WriteAdmission({
+      clock: this.clock,
+      proposals: this.proposals,
+      memoryBytes,
+      unappliedEntries: () => this.unappliedEntries,
+      propose: ({ id, data }) => {
+        this.#linkFreeMs = Math.max(this.#linkFreeMs, this.clock.nowMs) + data.length / this.bytesPerMs;
+        this.#pendingOf(id).committedMs = this.#linkFreeMs + this.commitMs;
+        this.log.push(id);
+      },
+    });
+  }
 
   run(ms: number, ...clients: Client[]): void {
     for (let at = 0; at < ms; at++) {
@@ -160,10 +166,35 @@ describe('WriteAdmission', () => {
     expect([member.admission.refused, client.latenciesMs.length]).toEqual([0, 3000 * seconds]);
   });
 
-  it('bounds the memory of pending writes, and still serves other connections', () => {
-    const [member, flood, leases] = [new Member(), clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
-    member.run(1, flood, leases);
-    expect([flood.refused, leases.refused]).toEqual([88, 0]);
+  it.each([
+    [192, 48],
+    [16_384, 512],
+  ])('with %d MiB of memory, holds %d MiB of writes and still serves other connections', (memoryMiB, pendingMiB) => {
+    const [flood, leases] = [clientOf('pods', 600, 1024 ** 2), clientOf('leases', 1, 500)];
+    new Member(memoryMiB * 1024 ** 2).run(1, flood, leases);
+    expect([flood.refused, leases.refused]).toEqual([600 - pendingMiB, 0]);
+  });
+
+  it("adds nothing to the backlog of a flood's first burst", () => {
+    const [member, flood] = [new Member(), closedLoop('pods', 10_000, 100, { applyMs: 0.04 })];
+    const leases = clientOf('leases', 0.1, 500, { applyMs: 0.04 });
+    member.run(400, flood);
+    member.run(400, flood, leases);
+    expect(slowest(leases)).toBeLessThan(50);
+  });
+
+  it('presumes a bounded cost for scans, however many have failed', () => {
+    const cost = new ApplyCosts().of('locks', SCAN as Command);
+    for (let scan = 0; scan < 100_000; scan++) cost.noteAdmitted();
+    expect(cost.ms).toBe(250);
+  });
+
+  it('keeps the share of small writes beside several connections with large ones', () => {
+    const large = Array.from({ length: 4 }, (_, at) => closedLoop(`large ${at}`, 10, 1_000_000, { applyMs: 20 }));
+    const [member, leases] = [new Member(), clientOf('leases', 0.5, 500, { applyMs: 0.05 })];
+    member.run(1000, ...large);
+    member.run(4000, leases, ...large);
+    expect(slowest(leases)).toBeLessThan(500);
   });
 
   it('does not starve large writes beside many small writers', () => {
