@@ -184,7 +184,7 @@ describe('WriteAdmission', () => {
   });
 
   it('presumes a bounded cost for scans, however many have failed', () => {
-    const cost = new ApplyCosts().of('locks', SCAN as Command);
+    const cost = new ApplyCosts().of('locks', SCAN);
     for (let scan = 0; scan < 100_000; scan++) cost.noteAdmitted();
     expect(cost.ms).toBe(250);
   });
