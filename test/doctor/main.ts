@@ -90,4 +90,4 @@ await withBundle(() => Promise.all(Array.from({ length: jobs }, job)));
 console.log(`trials: ${Array.from(trials, ([name, times]) => `${times} ${name}`).join(', ')}`);
 console.log(`${rounds - failed.length} of ${rounds} rounds passed, from seed ${firstSeed}`);
 if (failed.length > 0) console.log(`failed seeds: ${failed.join(' ')}`);
-process.exitCode = failed.length > 0 ? 1 : 0;
+process.exit(failed.length > 0 ? 1 : 0);
