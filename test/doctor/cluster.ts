@@ -91,7 +91,7 @@ export class Cluster {
     if (access === 'login') await this.#enableLogins(first);
     this.backedUpRevision = await this.write(first, SECRET_KEY);
     for (const member of this.members) await this.read(member);
-    if (first.kind === 'quorate') await this.untilBackedUp(this.backedUpRevision);
+    if (first.kind === 'quorate') await this.untilBackedUp(this.backedUpRevision, first);
   }
 
   async close(): Promise<void> {
@@ -140,15 +140,23 @@ export class Cluster {
       if (leader === header.member_id) return true;
       // Only the leader accepts this.
       const others = this.running.filter((other) => other !== member);
-      await Promise.any(others.map((other) => this.call(other, (client) => client.moveLeader(header.member_id))));
+      const moveTo = (id: bigint): Promise<unknown> =>
+        Promise.any(others.map((other) => this.call(other, (client) => client.moveLeader(id))));
+      // The leader may be cut off from this member, but not from the first one.
+      await moveTo(header.member_id).catch(async () => {
+        const first = await this.call(this.members[0] as Member, (client) => client.status());
+        await moveTo(first.header.member_id);
+      });
       return false;
     };
     await until(`${member.name} leads`, attempt, PATIENCE_MS);
   }
 
-  async untilBackedUp(revision: number): Promise<void> {
+  /** `leader` is made to lead again if a stalled machine causes an election. */
+  async untilBackedUp(revision: number, leader: Member): Promise<void> {
     const store = await openObjectStore(`file://${this.backupDir}`);
     const holds = async (): Promise<boolean> => {
+      await this.lead(leader);
       const generations = await listBackup({ store, signal: new AbortController().signal });
       return generations.some((generation) => (newestChain(generation)?.end.revision ?? 0) >= revision);
     };

@@ -106,7 +106,7 @@ export class Trials {
       await cluster.lead(member);
       await this.#try('takeover', 'every member could write the backup', async () => {
         const revision = await cluster.write(member, `led by ${member.name}`);
-        await cluster.untilBackedUp(revision);
+        await cluster.untilBackedUp(revision, member);
         await this.#restore(revision);
       });
       // The followers may reach only this member.
