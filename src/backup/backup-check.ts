@@ -72,8 +72,9 @@ export class BackupCheck {
 }
 
 function writerProblem(inspection: Inspection, own: RestorableState): Problem<'backup'> | undefined {
-  const { latest, isIncomplete, shadowing } = inspection;
+  const { latest, isIncomplete, isMixed, shadowing } = inspection;
   if (isIncomplete) return { name: 'incomplete', detail: `${own.generation} does not reach index ${own.index}` };
+  if (isMixed) return { name: 'mixed', detail: `the terms in ${latest?.generation} decrease` };
   if (latest?.generation === own.generation)
     return shadowing === undefined ? undefined : { name: 'shadowing', detail: shadowing };
   return { name: 'superseded', detail: `a restore would choose ${latest?.generation} instead of ${own.generation}` };

@@ -17,6 +17,8 @@ export interface Inspection {
   readonly latest: (RestorableState & { readonly keyId: string }) | undefined;
   /** Whether the listing lacks a part of what the caller has written. */
   readonly isIncomplete: boolean;
+  /** Whether the terms of the newest state's objects decrease, which those of one log cannot. */
+  readonly isMixed: boolean;
   readonly writeError: string | undefined;
   /** Set to a description if `latest` began empty beside an earlier generation with data. */
   readonly shadowing?: string | undefined;
@@ -44,7 +46,15 @@ export async function inspect(
     writeError = messageOf(error);
   }
   const found = findShadowing(generations);
-  return { latest, isIncomplete: lacks(generations, written), writeError, shadowing: found && shadowingText(found) };
+  const terms = chain === undefined ? [] : [chain.snapshot, ...chain.logs].map(({ end }) => end.term);
+  const isMixed = terms.some((term, at) => term < (terms[at - 1] ?? 0));
+  return {
+    latest,
+    isIncomplete: lacks(generations, written),
+    isMixed,
+    writeError,
+    shadowing: found && shadowingText(found),
+  };
 }
 
 function lacks(generations: readonly Generation[], written: RestorableState | undefined): boolean {

@@ -20,6 +20,7 @@ export const SELF_CHECK_PROBLEMS = {
     'other-key': 'has another key than the newest backup',
     behind: 'finds only an outdated backup at its destination',
     incomplete: 'finds objects missing that it wrote to the backup',
+    mixed: 'finds the logs of two clusters in the newest backup, which cannot be restored',
     superseded: 'writes a generation that a restore would not choose',
     shadowing: 'writes a generation that began empty, beside an earlier one with data',
     error: 'cannot list the backup destination',

@@ -26,11 +26,13 @@ const SNAPSHOT_TIME = 'quorate_backup_snapshot_timestamp_seconds';
 const CHECK_DESTINATION = "read this member's log, and check the destination's space and credentials";
 const SAME_DESTINATION = 'check that --backup-to names the same storage on every member, and that it is mounted';
 const SAME_KEY = 'keep a copy of every key, and give all members the same --backup-key-file';
+const MIXED = 'stop all but one cluster, give it a new --backup-to, and run `quorate drill`';
 const ADVICE: ReadonlyMap<string, string> = new Map([
   ['no-backup', SAME_DESTINATION],
   ['behind', SAME_DESTINATION],
   ['other-key', SAME_KEY],
   ['incomplete', 'find out what removed them; the member writes a new snapshot, so run doctor again'],
+  ['mixed', MIXED],
   ['superseded', 'run `quorate backups`, and give each cluster its own --backup-to'],
   [
     'shadowing',
@@ -43,6 +45,8 @@ const ACCESS_PROBLEMS: readonly string[] = ['unwritable', 'error'];
 export function checkBackup(facts: ClusterFacts): Findings {
   const scrapes = facts.members.flatMap(({ scrape }) => known(scrape) ?? []).filter(hasBackup);
   const isExpected = scrapes.length > 0;
+  if (isExpected && facts.differingViews.length > 0)
+    return failure('the leaders of different clusters may mix their logs in one backup', MIXED);
   const leader = facts.members.find(({ state }) => known(state)?.isLeader);
   const keysDiffer = new Set(scrapes.flatMap((scrape) => infoOf(scrape, 'key') ?? [])).size > 1;
   const findings = eachScrape(facts, (scrape, { state }) => {

@@ -28,6 +28,13 @@ test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
   for (const finding of expected) expect(findings).toContainEqual(expect.stringMatching(finding));
 });
 
+test.concurrent('doctor finds a split although its token is valid on one side only', async () => {
+  const plan = { ...planOf(three('quorate'), ['split']), access: 'login' } as const;
+  const { outcome, detail, findings } = await runRound(plan, { hasLongTimeouts: true });
+  expect(outcome, detail).toBe('passed');
+  expect(findings).toContainEqual(expect.stringContaining('form different clusters'));
+});
+
 test.concurrent('every claim about a healthy cluster holds', async () => {
   const { outcome, detail, findings, trials } = await runRound(planOf(three('quorate'), []));
   expect(outcome, [detail, ...findings].join('\n')).toBe('passed');

@@ -3,6 +3,7 @@ import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '../../src/base/assert.ts';
 import { CLEAR } from '../faults/network/network.ts';
+import type { RawClient } from '../support/raw-client.ts';
 import type { Cluster, Member } from './cluster.ts';
 import type { FaultName } from './plan.ts';
 
@@ -13,6 +14,10 @@ export interface Injected {
   /** Set while all disks are slow. Ends that, and resolves to the shortest duration of a write meanwhile. */
   endSlowDisks?: () => Promise<number>;
 }
+
+/** Enough to keep the slow syncs of one examination below 1% of all. */
+const FAST_WRITES = 1500;
+const FAST_MS_MAX = 20_000;
 
 type Inject = (cluster: Cluster, target: Member, injected: Injected) => unknown;
 
@@ -76,10 +81,15 @@ function cut({ network }: Cluster, a: Member, b: Member): void {
   links.cut(a.name, b.name);
 }
 
-/** A client keeps writing. Resolves once its first slow write is complete. */
+/** The disks are fast at first. A client then keeps writing. Resolves once its first slow write is complete. */
 async function slowDown(cluster: Cluster, _target: Member, injected: Injected): Promise<void> {
-  const ends = cluster.members.map(({ name }) => must(cluster.disks, 'faulty disks').inject(name, 'slow'));
   const first = cluster.members[0] as Member;
+  const endMs = performance.now() + FAST_MS_MAX;
+  const writeFast = async (client: RawClient): Promise<void> => {
+    for (let i = 0; i < FAST_WRITES && performance.now() < endMs; i++) await client.put({ key: 'load', value: '' });
+  };
+  await cluster.call(first, writeFast).catch(() => {});
+  const ends = cluster.members.map(({ name }) => must(cluster.disks, 'faulty disks').inject(name, 'slow'));
   const durations: number[] = [];
   let isSlow = true;
   const write = async (): Promise<void> => {

@@ -86,7 +86,7 @@ async function gather(prober: Prober, options: GatherOptions): Promise<ClusterFa
   const servingIds = sources.flatMap(({ id, rpc }) => (rpc !== undefined && rpc.readError === undefined ? id : []));
   const [members, views] = await Promise.all([
     Promise.all(sources.map((each) => memberFacts(each, { commitIndex, servingIds }, options))),
-    differingViews(sources.flatMap(({ rpc }) => rpc ?? [])),
+    differingViews(sources, settings),
   ]);
   const voters = sources.flatMap(({ rpc }, at) => (members[at]?.isLearner === true ? [] : (rpc ?? [])));
   // An endpoint of a member that is down is reported with that member.

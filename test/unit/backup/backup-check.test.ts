@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { StoreArchive } from '../../../src/backup/archive.ts';
 import { BackupCheck } from '../../../src/backup/backup-check.ts';
 import { openFolderStore } from '../../../src/backup/folder-store.ts';
+import { objectText, parseObjectName } from '../../../src/backup/names.ts';
 import type { ObjectStore } from '../../../src/backup/object-store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { until } from '../../support/until.ts';
@@ -56,6 +57,16 @@ test('the writer finds that a restore would choose another cluster', async () =>
   const { store, leader } = await backedUp();
   await backedUp(store, new History('b'));
   expect(await checkOf(leader, store).problems()).toEqual(['superseded']);
+});
+
+test('the writer finds the log of a cluster that was split off in its generation', async () => {
+  const { store, leader, commit } = await backedUp();
+  const last = [...store.objects.keys()].filter((name) => name.includes('/log-')).at(-1) ?? '';
+  const name = parseObjectName(last)!;
+  store.objects.set(objectText({ ...name, end: { ...name.end, term: name.end.term + 1 } }), store.objects.get(last)!);
+  store.objects.delete(last);
+  await commit();
+  expect(await checkOf(leader, store).problems()).toEqual(['mixed']);
 });
 
 test('a follower finds another key, an empty destination and an outdated copy', async () => {

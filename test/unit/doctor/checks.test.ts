@@ -238,7 +238,7 @@ test('members that form two clusters have no fault tolerance', () => {
   ];
   const { lines } = examine({}, { differingViews });
   expect(lines).toContain('failure members [a] the members form different clusters: this one has a, led by a');
-  expect(lines.filter((line) => /^ok (?:members|quorum|fault-tolerance|data)/.test(line))).toEqual([]);
+  expect(lines.filter((line) => /^ok (?:members|quorum|fault-tolerance|data|backup)/.test(line))).toEqual([]);
 });
 
 describe('members that are down', () => {
