@@ -27,7 +27,7 @@ import { secureEndpoints } from './frontend/secure-endpoints.ts';
 import type { StaleDataCheck } from './member/stale-data-check.ts';
 import { transportClass, type TransportName } from './frontend/transport-class.ts';
 import type { CallTracer } from './observability/call-tracer.ts';
-import { createEtcdMetrics } from './observability/etcd-metrics.ts';
+import { createEtcdMetrics, type EtcdMetrics } from './observability/etcd-metrics.ts';
 import type { RootLogger } from './observability/logger.ts';
 import { MetricRegistry } from './observability/metric-registry.ts';
 import { registerProcessMetrics } from './observability/process-metrics.ts';
@@ -147,19 +147,9 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
   await record?.add(member.state);
   const tracer = await callTracer(config, logger);
   const shared = { config, member, monitoring, clock, logger, registry, metrics, transport, held, tracer, onFatal };
-  const frontEnd = new FrontEnd({
-    ...shared,
-    refusals,
-    tls: tls.client,
-    lookup: names.lookup,
-    listBackup: backup?.list,
-  });
-  collectServerMetrics(registry, metrics, member, {
-    featureGates: config.featureGates,
-    etcdVersion: ETCD_COMPAT_VERSION,
-    nodeVersion: process.version,
-  });
-  collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
+  const forClients = { refusals, tls: tls.client, lookup: names.lookup, listBackup: backup?.list };
+  const frontEnd = new FrontEnd({ ...shared, ...forClients });
+  collectMemberMetrics(config, registry, metrics, member);
   const checks = startSelfChecks({ ...shared, configFile: deps.configFile, backup, names, tls: tls.peer });
   opened.push(checks.stop);
   monitoring.onSelfCheckRequest = checks.request;
@@ -182,6 +172,17 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
       stopMeasuring();
     },
   };
+}
+
+function collectMemberMetrics(
+  { featureGates }: ServerConfig,
+  registry: MetricRegistry,
+  metrics: EtcdMetrics,
+  member: LocalMember,
+): void {
+  const versions = { etcdVersion: ETCD_COMPAT_VERSION, nodeVersion: process.version };
+  collectServerMetrics(registry, metrics, member, { featureGates, ...versions });
+  collectIntegrityMetrics(registry, member.integrity, member.state.repairs);
 }
 
 /** Loads the backup code only for a server that uses a backup. */
