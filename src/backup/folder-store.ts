@@ -14,6 +14,8 @@ const FILE_MODE = 0o600;
 const READ_BYTES = 256 * 1024;
 /** Name prefix of an object that is being written. No valid object name has it. */
 const UNFINISHED = '.unfinished-';
+/** The prefix and a UUID. An operator's file with the same prefix is never deleted. */
+const UNFINISHED_NAME = /^\.unfinished-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** An unfinished file of this age was left by a process that died. */
 const LEFT_MS = 24 * 3600 * 1000;
 /** Errors from link(2) on file systems without hard links. */
@@ -267,7 +269,7 @@ async function namesBelow(root: string, prefix: string, below = ''): Promise<str
 
 async function removeLeft(dir: string): Promise<void> {
   for (const name of await readdir(dir)) {
-    if (!name.startsWith(UNFINISHED)) continue;
+    if (!UNFINISHED_NAME.test(name)) continue;
     const path = join(dir, name);
     const found = await stat(path).catch(missingAsNone);
     if (found !== undefined && Date.now() - found.mtimeMs > LEFT_MS) await unlink(path).catch(missingAsNone);

@@ -1,5 +1,6 @@
 /** Temporary files of the commands. They hold the store's data, Secrets included, so they must not outlive the process. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { existsSync, lstatSync, mkdtempSync, rmSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { codeOf, messageOf } from '../base/thrown.ts';
@@ -27,6 +28,19 @@ export function removedAtExit(path: string): TemporaryPath {
   listen();
   pending.add(path);
   return { path, remove: () => remove(path) };
+}
+
+/** `FILE.part`, which a save overwrites, as etcdctl does. Throws if a directory has that name, because no save created it. */
+export function partFileOf(file: string): TemporaryPath {
+  const path = `${file}.part`;
+  if (lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
+    throw new Error(`${path} is a directory, and the temporary file needs that name: choose another file name`);
+  return removedAtExit(path);
+}
+
+/** An unused path on the volume of `file`. */
+export function workPathOf(file: string): TemporaryPath {
+  return removedAtExit(`${file}.work-${randomUUID()}`);
 }
 
 /** Creates a directory that only this user can read. `purpose` becomes part of its name. `workDir` replaces TMPDIR. */

@@ -15,7 +15,7 @@ import {
 } from './command-parts.ts';
 import { connectionOptions, connectionSettings } from '../client/options.ts';
 import { CLIENT_FLAGS } from '../client/flags.ts';
-import { exitOnSignal, removedAtExit } from '../temporary-files.ts';
+import { exitOnSignal, partFileOf, workPathOf } from '../temporary-files.ts';
 import { DIRECTORY_OPTIONS, directoriesOf, directoryOf } from './directory-options.ts';
 import { toEtcdCommand } from './to-etcd.ts';
 import { usageCommand } from './usage.ts';
@@ -188,7 +188,7 @@ async function saveOffline(args: Args, access: () => Promise<DirectoryAccess>, o
   const file = text(args, 'filename');
   const paths = directoryOf(args);
   warnOfNoEffect(args, output, Object.keys(CLIENT_FLAGS), 'with --data-dir');
-  removedAtExit(`${file}.part`);
+  partFileOf(file);
   const directories = await access();
   if (args['salvage'] === true) {
     warnOfNoEffect(args, output, ['committed-only'], 'with --salvage');
@@ -198,7 +198,7 @@ async function saveOffline(args: Args, access: () => Promise<DirectoryAccess>, o
   }
   const directory = {
     ...paths,
-    workDir: removedAtExit(`${file}.work`).path,
+    workDir: workPathOf(file).path,
     committedOnly: args['committed-only'] === true,
   };
   await directories.saveDirectory(directory, file, (line) => output.error(`Warning: ${line}`));

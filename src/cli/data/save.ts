@@ -10,17 +10,16 @@ import { NodeFileSystem } from '../../platform/node-file-system.ts';
 import type { File } from '../../ports/file-system.ts';
 import { GatheringFile } from '../../storage/gathering-file.ts';
 import { startProgress } from '../../platform/progress.ts';
-import { removedAtExit } from '../temporary-files.ts';
+import { partFileOf } from '../temporary-files.ts';
 import { callError, type Connection } from '../client/connection.ts';
 
 const SHA256_BYTES = 32;
-const PART = '.part';
 
 /** Rejects with an Error of one line, and leaves no file. */
 export async function saveSnapshot(path: string, connection: Connection): Promise<void> {
   const files = new NodeFileSystem();
-  const part = `${path}${PART}`;
-  const temporary = removedAtExit(part);
+  const temporary = partFileOf(path);
+  const part = temporary.path;
   try {
     if (existsSync(part)) rmSync(part);
     const file = files.open(part, 'create');
