@@ -5,7 +5,7 @@
  * The first snapshot of such a cluster need not be empty: clients may have written before the backup was reachable. So
  * a generation counts as begun empty if neither a restore nor the earlier generation's log explains its first state.
  */
-import { latestChain, newestChain, type Chain, type Generation } from './catalog.ts';
+import { continues, latestChain, newestChain, type Chain, type Generation } from './catalog.ts';
 import { beginsRestored } from './lineage.ts';
 import type { RestorePoint } from './names.ts';
 
@@ -23,8 +23,11 @@ export function findShadowing(generations: readonly Generation[]): Shadowing | u
   const newest = latestChain(chains);
   // Retention keeps a generation's first snapshot for as long as earlier generations exist.
   const start = newest?.generation.snapshots[0]?.end;
-  if (newest === undefined || start === undefined || beginsRestored(start)) return undefined;
+  if (newest === undefined || start === undefined || isRestored(newest.generation)) return undefined;
   const earlier = chains.slice(0, chains.indexOf(newest));
+  // After a restore without a bump, the index may overtake the revision before the cluster begins its next generation.
+  if (earlier.some(({ generation }) => isRestored(generation) && continues(newest.generation, generation)))
+    return undefined;
   const shadowed = latestChain(earlier.filter((chain) => chain.end.revision > 1 && !mayDescendFrom(start, chain)));
   return shadowed && { newest, shadowed };
 }
@@ -39,6 +42,10 @@ export function shadowingText({ newest, shadowed }: Shadowing): string {
 
 export function stateText({ revision, timeMs }: Pick<RestorePoint, 'revision' | 'timeMs'>): string {
   return `revision ${revision} of ${new Date(timeMs).toISOString()}`;
+}
+
+function isRestored({ snapshots: [first] }: Generation): boolean {
+  return first !== undefined && beginsRestored(first.end);
 }
 
 /**

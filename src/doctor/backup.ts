@@ -36,7 +36,8 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ['superseded', 'run `quorate backups`, and give each cluster its own --backup-to'],
   [
     'shadowing',
-    'if the cluster has lost its data, restore the earlier generation: see "When all disks are lost" in docs/backup.md',
+    'if the cluster has lost its data, restore the earlier generation; if it was meant to start empty, move that ' +
+      'generation out of the backup, or wait until it expires: see "When all disks are lost" in docs/backup.md',
   ],
 ]);
 /** The problems that do not depend on what the leader has written. */

@@ -34,7 +34,7 @@ export async function checkBackupUnused(
   if (used === undefined || end === undefined || (await cluster.isRunning())) return;
   const waysOut = [
     `generation ${used.text} has this cluster's ID and ${stateText(end)}. Restore it with \`quorate restore\``,
-    'to start an empty cluster, choose another --initial-cluster-token or --backup-to',
+    'to start an empty cluster, choose another --backup-to, or another --initial-cluster-token, which lets that generation expire',
     ...(cluster.hasPeers
       ? ['if other members have their data, start them, and use --initial-cluster-state=existing']
       : []),

@@ -78,6 +78,13 @@ describe('findShadowing', () => {
     expect(shadowedNumber(ORIGINAL, newest)).toBeUndefined();
   });
 
+  test('accepts a key rotation after an exact restore, but not an empty start after one', () => {
+    const original: Written = { history: 'a', points: [[40, 9, 21]] };
+    const restored = later([8, 2, 21], [100, 2, 30]);
+    expect(shadowedNumber(original, restored, later([102, 3, 30]))).toBeUndefined();
+    expect(shadowedNumber(original, restored, later([8, 2, 1]))).toBe(2);
+  });
+
   test('accepts an exact restore of a cluster with few writes', () => {
     expect(
       shadowedNumber(

@@ -231,6 +231,11 @@ test('followers need not find a snapshot that the leader completes during the ex
   expect(examine({ a: leader, all: follower }).problems).toEqual([]);
 });
 
+test('the advice for a generation that began empty also covers an intended start', () => {
+  const { report } = examine({ a: { series: problem('backup', 'shadowing') } });
+  expect(reportText(report)).toMatch(/restore the earlier generation.*meant to start empty, move that generation/);
+});
+
 test('members that form two clusters have no fault tolerance', () => {
   const differingViews = [
     { memberId: 'a', leaderId: 'a', memberIds: ['a'] },
