@@ -37,12 +37,6 @@ const NO_CALLER: Requester = { cancelled: false };
 
 type Thread = WorkerClient<BcryptApi>;
 
-/** A check in progress, which identical concurrent requests share. */
-interface Check {
-  readonly callers: Requester[];
-  readonly result: Promise<boolean>;
-}
-
 export class BcryptHasher implements PasswordHasher {
   readonly #cost: number;
   /** One slot for each thread. */
@@ -51,7 +45,8 @@ export class BcryptHasher implements PasswordHasher {
   readonly #secret = randomBytes(32);
   readonly #right = new LruSet(REMEMBERED_MAX);
   readonly #wrong = new LruSet(REMEMBERED_MAX);
-  readonly #checks = new Map<string, Check>();
+  /** Running checks, which identical requests share. Waiting ones are not shared, so that the queue bounds them all. */
+  readonly #checks = new Map<string, Promise<boolean>>();
   #isStopped = false;
 
   constructor(options: BcryptOptions) {
@@ -65,7 +60,7 @@ export class BcryptHasher implements PasswordHasher {
 
   async hash(password: string, caller = NO_CALLER): Promise<Uint8Array> {
     if (utf8Length(password) > PASSWORD_BYTES_MAX) throw passwordTooLong();
-    const hash = await this.#run(caller, password, newSalt(this.#cost));
+    const hash = await this.#slots.run(caller, () => this.#compute(password, newSalt(this.#cost)));
     if (hash === undefined) throw new Error('bcrypt refused a salt that was made here');
     return Buffer.from(hash, 'latin1');
   }
@@ -73,24 +68,7 @@ export class BcryptHasher implements PasswordHasher {
   matches(username: string, password: string, hash: Uint8Array, caller = NO_CALLER): Promise<boolean> {
     const text = Buffer.from(hash).toString('latin1');
     const key = this.#keyOf(username, password, text);
-    if (this.#right.has(key)) return Promise.resolve(true);
-    if (this.#wrong.has(key)) return Promise.resolve(false);
-    const known = this.#checks.get(key);
-    if (known !== undefined) {
-      known.callers.push(caller);
-      return known.result;
-    }
-    const callers = [caller];
-    const all: Requester = {
-      connection: caller.connection,
-      heldBytes: caller.heldBytes ?? 0,
-      get cancelled() {
-        return callers.every(({ cancelled }) => cancelled);
-      },
-    };
-    const result = this.#check(all, password, text, key).finally(() => this.#checks.delete(key));
-    this.#checks.set(key, { callers, result });
-    return result;
+    return this.#known(key) ?? this.#slots.run(caller, () => this.#known(key) ?? this.#check(password, text, key));
   }
 
   async pretend(username: string, password: string, caller = NO_CALLER): Promise<void> {
@@ -103,11 +81,22 @@ export class BcryptHasher implements PasswordHasher {
     await Promise.all([...this.#threads].map((thread) => thread.terminate(etcdError('Stopped'))));
   }
 
-  async #check(caller: Requester, password: string, hash: string, key: string): Promise<boolean> {
-    const computed = await this.#run(caller, seenByBcrypt(password), hash);
-    const isRight = computed !== undefined && equalTexts(computed, hash);
-    (isRight ? this.#right : this.#wrong).add(key);
-    return isRight;
+  #known(key: string): Promise<boolean> | undefined {
+    if (this.#right.has(key)) return Promise.resolve(true);
+    if (this.#wrong.has(key)) return Promise.resolve(false);
+    return this.#checks.get(key);
+  }
+
+  #check(password: string, hash: string, key: string): Promise<boolean> {
+    const result = this.#compute(seenByBcrypt(password), hash)
+      .then((computed) => {
+        const isRight = computed !== undefined && equalTexts(computed, hash);
+        (isRight ? this.#right : this.#wrong).add(key);
+        return isRight;
+      })
+      .finally(() => this.#checks.delete(key));
+    this.#checks.set(key, result);
+    return result;
   }
 
   /**
@@ -120,11 +109,10 @@ export class BcryptHasher implements PasswordHasher {
       .digest('base64');
   }
 
-  #run(caller: Requester, password: string, salt: string): Promise<string | undefined> {
-    return this.#slots.run(caller, () => {
-      if (this.#isStopped) throw etcdError('Stopped');
-      return this.#idleThread().call({ password, salt }).result;
-    });
+  /** Call only in a slot. */
+  async #compute(password: string, salt: string): Promise<string | undefined> {
+    if (this.#isStopped) throw etcdError('Stopped');
+    return this.#idleThread().call({ password, salt }).result;
   }
 
   #idleThread(): Thread {

@@ -106,7 +106,7 @@ export class H2Connection implements FrameSink, StreamOwner, TimedConnection, Sc
     this.peer = peerOf(socket);
     this.writer = new FrameWriter({ zeroCopy: !this.peer.isTls });
     this.#capacity = new SocketCapacity(options.clock, this.peer.isTls);
-    this.receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES, options.held, (bytes) => {
+    this.receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES, options.held, options.clock, (bytes) => {
       if (this.#isClosed) return;
       this.writer.windowUpdate(0, bytes);
       this.queued();

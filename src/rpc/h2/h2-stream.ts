@@ -104,7 +104,8 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     }
     if (isEnd) this.endOfRequest();
     else if (!this.#isOver) this.#openWindow();
-    if (!isEnd || this.#inbound !== undefined || frameBytes > SMALL_REQUEST_BYTES) this.#account();
+    const isSmallRequest = isEnd && this.#inbound === undefined && frameBytes <= SMALL_REQUEST_BYTES;
+    if (!isSmallRequest || this.#reportedBytes > this.#baseBytes) this.#account();
     return true;
   }
 
@@ -297,9 +298,11 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
   /** Reports any change in memory use to the connection. */
   #account(): void {
     if (this.#isOver) return;
-    this.#setPending(this.#receiver?.heldBytes ?? 0);
+    const requestBytes = this.#receiver?.heldBytes ?? 0;
+    // Until the client ends the stream, the request waits for the client and not for the server.
+    this.#setPending(this.#isRemoteClosed ? requestBytes : 0);
     const held =
-      this.#baseBytes + (this.#inbound?.heldBytes ?? 0) + (this.#outbound?.heldBytes ?? 0) + this.#pendingBytes;
+      this.#baseBytes + (this.#inbound?.heldBytes ?? 0) + (this.#outbound?.heldBytes ?? 0) + requestBytes;
     if (held === this.#reportedBytes) return;
     this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;

@@ -25,8 +25,11 @@ export interface WorkerRead<T> {
 
 /** Limit on concurrent reads, each of which pins a state of the database. */
 const RUNNING_MAX = 16;
-/** Limit on the memory of waiting reads: about 65,000 ordinary ones. */
-const WAITING_BYTES_MAX = 128 * 1024 ** 2;
+/**
+ * Limit on the memory of waiting reads, as a share of the budget. Their streams count towards the budget, so a longer
+ * queue could fill it and block itself.
+ */
+const WAITING_SHARE = 0.5;
 
 interface Slot {
   readonly caller: Caller;
@@ -45,7 +48,7 @@ export class LargeReads {
     this.#jobs = jobs;
     this.#budget = budget;
     const nowMs = (): number => clock.monotonicMs();
-    const options = { slots: RUNNING_MAX, waitingBytesMax: WAITING_BYTES_MAX, nowMs };
+    const options = { slots: RUNNING_MAX, waitingBytesMax: budget.max * WAITING_SHARE, nowMs };
     this.#slots = new FairSemaphore(options);
     this.#briefSlots = new FairSemaphore(options);
     budget.addWaiters(() => [

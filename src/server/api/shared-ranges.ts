@@ -2,6 +2,7 @@
  * Clients that request the same range while it is being read share one result. After an outage, all clients list the
  * same objects at once, and separate reads would multiply CPU time and memory by the number of clients.
  */
+import { contextCanceled } from '../../base/etcd-error.ts';
 import { shareAmong } from '../../base/shared-memory.ts';
 import { encodeRangeRequest, type RangeRequest } from '../../gen/rpc.ts';
 import type { MvccStore } from '../../mvcc/store.ts';
@@ -20,28 +21,38 @@ export type OnBegun = (revision: number) => void;
 
 export type ReadFor = (caller: Caller, onBegun: OnBegun) => Promise<ReadRange>;
 
+interface Waiter extends PromiseWithResolvers<ReadRange> {
+  readonly caller: Caller;
+}
+
 /** A read in progress. It counts as cancelled once all of its callers are gone. */
 class SharedRead implements Caller {
   readonly token = undefined;
   readonly commonName = undefined;
   readonly connection: unknown;
   readonly heldBytes: number;
-  readonly callers: Caller[];
+  readonly waiters = new Set<Waiter>();
   /** The store's revision when the read began; undefined until then. */
   begunAt: number | undefined;
-  readonly result: Promise<ReadRange>;
 
-  constructor(first: Caller, read: ReadFor) {
-    this.callers = [first];
+  constructor(first: Caller) {
     this.connection = first.connection;
     this.heldBytes = first.heldBytes ?? 0;
-    this.result = read(this, (revision) => {
-      this.begunAt = revision;
-    });
   }
 
   get cancelled(): boolean {
-    return this.callers.every(({ cancelled }) => cancelled);
+    for (const { caller } of this.waiters) if (!caller.cancelled) return false;
+    return true;
+  }
+
+  /** A cancelled caller leaves at once: the read may wait for long, and no limit counts that caller's memory. */
+  join(caller: Caller): Promise<ReadRange> {
+    const waiter = { caller, ...Promise.withResolvers<ReadRange>() };
+    this.waiters.add(waiter);
+    caller.onCancel?.(() => {
+      if (this.waiters.delete(waiter)) waiter.reject(contextCanceled());
+    });
+    return waiter.promise;
   }
 }
 
@@ -62,10 +73,14 @@ export class SharedRanges {
     if (request.revision > 0) return read(caller, () => {});
     const key = Buffer.from(encodeRangeRequest({ ...request, serializable: false })).toString('latin1');
     const known = this.#reads.get(key);
-    if (known === undefined || known.cancelled || !this.#isNewest(known)) return this.#begin(key, caller, read);
-    known.callers.push(caller);
-    this.#store.totals.ranges++;
-    return known.result;
+    if (known !== undefined && !known.cancelled && this.#isNewest(known)) {
+      this.#store.totals.ranges++;
+      return known.join(caller);
+    }
+    const shared = new SharedRead(caller);
+    const result = shared.join(caller);
+    void this.#run(key, shared, read);
+    return result;
   }
 
   /** Whether nothing was written since the reading began. */
@@ -73,17 +88,19 @@ export class SharedRanges {
     return begunAt === undefined || begunAt === this.#store.currentRev;
   }
 
-  async #begin(key: string, caller: Caller, read: ReadFor): Promise<ReadRange> {
-    const shared = new SharedRead(caller, read);
+  async #run(key: string, shared: SharedRead, read: ReadFor): Promise<void> {
+    const { waiters } = shared;
     this.#reads.set(key, shared);
-    let range: ReadRange;
     try {
-      range = await shared.result;
+      const range = await read(shared, (revision) => {
+        shared.begunAt = revision;
+      });
+      if (waiters.size > 1) for (const segment of range.segments) shareAmong(segment, waiters.size);
+      for (const { resolve } of waiters) resolve(range);
+    } catch (error) {
+      for (const { reject } of waiters) reject(error);
     } finally {
       if (this.#reads.get(key) === shared) this.#reads.delete(key);
     }
-    // No caller can join from here on, and this code runs before the other callers that await the same promise.
-    if (shared.callers.length > 1) for (const segment of range.segments) shareAmong(segment, shared.callers.length);
-    return range;
   }
 }

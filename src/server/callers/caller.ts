@@ -13,6 +13,8 @@ export interface Caller {
   readonly connection?: unknown;
   /** The size of the request, which stays in memory while the call waits. */
   readonly heldBytes?: number;
+  /** Runs `callback` once when the caller is cancelled, immediately if it already is. */
+  onCancel?(callback: () => void): void;
 }
 
 /** The caller of the server's own requests. It has all permissions. */

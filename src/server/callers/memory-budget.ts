@@ -45,6 +45,8 @@ const PENDING_CEILING_FACTOR = 3;
 const EVICTION_TARGET_SHARE = 0.75;
 /** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
 const STALLED_SHARE = 0.5;
+/** Candidates that together use less than this share of the limit are not the cause of a shortage. */
+const CANDIDATES_SHARE_MIN = 0.125;
 /** Holders of less than the average divided by this are never evicted. */
 const SMALL_HOLDER_DIVISOR = 4;
 
@@ -138,8 +140,7 @@ export class MemoryBudget {
   }
 
   #poll(): void {
-    const stalled = this.#findStalled();
-    const overdue = stalled.filter((holder) => (this.#holders.get(holder)?.blockingMs ?? 0) >= WAIT_MS);
+    const { stalled, overdue } = this.#findStalled();
     const excessBytes = Math.min(
       this.clientBytes - this.max * EVICTION_TARGET_SHARE,
       sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
@@ -156,10 +157,14 @@ export class MemoryBudget {
     this.#evict(stalled, bytesOf, totalBytes, excessBytes, 'memory has reached the ceiling');
   }
 
-  /** Updates each holder's progress, and returns those that made none since the last check. */
-  #findStalled(): Holder[] {
+  /**
+   * Updates each holder's progress. Returns those that made none since the last check, and those of them that have
+   * blocked others for WAIT_MS and still do.
+   */
+  #findStalled(): { stalled: Holder[]; overdue: Holder[] } {
     const waiting = new Set(this.#waiterSources.flatMap((source) => source()));
     const stalled: Holder[] = [];
+    const overdue: Holder[] = [];
     for (const [holder, progress] of this.#holders) {
       const movedBytes = holder.releasedBytes - (progress.releasedBytes ?? -Infinity);
       progress.releasedBytes = holder.releasedBytes;
@@ -169,9 +174,11 @@ export class MemoryBudget {
       }
       stalled.push(holder);
       const waitsItself = holder.connection !== undefined && waiting.has(holder.connection);
-      if (waiting.size > (waitsItself ? 1 : 0)) progress.blockingMs += POLL_MS;
+      if (waiting.size === (waitsItself ? 1 : 0)) continue;
+      progress.blockingMs += POLL_MS;
+      if (progress.blockingMs >= WAIT_MS) overdue.push(holder);
     }
-    return stalled;
+    return { stalled, overdue };
   }
 
   /** Evicts the largest candidates until `excessBytes` are freed. `totalBytes` is the sum over all holders. */
@@ -182,6 +189,7 @@ export class MemoryBudget {
     excessBytes: number,
     reason: string,
   ): void {
+    if (sum(candidates, bytesOf) < this.max * CANDIDATES_SHARE_MIN) return;
     // A holder that is small compared with the others is not the cause of the shortage.
     const bytesMin = totalBytes / this.#holders.size / SMALL_HOLDER_DIVISOR;
     let leftBytes = excessBytes;

@@ -1,4 +1,4 @@
-/** Counts and logs the requests that a limit refuses and the connections that it closes. docs/security.md lists the limits. */
+/** Counts and logs the requests that a limit refuses and the connections that it closes. docs/limits.md lists the limits. */
 import { silentLogger, type LogFields, type Logger } from '../../ports/logger.ts';
 import { LimitedLogger } from '../limited-logger.ts';
 

@@ -11,12 +11,12 @@ import { F, FrameClient, T, block, data, field, frame, headers } from './frame-c
 const BUDGET_BYTES = 100_000;
 
 /** A connection whose calls the test responds to. Only the budget's clock is manual. */
-async function connect() {
+async function connect(requestBytes = 0) {
   const clock = new ManualClock();
   const refusals = new Refusals();
   const held = new MemoryBudget(clock, BUDGET_BYTES, refusals);
   const calls: TransportCall[] = [];
-  const receiver = { message() {}, halfClosed() {}, reset() {}, drained() {} };
+  const receiver = { heldBytes: requestBytes, message() {}, halfClosed() {}, reset() {}, drained() {} };
   const opener = { maxReceiveBytes: 1 << 20, open: (_: string, call: TransportCall) => (calls.push(call), receiver) };
   const server = await startEchoServer((options) => new H2Transport(options), { held, opener });
   const client = await FrameClient.connect(server.port);
@@ -43,6 +43,15 @@ describe('a connection above the memory budget', () => {
     held.addWaiters(() => ['another']);
     clock.advance(2000);
     expect([held.total, evictions()]).toEqual([0, 1]);
+  });
+
+  it('waits for the server only once it has ended its request', async () => {
+    const { held, send } = await connect(2 * BUDGET_BYTES);
+    await send(headers(1));
+    await send(data(1, Buffer.alloc(5), 0), headers(3));
+    expect(held.clientBytes).toBe(held.total);
+    await send(data(1, Buffer.alloc(0), F.EndStream), headers(5));
+    expect(held.total - held.clientBytes).toBe(2 * BUDGET_BYTES);
   });
 
   it('is kept while it uploads a request, and closed at the ceiling once it stops', async () => {

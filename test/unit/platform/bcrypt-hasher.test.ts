@@ -81,7 +81,7 @@ describe('a storm of logins', () => {
     expect(results.at(-1)).toMatchObject({ reason: { message: 'etcdserver: too many requests' } });
   });
 
-  test('skips a waiting login only if all clients that share it have left', async () => {
+  test('skips the waiting logins of clients that have left, although another client waits with the same password', async () => {
     const bcrypt = hasher();
     const hash = bcryptNow('secret', COST);
     const leaving = { cancelled: false };
@@ -92,7 +92,7 @@ describe('a storm of logins', () => {
       bcrypt.matches('shared', 'secret', hash),
     ]);
     leaving.cancelled = true;
-    expect((await results).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled']);
+    expect((await results).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected', 'fulfilled']);
   });
 
   test('does not hold the loop', async () => {

@@ -1,6 +1,7 @@
 import type { ResponseJob } from '../../../src/apply/range-response-job.ts';
 import { describe, expect, it } from 'vitest';
 import type { Caller } from '../../../src/server/callers/caller.ts';
+import { WAITER_BYTES } from '../../../src/server/callers/fair-semaphore.ts';
 import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
 import { JobRunner } from '../../../src/server/job-runner.ts';
 import { LargeReads } from '../../../src/server/api/large-reads.ts';
@@ -129,7 +130,7 @@ describe('LargeReads', () => {
   });
 
   it('refuses waiting reads above the limit on their memory', async () => {
-    const { done, start, settle } = rig();
+    const { done, start, settle } = rig(256 * 1024 ** 2);
     const client = new Client('a');
     client.heldBytes = 1024 ** 2;
     for (let i = 0; i < RUNNING_MAX + 300; i++) void start(client, `read ${i}`, 1e9);
@@ -139,6 +140,15 @@ describe('LargeReads', () => {
     expect(new Set(done.map((text) => text.replace(/^read \d+: /, '')))).toEqual(
       new Set(['etcdserver: too many requests']),
     );
+  });
+
+  it('keeps waiting reads from filling a small budget, which would block all of them', async () => {
+    const { done, start, settle } = rig(100 * WAITER_BYTES);
+    const client = new Client('a');
+    for (let i = 0; i < RUNNING_MAX + 100; i++) void start(client, 'read', 1e9);
+    await settle();
+    expect(done.length).toBeGreaterThanOrEqual(50);
+    expect(new Set(done)).toEqual(new Set(['read: etcdserver: too many requests']));
   });
 
   it('ends what nobody waits for, and lets go of its memory', async () => {

@@ -109,6 +109,33 @@ describe('MemoryBudget', () => {
     expect(idle.some(({ isEvicted }) => isEvicted)).toBe(false);
   });
 
+  it('keeps idle connections while a client waits for a reader that pauses briefly', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(1_200_000);
+    const idle = Array.from({ length: 100 }, (_, i) => open(i < 10 ? 10_000 : 100));
+    waiting.push('another');
+    for (let i = 0; i < 10; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(1000);
+    }
+    expect([reader, ...idle].some(({ isEvicted }) => isEvicted)).toBe(false);
+  });
+
+  it('evicts no holder for a client that has stopped waiting', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const [paused, reader] = [open(400_000), open(900_000)];
+    waiting.push('another');
+    for (let i = 0; i < 30; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(100);
+    }
+    waiting.pop();
+    clock.advance(10_000);
+    expect([paused.isEvicted, reader.isEvicted]).toEqual([false, false]);
+  });
+
   it('evicts the largest stalled holder once another client has waited 2 s', () => {
     const { held, clock, open, waiting, refusals } = rig(1_000_000);
     const [most, second, little] = [open(800_000), open(400_000), open(1000)];

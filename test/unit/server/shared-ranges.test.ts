@@ -100,6 +100,20 @@ describe('ranges that several ask for', () => {
     expect((await next).revision).toBe(5);
   });
 
+  test('release a cancelled call at once, and free the result without it', async () => {
+    const cancels: (() => void)[] = [];
+    const staying = ask();
+    const leaving = ask(ALL, { ...client(), onCancel: (callback) => void cancels.push(callback) });
+    expect(cancels).toHaveLength(1);
+    cancels[0]?.();
+    await expect(leaving).rejects.toThrow('context canceled');
+    const piece = new Uint8Array(100);
+    reads[0]?.resolve(answerOf(5, [piece]));
+    await staying;
+    releaseShared(piece);
+    expect(piece.length).toBe(0);
+  });
+
   test('keep their memory until the last one has sent it', async () => {
     const piece = new Uint8Array(100);
     const answers = [ask(), ask(), ask()];

@@ -7,6 +7,7 @@ import { ReceiveWindow } from '../../../../src/rpc/h2/receive-window.ts';
 import { MessageAssembler } from '../../../../src/rpc/h2/message-assembler.ts';
 import { Outbound } from '../../../../src/rpc/h2/outbound.ts';
 import { PREFACE } from '../../../../src/rpc/h2/protocol.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
 
 /** Cuts bytes into random pieces. */
 function* pieces(random: SeededRandom, bytes: Buffer): Generator<Buffer> {
@@ -189,7 +190,7 @@ describe('ReceiveWindow', () => {
   it('stays closed only while the budget is full and more than a window of requests is pending', () => {
     const budget = { isFull: false, pendingChanged: () => {} };
     const updates: number[] = [];
-    const window = new ReceiveWindow(100, budget, (bytes) => void updates.push(bytes));
+    const window = new ReceiveWindow(100, budget, new ManualClock(), (bytes) => void updates.push(bytes));
     window.pendingChanged(150);
     window.take(60);
     expect(updates).toEqual([60]);
@@ -199,5 +200,21 @@ describe('ReceiveWindow', () => {
     window.pendingChanged(-50);
     window.take(70);
     expect(updates).toEqual([60, 100, 70]);
+  });
+
+  it('admits small requests while pending ones never finish, and reopens once others free the budget', () => {
+    const sizeBytes = 1024 ** 2;
+    const budget = { isFull: true, pendingChanged: () => {} };
+    const clock = new ManualClock();
+    const updates: number[] = [];
+    const window = new ReceiveWindow(sizeBytes, budget, clock, (bytes) => void updates.push(bytes));
+    window.pendingChanged(2 * sizeBytes);
+    window.take(sizeBytes);
+    clock.advance(10_000);
+    expect(updates).toEqual([16_384]);
+    window.take(100);
+    budget.isFull = false;
+    clock.advance(250);
+    expect(updates).toEqual([16_384, sizeBytes - 16_384 + 100]);
   });
 });
