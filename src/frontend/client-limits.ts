@@ -20,7 +20,8 @@ export function clientLimits(
   memoryBytes: number,
 ): ClientLimits {
   const refusals = new Refusals(logger.child('limits'), () => clock.monotonicMs());
-  const held = new MemoryBudget(clock, Math.min(MEMORY_BUDGET_BYTES_MAX, memoryBytes * MEMORY_BUDGET_SHARE), refusals);
+  const budgetBytes = Math.min(MEMORY_BUDGET_BYTES_MAX, memoryBytes * MEMORY_BUDGET_SHARE);
+  const held = new MemoryBudget(clock, budgetBytes, refusals, memoryBytes);
   const help = 'Requests that a limit refused, and connections that it closed.';
   const refused = registry.counters('quorate_client_refusals_total', help, ['limit']);
   for (const limit of LIMITS) refused.with(limit).collect(() => refusals.count(limit));

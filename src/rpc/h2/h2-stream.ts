@@ -301,8 +301,7 @@ export class H2Stream implements ConnectionStream, TransportCall, QueuedSender {
     const requestBytes = this.#receiver?.heldBytes ?? 0;
     // Until the client ends the stream, the request waits for the client and not for the server.
     this.#setPending(this.#isRemoteClosed ? requestBytes : 0);
-    const held =
-      this.#baseBytes + (this.#inbound?.heldBytes ?? 0) + (this.#outbound?.heldBytes ?? 0) + requestBytes;
+    const held = this.#baseBytes + (this.#inbound?.heldBytes ?? 0) + (this.#outbound?.heldBytes ?? 0) + requestBytes;
     if (held === this.#reportedBytes) return;
     this.#owner.memoryChanged(held - this.#reportedBytes);
     this.#reportedBytes = held;

@@ -39,8 +39,10 @@ const WAIT_MS = 2000;
 const MOVED_BYTES_MIN = 16 * 1024;
 /** The ceiling, as a multiple of the limit. */
 const CEILING_FACTOR = 1.5;
-/** The same for pending requests. By default, the queues that they wait in refuse requests before this is reached. */
+/** The same for pending requests. With ample memory, their queues refuse requests before this is reached. */
 const PENDING_CEILING_FACTOR = 3;
+/** The share of available memory that pending requests may occupy. Their queues do not shrink with the memory. */
+const PENDING_MEMORY_SHARE = 0.375;
 /** Eviction stops once the holders use at most this share of the limit. */
 const EVICTION_TARGET_SHARE = 0.75;
 /** While stalled holders use at most this share of the limit, clients wait for active readers and not for them. */
@@ -62,6 +64,7 @@ interface Progress {
 
 export class MemoryBudget {
   readonly max: number;
+  readonly #pendingCeilingBytes: number;
   readonly #clock: Clock;
   readonly #refusals: Refusals;
   readonly #holders = new Map<Holder, Progress>();
@@ -73,9 +76,11 @@ export class MemoryBudget {
   #pendingBytes = 0;
   #isPolling = false;
 
-  constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX, refusals = new Refusals()) {
+  /** `memoryBytes` is the memory that is available to the process. */
+  constructor(clock: Clock, max = MEMORY_BUDGET_BYTES_MAX, refusals = new Refusals(), memoryBytes = Infinity) {
     this.#clock = clock;
     this.max = max;
+    this.#pendingCeilingBytes = Math.min(max * PENDING_CEILING_FACTOR, memoryBytes * PENDING_MEMORY_SHARE);
     this.#refusals = refusals;
   }
 
@@ -146,13 +151,13 @@ export class MemoryBudget {
       sum(stalled, clientBytesOf) - this.max * STALLED_SHARE,
     );
     this.#evict(overdue, clientBytesOf, this.clientBytes, excessBytes, 'another client has waited for the memory');
-    this.#enforceCeiling(stalled, unadmittedOf, CEILING_FACTOR);
-    this.#enforceCeiling(stalled, pendingOf, PENDING_CEILING_FACTOR);
+    this.#enforceCeiling(stalled, unadmittedOf, this.max * CEILING_FACTOR);
+    this.#enforceCeiling(stalled, pendingOf, this.#pendingCeilingBytes);
   }
 
-  #enforceCeiling(stalled: readonly Holder[], bytesOf: (holder: Holder) => number, factor: number): void {
+  #enforceCeiling(stalled: readonly Holder[], bytesOf: (holder: Holder) => number, ceilingBytes: number): void {
     const totalBytes = sum(this.#holders.keys(), bytesOf);
-    if (totalBytes <= this.max * factor) return;
+    if (totalBytes <= ceilingBytes) return;
     const excessBytes = totalBytes - this.max * EVICTION_TARGET_SHARE;
     this.#evict(stalled, bytesOf, totalBytes, excessBytes, 'memory has reached the ceiling');
   }

@@ -36,10 +36,10 @@ class Connection implements Holder {
   }
 }
 
-function rig(max: number) {
+function rig(max: number, memoryBytes?: number) {
   const clock = new ManualClock();
   const refusals = new Refusals();
-  const held = new MemoryBudget(clock, max, refusals);
+  const held = new MemoryBudget(clock, max, refusals, memoryBytes);
   const waiting: unknown[] = [];
   held.addWaiters(() => waiting);
   const open = (bytes: number): Connection => {
@@ -79,15 +79,18 @@ describe('MemoryBudget', () => {
     expect(reader.isEvicted).toBe(false);
   });
 
-  it('keeps connections whose requests wait for the server, up to three times the limit', () => {
-    const { held, clock, open, waiting } = rig(1_000_000);
+  it.each([
+    ['three times the limit', Infinity, 300],
+    ["a share of a small member's memory", 4_000_000, 150],
+  ])('keeps connections whose requests wait for the server, up to %s', (_, memoryBytes, length) => {
+    const { held, clock, open, waiting } = rig(1_000_000, memoryBytes);
     const writer = (): Connection => {
       const connection = open(10_000);
       connection.pendingBytes = 10_000;
       held.pendingChanged(10_000);
       return connection;
     };
-    const writers = Array.from({ length: 300 }, writer);
+    const writers = Array.from({ length }, writer);
     waiting.push('another');
     clock.advance(10_000);
     expect([writers.some(({ isEvicted }) => isEvicted), held.clientBytes]).toEqual([false, 0]);
