@@ -29,8 +29,6 @@ interface Running {
   /** Runs one step. Returns true once the job has finished or failed. */
   readonly step: (units: number) => boolean;
   readonly isBlocked: () => boolean;
-  /** Called after a slice that did not finish the job. Returns true if the job was abandoned (see runShort). */
-  readonly giveUp: () => boolean;
   /** Closes the unfinished job and rejects its promise. */
   readonly cancel: () => void;
   /** Units per step, adapted so that a step takes about STEP_MS. */
@@ -65,16 +63,6 @@ export class JobRunner {
    * returns true, for example while a buffer that it fills is full. Rejects with Stopped after stop().
    */
   run<T>(job: Job<T>, isBlocked: () => boolean = never): Promise<T> {
-    return this.#begin(job, isBlocked);
-  }
-
-  /** Like run(), but a job that needs more than one slice is closed unfinished, and the result is undefined. */
-  runShort<T>(job: Job<T>): Promise<T | undefined> {
-    return this.#begin<T | undefined>(job, never, undefined);
-  }
-
-  /** If `unfinished` is given, a job that needs more than one slice is abandoned and resolves to that value. */
-  #begin<T>(job: Job<T>, isBlocked: () => boolean, ...unfinished: T[]): Promise<T> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => {
         job.close();
@@ -91,13 +79,7 @@ export class JobRunner {
         job.close();
         return true;
       };
-      const giveUp = (): boolean => {
-        if (unfinished.length === 0) return false;
-        job.close();
-        resolve(unfinished[0] as T);
-        return true;
-      };
-      const running = { step, isBlocked, cancel, giveUp, units: UNITS_FIRST };
+      const running = { step, isBlocked, cancel, units: UNITS_FIRST };
       if (this.#mayBeginNow() && !isBlocked() && this.#slice(running)) return;
       this.#queue.push(running);
       this.#schedule();
@@ -171,7 +153,7 @@ export class JobRunner {
       if (tookMs > STEP_MS) running.units = Math.max(1, Math.floor(running.units / 2));
       else if (tookMs < STEP_MS / 4) running.units = Math.min(UNITS_MAX, running.units * 2);
       const sliceMs = Math.max(this.#areOthersWaiting() ? SHARED_SLICE_MS : SLICE_MS, sliceMsMin);
-      if (nowMs - startMs >= sliceMs) return running.giveUp();
+      if (nowMs - startMs >= sliceMs) return false;
       stepStartMs = nowMs;
     }
   }

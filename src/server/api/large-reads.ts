@@ -1,5 +1,5 @@
 /**
- * Admission control for reads that take longer than one slice or return much data. It limits their concurrency and memory, and serves
+ * Admission control for reads that take long or return much data. It limits their concurrency and memory, and serves
  * connections round-robin. Short reads are not delayed.
  */
 import type { ResponseJob } from '../../apply/range-response-job.ts';
@@ -31,8 +31,19 @@ const RUNNING_MAX = 16;
  */
 const WAITING_SHARE = 0.5;
 
+/**
+ * A read within both limits is modest, and does not queue behind the larger ones. Time is no criterion, because under
+ * load any read may take longer than a slice.
+ */
+const MODEST_RESPONSE_BYTES = 1024 ** 2;
+const MODEST_UNITS = 4096;
+/** The result of an attempt whose modest response found no memory. */
+const NO_MEMORY = Symbol('no memory');
+
 interface Slot {
   readonly caller: Caller;
+  /** Whether the response is modest so far. Absent where that is unknown. */
+  isModest?: () => boolean;
 }
 
 export class LargeReads {
@@ -41,6 +52,9 @@ export class LargeReads {
   readonly #slots: FairSemaphore;
   /** For reads of bounded length, which never wait while they hold a slot. The job runner alone would serve them FIFO. */
   readonly #briefSlots: FairSemaphore;
+  /** One slot, in which a read with a modest response waits for memory and tries again. */
+  readonly #retrySlot: FairSemaphore;
+  #retrying: Slot | undefined;
   /** Oldest first. */
   readonly #running = new Set<Slot>();
 
@@ -51,20 +65,27 @@ export class LargeReads {
     const options = { slots: RUNNING_MAX, waitingBytesMax: budget.max * WAITING_SHARE, nowMs };
     this.#slots = new FairSemaphore(options);
     this.#briefSlots = new FairSemaphore(options);
+    this.#retrySlot = new FairSemaphore({ ...options, slots: 1 });
     budget.addWaiters(() => [
-      ...[...this.#running].filter((slot) => this.#isBlocked(slot)).map(({ caller }) => caller.connection),
+      ...[...this.#running, this.#retrying].flatMap((slot) =>
+        slot !== undefined && this.#isBlocked(slot) ? [slot.caller.connection] : [],
+      ),
       ...this.#slots.waitingConnections(),
+      ...this.#retrySlot.waitingConnections(),
     ]);
   }
 
   /** Rejects with TooManyRequests, with Canceled once the caller is gone, or with the job's error. */
   async run<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T> {
     if (!this.hasFreeSlot) {
-      const short = await this.#briefSlots.run(caller, () => this.#jobs.runShort(this.#shortAttempt(caller, make)));
+      const first = await this.#briefSlots.run(caller, () => this.#attempt(caller, make));
+      const short = first === NO_MEMORY ? await this.#retry(caller, make) : first;
       if (short !== undefined) return short;
     }
     return this.#inSlot(caller, (slot) => {
-      const job = new CountedJob(caller, make(), (bytes) => this.#budget.otherChanged(bytes));
+      const read = make();
+      slot.isModest = () => read.heldBytes <= MODEST_RESPONSE_BYTES;
+      const job = new CountedJob(caller, read, (bytes) => this.#budget.otherChanged(bytes));
       return this.#jobs.run(job, () => this.#isBlocked(slot));
     });
   }
@@ -121,35 +142,46 @@ export class LargeReads {
     });
   }
 
-  /** The job's result is undefined if the memory budget is full and the response is not small. */
-  #shortAttempt<T>(caller: Caller, make: () => ResponseJob<T>): Job<T | undefined> {
-    let job: ResponseJob<T> | undefined;
-    let mustWait = false;
-    return {
-      step: (units) => {
-        if (caller.cancelled) throw contextCanceled();
-        const { isFull } = this.#budget;
-        // A failed attempt is wasted work, so a connection whose reads already wait for memory gets no more.
-        mustWait = isFull && this.#slots.hasWaiters(caller.connection);
-        if (mustWait) return true;
-        job ??= make();
-        const isDone = job.step(units);
-        mustWait = isFull && job.heldBytes > SMALL_RESPONSE_BYTES;
-        return isDone || mustWait;
-      },
-      result: () => (mustWait ? undefined : job?.result()),
-      close: () => job?.close(),
-    };
+  /**
+   * Lets a modest read take the next free memory. In the queue of long reads it would wait for an eviction for every few
+   * stalled readers ahead of it. Resolves to undefined if the read must join that queue.
+   */
+  async #retry<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T | undefined> {
+    if (this.#hasWaiters(caller)) return undefined;
+    return this.#retrySlot.run(caller, async () => {
+      this.#retrying = { caller, isModest: () => true };
+      try {
+        await this.#untilUnblocked(this.#retrying);
+        return await this.#jobs.run(modestJob(caller, make()));
+      } finally {
+        this.#retrying = undefined;
+      }
+    });
+  }
+
+  #hasWaiters({ connection }: Caller): boolean {
+    return this.#slots.hasWaiters(connection) || this.#retrySlot.hasWaiters(connection);
+  }
+
+  /** Resolves to undefined if the read must queue for a slot. */
+  async #attempt<T>(caller: Caller, make: () => ResponseJob<T>): Promise<T | typeof NO_MEMORY | undefined> {
+    // A failed attempt is wasted work, so a connection whose reads already wait for memory gets no more.
+    if (this.#budget.isFull && this.#hasWaiters(caller)) return undefined;
+    const job = make();
+    let responseBytes = 0;
+    const result = await this.#jobs.run(modestJob(caller, job, (bytes) => (responseBytes = bytes)));
+    if (result === undefined || !this.#budget.isFull || responseBytes <= SMALL_RESPONSE_BYTES) return result;
+    return responseBytes <= MODEST_RESPONSE_BYTES ? NO_MEMORY : undefined;
   }
 
   /**
-   * While the memory budget is full, only the oldest read continues, unless slow clients alone exceed the budget. A
-   * cancelled read continues too, so that it ends.
+   * While the memory budget is full, only the oldest read and modest ones continue, unless slow clients alone exceed the
+   * budget. A cancelled read continues too, so that it ends.
    */
   #isBlocked(slot: Slot): boolean {
     if (!this.#budget.isFull || slot.caller.cancelled) return false;
     const [oldest] = this.#running;
-    return slot !== oldest || this.#budget.clientBytes > this.#budget.max;
+    return (slot !== oldest && slot.isModest?.() !== true) || this.#budget.clientBytes > this.#budget.max;
   }
 
   async #untilUnblocked(slot: Slot): Promise<void> {
@@ -157,6 +189,23 @@ export class LargeReads {
     if (slot.caller.cancelled) throw contextCanceled();
     if (this.#jobs.isStopped) throw etcdError('Stopped');
   }
+}
+
+/** Wraps a job: its result is undefined if the read turns out not to be modest. */
+function modestJob<T>(caller: Caller, job: ResponseJob<T>, onSize?: (bytes: number) => void): Job<T | undefined> {
+  let leftUnits = MODEST_UNITS;
+  let isDone = false;
+  return {
+    step: (units) => {
+      if (caller.cancelled) throw contextCanceled();
+      isDone = job.step(Math.min(units, leftUnits));
+      leftUnits -= units;
+      onSize?.(job.heldBytes);
+      return isDone || leftUnits <= 0 || job.heldBytes > MODEST_RESPONSE_BYTES;
+    },
+    result: () => (isDone ? job.result() : undefined),
+    close: () => job.close(),
+  };
 }
 
 /** Returns a function that takes the current size and reports the difference from the previous one. */

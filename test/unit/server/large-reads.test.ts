@@ -100,12 +100,12 @@ describe('LargeReads', () => {
   });
 
   it('gives short reads their answer while as many long ones as may be are under way', async () => {
-    const { done, start, settle, jobs } = rig();
+    const { done, start, settle, jobs, reads } = rig();
     const client = new Client('a');
     for (let i = 0; i < RUNNING_MAX; i++) void start(client, `long ${i}`, 1e9);
     expect(jobs.running).toBe(RUNNING_MAX);
     void start(client, 'short', 1);
-    void start(client, 'another long one', 1e9);
+    void reads.run(client, () => Object.assign(new Reading('another long one', 1e9), { heldBytes: 2e6 }));
     await settle();
     expect(done).toContain('short');
     expect(jobs.running).toBeLessThanOrEqual(RUNNING_MAX);
@@ -147,7 +147,7 @@ describe('LargeReads', () => {
     const client = new Client('a');
     for (let i = 0; i < RUNNING_MAX + 100; i++) void start(client, 'read', 1e9);
     await settle();
-    expect(done.length).toBeGreaterThanOrEqual(50);
+    expect(done.length).toBeGreaterThanOrEqual(50 - RUNNING_MAX);
     expect(new Set(done)).toEqual(new Set(['read: etcdserver: too many requests']));
   });
 
@@ -175,6 +175,34 @@ describe('LargeReads', () => {
     held.changed(-2000);
     await settle();
     expect(done.toSorted()).toEqual(['chunk', 'large', 'small']);
+  });
+
+  it('gives freed memory to a short read before the long reads that were queued earlier', async () => {
+    const { done, start, settle, held, reads } = rig(1e6);
+    const endless = () => ({ heldBytes: 0, next: () => new Promise<boolean>(() => {}), result() {}, close() {} });
+    held.changed(2e6);
+    for (let i = 0; i < 2 * RUNNING_MAX; i++) void reads.runInWorker(new Client(`long ${i}`), endless);
+    const large = { heldBytes: 16e6, step: () => true, result: () => 'large', close() {} };
+    void reads.run(new Client('c'), () => large).then((result) => done.push(result));
+    // It needs several slices, as any read may under load.
+    let steps = 0;
+    const short = { heldBytes: 200_000, step: () => ++steps % 3 === 0, result: () => 'short', close() {} };
+    void reads.run(new Client('a'), () => short).then((result) => done.push(result));
+    void start(new Client('b'), 'long', 1e9);
+    await settle();
+    expect(done).toEqual([]);
+    held.changed(-2e6);
+    await settle();
+    expect(done).toEqual(['short']);
+  });
+
+  it('lets a modest read finish while the unfinished responses of older reads fill the budget', async () => {
+    const { done, start, settle, held } = rig(1e6);
+    void start(new Client('a'), 'oldest', 1e9);
+    void start(new Client('b'), 'modest', 500);
+    held.otherChanged(2e6);
+    await settle();
+    expect(done).toEqual(['modest']);
   });
 
   it('has a stalled client evicted for a read that waits, but not for a cancelled one', async () => {
