@@ -9,6 +9,7 @@ export const LONG: readonly string[] = [
   'sim/mutations',
   'sim/sim',
   'faults/damage',
+  'production/',
   'integration/damaged-data',
   'integration/etcdctl-cluster',
   'faults/scenarios',

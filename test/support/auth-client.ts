@@ -23,6 +23,14 @@ export class AuthClient {
     return this.#client.unary('etcdserverpb.Auth', method, request, this.options);
   }
 
+  /** Adds the user root with this password, and enables auth. */
+  async enableWithRoot(password: string): Promise<void> {
+    await this.call('UserAdd', { name: 'root', password });
+    await this.call('RoleAdd', { name: 'root' });
+    await this.call('UserGrantRole', { user: 'root', role: 'root' });
+    await this.call('AuthEnable');
+  }
+
   /** Logs in; resolves with a client that sends the token. */
   async login(name: string, password: string): Promise<AuthClient> {
     const { token } = await this.call<{ token: string }>('Authenticate', { name, password });
