@@ -2,7 +2,7 @@
  * What goes between machines. So far between clients and members only: every message takes its time, those of one stream
  * stay in order, and a connection breaks when the process at its end dies.
  */
-import { EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
+import { Code, EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { DEFAULT_WATCH_HUB_OPTIONS } from '../../../src/watch/watch-hub.ts';
 import { SimContext, SimStream } from './calls.ts';
@@ -152,7 +152,10 @@ export class SimNetwork {
       });
     };
     const failed = (error: unknown): void => {
-      if (error instanceof EtcdError) settle({ kind: 'error', error });
+      // A busy machine runs ahead of the scheduler, so the member may notice the deadline before the client does.
+      const isLate = process.clock.monotonicOf(process.node.machine.nowMs) >= (context.deadlineMs ?? Infinity);
+      if (isLate && error instanceof EtcdError && error.code === Code.DeadlineExceeded) settle({ kind: 'unknown' });
+      else if (error instanceof EtcdError) settle({ kind: 'error', error });
       else if (process.mayFailWith(error)) settle({ kind: 'unknown' });
       else process.fail(asViolation(path, error));
     };
