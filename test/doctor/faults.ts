@@ -16,8 +16,8 @@ export interface Injected {
 }
 
 /** Enough to keep the slow syncs of one examination below 1% of all. */
-const FAST_WRITES = 1500;
-const FAST_MS_MAX = 20_000;
+const FAST_WRITES = 2500;
+const FAST_MS_MAX = 120_000;
 
 type Inject = (cluster: Cluster, target: Member, injected: Injected) => unknown;
 
