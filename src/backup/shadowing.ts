@@ -24,7 +24,8 @@ export function findShadowing(generations: readonly Generation[]): Shadowing | u
   // Retention keeps a generation's first snapshot for as long as earlier generations exist.
   const start = newest?.generation.snapshots[0]?.end;
   if (newest === undefined || start === undefined || isRestored(newest.generation)) return undefined;
-  const earlier = chains.slice(0, chains.indexOf(newest));
+  // Two leaders of one cluster may each begin a generation with the same number. A later bootstrap takes a higher one.
+  const earlier = chains.filter(({ generation }) => generation.name.number < newest.generation.name.number);
   // After a restore without a bump, the index may overtake the revision before the cluster begins its next generation.
   if (earlier.some(({ generation }) => isRestored(generation) && continues(newest.generation, generation)))
     return undefined;

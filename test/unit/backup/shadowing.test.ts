@@ -64,6 +64,14 @@ describe('findShadowing', () => {
     expect(shadowedNumber(ORIGINAL, newest)).toBe(1);
   });
 
+  test('accepts two generations that leaders began at the same time', () => {
+    const twins = catalog(later([9, 3, 3]), later([8, 2, 1], [14, 4, 4])).map((generation) => ({
+      ...generation,
+      name: { ...generation.name, number: 1 },
+    }));
+    expect(findShadowing(twins)).toBeUndefined();
+  });
+
   test('names the newest generation with data, also after a second empty start', () => {
     expect(shadowedNumber(ORIGINAL, later([8, 2, BUMP]), later([8, 2, 1]), later([8, 2, 1]))).toBe(2);
   });
