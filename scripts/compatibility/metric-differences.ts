@@ -71,6 +71,17 @@ export const METRIC_DIFFERENCES: readonly MetricDifference[] = [
     reason: 'Only in quorate. Reports the detection and the repair of damaged data.',
   },
   {
+    names: [
+      'quorate_build_info',
+      'quorate_disk_recent_syncs',
+      'quorate_self_check_*',
+      'quorate_setting_info',
+      'quorate_volume_*',
+    ],
+    kind: 'additional',
+    reason: "Only in quorate. Reports its release, its settings and the member's checks of itself.",
+  },
+  {
     names: ['quorate_prefix_*'],
     kind: 'additional',
     reason: 'Only in quorate. Reports keys, bytes and quotas per key prefix.',
