@@ -71,6 +71,8 @@ async function difference(one: Case): Promise<string | undefined> {
   const result = parse([...one.argv], one.env, one.file);
   const ours = result.kind === 'error' ? result.line : result.kind;
   if (theirs.includes(TAKEN_BY_ETCD) === ours.includes(TAKEN_HERE)) return undefined;
+  // etcd 3.7 ignores these keys. For a value that an earlier etcd refuses, quorate therefore starts with a warning.
+  if (one.what.startsWith('experimental-') && ours.includes(TAKEN_HERE)) return undefined;
   return `${one.what}\n  etcd:    ${theirs.slice(-300)}\n  quorate: ${ours}`;
 }
 
