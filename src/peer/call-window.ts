@@ -6,7 +6,7 @@
 import { Queue } from '../base/queue.ts';
 import type { Clock } from '../ports/clock.ts';
 
-/** Serves 1,600 renewals per second between members 150 ms apart. */
+/** Serves 1,600 renewals per second between members 150 ms apart, if the leader takes no batches. */
 export const WINDOW_MAX = 512;
 const WINDOW_STEP = 8;
 const GROWTH_MS = 10;

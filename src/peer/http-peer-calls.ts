@@ -28,6 +28,8 @@ import {
   TO_MISMATCH,
 } from './error-texts.ts';
 import { MIN_CLUSTER_VERSION, headerText, hexId, parseHexId, parseProgress, requestHeaders } from './headers.ts';
+import { BATCH_PATHS, decodeResults, encodeInt64s, type BatchResults, type LeaseTimes } from './lease-batch.ts';
+import { LeaseBatcher } from './lease-batcher.ts';
 import { parseHashKv, parseMembers, parseVersions } from './member-json.ts';
 import type { NameLookup } from './name-lookup.ts';
 import { parsePeerAddress, type PeerAddress } from './peer-address.ts';
@@ -71,6 +73,8 @@ export class HttpPeerCalls implements PeerCalls {
   readonly #connections = new Connections(CONNECTIONS_PER_MEMBER_MAX);
   /** By the URLs of the member. No window is idle. */
   readonly #windows = new Map<string, CallWindow>();
+  /** For the member that was last sent a lease request, by path. */
+  #batchers = { urls: '', byPath: new Map<string, LeaseBatcher>() };
   /** Without it, a call whose connection close() has destroyed would be repeated on a new one. */
   readonly #closing = new AbortController();
   readonly #responseMs: number;
@@ -158,7 +162,35 @@ export class HttpPeerCalls implements PeerCalls {
     });
   }
 
-  renewLease(urls: readonly string[], id: bigint): Promise<number> {
+  async renewLease(urls: readonly string[], id: bigint): Promise<number> {
+    const batcher = this.#batcher(urls, BATCH_PATHS.renew, (ID) => this.#renewOne(urls, ID));
+    return (await batcher.send(id)).TTL;
+  }
+
+  async leaseTimeToLive(urls: readonly string[], request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
+    if (request.keys) return this.#timeToLiveOne(urls, request);
+    const batcher = this.#batcher(urls, BATCH_PATHS.timeToLive, (ID) => this.#timeToLiveOne(urls, { ID, keys: false }));
+    const { TTL, grantedTTL } = await batcher.send(request.ID);
+    return { header: undefined, ID: request.ID, TTL, grantedTTL, keys: [] };
+  }
+
+  #batcher(urls: readonly string[], path: string, sendOne: (ID: bigint) => Promise<LeaseTimes>): LeaseBatcher {
+    const key = urls.join();
+    if (this.#batchers.urls !== key) this.#batchers = { urls: key, byPath: new Map() };
+    const sendBatch = (ids: readonly bigint[]): Promise<BatchResults | undefined> =>
+      this.#forward(urls, {
+        method: 'POST',
+        path,
+        body: encodeInt64s(ids),
+        read: (response) => (response.status === 404 ? undefined : decodeResults(okBody(response), ids.length)),
+      });
+    const batcher =
+      this.#batchers.byPath.get(path) ?? new LeaseBatcher({ clock: this.#options.clock, sendBatch, sendOne });
+    this.#batchers.byPath.set(path, batcher);
+    return batcher;
+  }
+
+  #renewOne(urls: readonly string[], id: bigint): Promise<LeaseTimes> {
     return this.#forward(urls, {
       method: 'POST',
       path: '/leases',
@@ -168,12 +200,12 @@ export class HttpPeerCalls implements PeerCalls {
         checkLease(response);
         const renewed = decodeLeaseKeepAliveResponse(okBody(response));
         if (renewed.ID !== id) throw new Error('the answer is about another lease');
-        return renewed.TTL;
+        return { TTL: renewed.TTL, grantedTTL: renewed.TTL };
       },
     });
   }
 
-  leaseTimeToLive(urls: readonly string[], request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
+  #timeToLiveOne(urls: readonly string[], request: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
     return this.#forward(urls, {
       method: 'POST',
       path: '/leases/internal',

@@ -6,6 +6,7 @@ import { decodeLeaseKeepAliveRequest, encodeLeaseKeepAliveResponse } from '../ge
 import { BodyReader } from './body-reader.ts';
 import { CLUSTER_ID_MISMATCH, headerText, hexId, isMember, progressHeaders } from './headers.ts';
 import { HttpFailure, respond, respondJson, hasMethod } from './http-response.ts';
+import { BATCH_PATHS, decodeInt64s, encodeResults, serveBatch, type LeaseTimes } from './lease-batch.ts';
 import { hashKvJson, membersJson, parseRevision, versionsJson } from './member-json.ts';
 import type { PeerContext } from './peer-context.ts';
 import { APPLY_TIMEOUT, LEASE_NOT_FOUND, LEARNER_NOT_READY, MEMBER_NOT_FOUND, NOT_A_LEARNER } from './error-texts.ts';
@@ -29,6 +30,8 @@ export class MemberEndpoints {
     else if (path.startsWith(PROMOTE_PATH)) await this.#promote(path.slice(PROMOTE_PATH.length), request, response);
     else if (path === '/leases') await this.#renewLease(request, response);
     else if (path === '/leases/internal') await this.#leaseTimeToLive(request, response);
+    else if (path === BATCH_PATHS.renew || path === BATCH_PATHS.timeToLive)
+      await this.#leaseBatch(path, request, response);
     else if (path === '/version') this.#version(request, response);
     else if (path === '/downgrade/enabled') await this.#downgradeEnabled(request, response);
     else return false;
@@ -109,6 +112,23 @@ export class MemberEndpoints {
     const found = await this.#lease(() => handler.leaseTimeToLive(leaseTimeToLiveRequest));
     response.setHeader('Content-Type', 'application/protobuf');
     respond(response, 200, encodeLeaseInternalResponse({ leaseTimeToLiveResponse: found }));
+  }
+
+  async #leaseBatch(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (request.method !== 'POST') throw new HttpFailure(405, 'Method Not Allowed');
+    const ids = parsed(await this.#body(request), decodeInt64s);
+    const { handler, clock } = this.#context;
+    const serve = async (ID: bigint): Promise<LeaseTimes | undefined> => {
+      try {
+        if (path === BATCH_PATHS.timeToLive) return await handler.leaseTimeToLive({ ID, keys: false });
+        const { TTL } = await handler.renewLease({ ID });
+        return { TTL, grantedTTL: TTL };
+      } catch (error) {
+        if (isEtcdError(error, 'LeaseNotFound')) return undefined;
+        throw error;
+      }
+    };
+    respond(response, 200, encodeResults(await this.#lease(() => serveBatch(ids, serve, clock))));
   }
 
   /** Maps lease errors to the responses that etcd members expect. */

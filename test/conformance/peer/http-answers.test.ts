@@ -235,6 +235,8 @@ describe.skipIf(!available)('answers of the peer port', () => {
     const { stdout: granted } = await etcdctl(etcd.endpoint, ['lease', 'grant', '60']);
     const lease = BigInt(`0x${/lease ([0-9a-f]+) /.exec(granted)?.[1] ?? ''}`);
     expect(await calls.renewLease([theirs], lease)).toBe(60);
+    // etcd serves no batch, so these are repeated one by one.
+    expect(await Promise.all([1, 2, 3].map(() => calls.renewLease([theirs], lease)))).toEqual([60, 60, 60]);
     expect(await calls.leaseTimeToLive([theirs], { ID: lease, keys: true })).toMatchObject({
       ID: lease,
       grantedTTL: 60,
