@@ -14,6 +14,8 @@ const TURNS = 5;
 export const backupCase: BenchCase = {
   name: 'backup',
   title: 'puts while a backup is written, beside puts without one',
+  // The case starts ten servers and measures twenty loads.
+  extraTimeMs: 180_000,
   run: async (context) => {
     // etcd writes none.
     if (context.kind === 'etcd') return [];
