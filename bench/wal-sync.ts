@@ -8,11 +8,11 @@
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { NodeClock } from '../src/platform/node-clock.ts';
-import { NodeFileSystem } from '../src/platform/node-file-system.ts';
-import { silentLogger } from '../src/ports/logger.ts';
-import { createWal, openWal } from '../src/storage/wal/open.ts';
-import type { Wal } from '../src/storage/wal/wal.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { createWal, openWal } from '#adapters/storage/wal/open.ts';
+import type { Wal } from '#adapters/storage/wal/wal.ts';
 
 const ROUNDS = 7;
 const SEGMENT_BYTES = 64_000_000;

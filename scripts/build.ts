@@ -7,8 +7,8 @@
  * - quorate.library.cjs: what `import 'quorate'` reads, with its types; it reads the next, too
  * - quorate.program-<hash>.js: all of src, and a cache with the code that V8 makes of it
  * - quorate.<group>-<hash>.cjs: packages that are seldom needed, read when they are
- * - quorate.<worker>-<hash>.js: the entry points of worker threads; src/platform/bundle-parts.ts loads these and the packages
- * - quorate.file-lock.<machine>.node: what takes file locks (src/platform/file-lock.ts)
+ * - quorate.<worker>-<hash>.js: the entry points of worker threads; src/adapters/platform/bundle-parts.ts loads these and the packages
+ * - quorate.file-lock.<machine>.node: what takes file locks (src/adapters/platform/file-lock.ts)
  */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,12 +25,12 @@ import nodeOptions from './node-options.json' with { type: 'json' };
 
 /** Files of src that threads begin with. */
 const WORKERS = [
-  'platform/bcrypt-worker.ts',
-  'migrate/import-worker.ts',
-  'workers/reader-worker.ts',
-  'workers/storage-worker.ts',
-  'workers/archive-worker.ts',
-  'workers/verify-worker.ts',
+  'adapters/platform/bcrypt-worker.ts',
+  'member/migrate/import-worker.ts',
+  'adapters/workers/reader-worker.ts',
+  'adapters/workers/storage-worker.ts',
+  'adapters/workers/archive-worker.ts',
+  'adapters/workers/verify-worker.ts',
 ];
 
 const root = join(import.meta.dirname, '..');
@@ -72,7 +72,7 @@ for (const worker of WORKERS) {
     plugins: [builtInModules, latePackages(root)],
     define: { 'import.meta.url': 'quorateUrl' },
   });
-  // As src/platform/bundle-parts.ts calls it.
+  // As src/adapters/platform/bundle-parts.ts calls it.
   partFiles[part] = writeNamed(part, 'js', `(async function(require,quorateUrl,quorateParts){'use strict';${text}})`);
 }
 const script = await bundled({

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { format, resolveConfig } from 'prettier';
 import type { Argv, CommandModule, Options } from 'yargs';
-import { connectionOptions } from '../src/cli/client/options.ts';
-import { dataCommandModules } from '../src/cli/run-subcommand.ts';
-import { SUBCOMMANDS } from '../src/cli/subcommands.ts';
-import { COMMANDS } from '../src/config/commands.ts';
+import { connectionOptions } from '#tools/cli/client/options.ts';
+import { dataCommandModules } from '#tools/cli/run-subcommand.ts';
+import { SUBCOMMANDS } from '#tools/cli/subcommands.ts';
+import { COMMANDS } from '#adapters/config/commands.ts';
 
 const FILE = join(import.meta.dirname, '..', 'docs', 'command-reference.md');
 const CONNECTION = connectionOptions({});

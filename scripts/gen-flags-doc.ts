@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { flagsDoc } from '../src/config/flags-doc.ts';
+import { flagsDoc } from '#adapters/config/flags-doc.ts';
 
 const FILE = join(import.meta.dirname, '..', 'docs', 'flags.md');
 

@@ -1,5 +1,5 @@
 /**
- * Generates src/gen from proto/. With --check it writes nothing and fails when src/gen is not what it would write.
+ * Generates src/core/gen from proto/. With --check it writes nothing and fails when src/core/gen is not what it would write.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { emitFile, emitServices } from './proto/emit.ts';
 import { loadFiles } from './proto/schema.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-const OUT_DIR = join(ROOT, 'src/gen');
+const OUT_DIR = join(ROOT, 'src/core/gen');
 
 function generate(): Map<string, string> {
   const files = loadFiles(join(ROOT, 'proto'));
@@ -33,7 +33,7 @@ const outputs = generate();
 if (process.argv.includes('--check')) {
   const stale = staleNames(outputs);
   if (stale.length > 0) {
-    console.error(`src/gen is not what proto/ generates (${stale.join(', ')}); run: npm run gen`);
+    console.error(`src/core/gen is not what proto/ generates (${stale.join(', ')}); run: npm run gen`);
     process.exitCode = 1;
   }
 } else {

@@ -5,7 +5,7 @@ import manifest from '../package.json' with { type: 'json' };
 
 const IMAGE_TAG = /(?<=registry\.example\/quorate:)[^\s']+/g;
 const COPIES: Readonly<Record<string, RegExp>> = {
-  'src/config/version.ts': /(?<=QUORATE_VERSION = ')[^']+/g,
+  'src/adapters/config/version.ts': /(?<=QUORATE_VERSION = ')[^']+/g,
   'deploy/helm/quorate/Chart.yaml': /(?<=^(?:version|appVersion): ).+/gm,
   'deploy/kubernetes/statefulset.yaml': IMAGE_TAG,
   'deploy/kubernetes/without-volume.yaml': IMAGE_TAG,

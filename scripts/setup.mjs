@@ -81,9 +81,14 @@ export function ensureDependencies() {
 }
 
 export function ensureGenerated() {
-  onceFor(join(root, 'node_modules', '.quorate-gen'), filesBelow(join(root, 'proto')), join(root, 'src', 'gen'), () => {
-    run('checking the generated codecs', node, [join(root, 'scripts', 'gen-proto.ts'), '--check']);
-  });
+  onceFor(
+    join(root, 'node_modules', '.quorate-gen'),
+    filesBelow(join(root, 'proto')),
+    join(root, 'src', 'core', 'gen'),
+    () => {
+      run('checking the generated codecs', node, [join(root, 'scripts', 'gen-proto.ts'), '--check']);
+    },
+  );
 }
 
 /** `builder`: the Node that builds. */

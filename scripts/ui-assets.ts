@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build, type Plugin } from 'esbuild';
-import type { UiAsset, UiAssets } from '../src/http/ui/assets.ts';
+import type { UiAsset, UiAssets } from '#adapters/http/ui/assets.ts';
 
 const SOURCES = join(import.meta.dirname, '..', 'src', 'ui');
 
@@ -36,7 +36,7 @@ export async function buildUiAssets(): Promise<UiAssets> {
 export const embeddedUiAssets: Plugin = {
   name: 'embedded-ui-assets',
   setup: (bundler) => {
-    bundler.onLoad({ filter: /[\\/]src[\\/]http[\\/]ui[\\/]assets\.ts$/ }, async () => ({
+    bundler.onLoad({ filter: /[\\/]adapters[\\/]http[\\/]ui[\\/]assets\.ts$/ }, async () => ({
       contents: `const assets = ${JSON.stringify(await buildUiAssets())};\nexport const loadAssets = async () => assets;\n`,
       loader: 'js',
     }));

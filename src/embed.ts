@@ -1,48 +1,48 @@
 /** Starts a complete server in this process. The command, the package's startServer() and tests use it. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ETCD_COMPAT_VERSION } from './config/version.ts';
-import type { ServerConfig } from './config/server-config.ts';
-import { openBackup } from './member/backup.ts';
-import type { BootstrapRecord } from './member/bootstrap-record.ts';
-import { findInitialCluster } from './bootstrap/initial-members.ts';
-import { clientLimits } from './frontend/client-limits.ts';
-import { FrontEnd } from './frontend/front-end.ts';
-import { importInThread } from './migrate/import-database.ts';
-import { openReaderThreads } from './workers/reader-threads.ts';
-import { openStorageThread } from './workers/storage-thread.ts';
-import { threadVerifier } from './workers/verify-thread.ts';
-import type { BackupSource } from './bootstrap/repair/repair.ts';
-import { collectIntegrityMetrics } from './member/metrics/integrity-metrics.ts';
-import { Listeners } from './frontend/listeners.ts';
-import { LocalMember } from './member/local-member.ts';
-import type { DataSources, Platform, RepairOptions } from './bootstrap/member-state.ts';
-import { collectServerMetrics } from './member/metrics/metrics.ts';
-import { Monitoring } from './frontend/monitoring.ts';
-import { httpPeerNetwork } from './member/peer-network.ts';
-import { startSelfChecks } from './member/self-checks.ts';
-import type { ConfigFile } from './member/start-check.ts';
-import { completeRestore } from './restore/restored-start.ts';
-import { logSettings } from './member/metrics/settings-log.ts';
-import { secureEndpoints } from './frontend/secure-endpoints.ts';
-import type { StaleDataCheck } from './member/stale-data-check.ts';
-import { transportClass, type TransportName } from './frontend/transport-class.ts';
-import type { CallTracer } from './observability/call-tracer.ts';
-import { createEtcdMetrics, type EtcdMetrics } from './observability/etcd-metrics.ts';
-import type { RootLogger } from './observability/logger.ts';
-import { MetricRegistry } from './observability/metric-registry.ts';
-import { registerProcessMetrics } from './observability/process-metrics.ts';
-import { NameLookup } from './peer/name-lookup.ts';
-import { flockHolder } from './platform/flock-holder.ts';
-import { availableMemoryBytes, memoryLimitBytes } from './platform/memory-limit.ts';
-import { NodeClock } from './platform/node-clock.ts';
-import { volumeSpace } from './platform/volume.ts';
-import { NodeFileSystem } from './platform/node-file-system.ts';
-import type { DirectoryAccess } from './ports/directory-access.ts';
-import { openDatabase } from './storage/database/open.ts';
-import { warmIndex } from './storage/database/warm-index.ts';
-import { takeOuterLock } from './bootstrap/directory/outer-lock.ts';
+import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
+import { openBackup } from '#member/wiring/backup.ts';
+import type { BootstrapRecord } from '#member/wiring/bootstrap-record.ts';
+import { findInitialCluster } from '#member/bootstrap/initial-members.ts';
+import { clientLimits } from '#member/frontend/client-limits.ts';
+import { FrontEnd } from '#member/frontend/front-end.ts';
+import { importInThread } from '#member/migrate/import-database.ts';
+import { openReaderThreads } from '#adapters/workers/reader-threads.ts';
+import { openStorageThread } from '#adapters/workers/storage-thread.ts';
+import { threadVerifier } from '#adapters/workers/verify-thread.ts';
+import type { BackupSource } from '#member/bootstrap/repair/repair.ts';
+import { collectIntegrityMetrics } from '#member/wiring/metrics/integrity-metrics.ts';
+import { Listeners } from '#member/frontend/listeners.ts';
+import { LocalMember } from '#member/wiring/local-member.ts';
+import type { DataSources, Platform, RepairOptions } from '#member/bootstrap/member-state.ts';
+import { collectServerMetrics } from '#member/wiring/metrics/metrics.ts';
+import { Monitoring } from '#member/frontend/monitoring.ts';
+import { httpPeerNetwork } from '#member/wiring/peer-network.ts';
+import { startSelfChecks } from '#member/wiring/self-checks.ts';
+import type { ConfigFile } from '#member/wiring/start-check.ts';
+import { completeRestore } from '#member/restore/restored-start.ts';
+import { logSettings } from '#member/wiring/metrics/settings-log.ts';
+import { secureEndpoints } from '#member/frontend/secure-endpoints.ts';
+import type { StaleDataCheck } from '#member/wiring/stale-data-check.ts';
+import { transportClass, type TransportName } from '#member/frontend/transport-class.ts';
+import type { CallTracer } from '#adapters/observability/call-tracer.ts';
+import { createEtcdMetrics, type EtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
+import type { RootLogger } from '#adapters/observability/logger.ts';
+import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import { registerProcessMetrics } from '#adapters/observability/process-metrics.ts';
+import { NameLookup } from '#adapters/peer/name-lookup.ts';
+import { flockHolder } from '#adapters/platform/flock-holder.ts';
+import { availableMemoryBytes, memoryLimitBytes } from '#adapters/platform/memory-limit.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { volumeSpace } from '#adapters/platform/volume.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import type { DirectoryAccess } from '#core/ports/directory-access.ts';
+import { openDatabase } from '#adapters/storage/database/open.ts';
+import { warmIndex } from '#adapters/storage/database/warm-index.ts';
+import { takeOuterLock } from '#member/bootstrap/directory/outer-lock.ts';
 
-export type { TransportName } from './frontend/transport-class.ts';
+export type { TransportName } from '#member/frontend/transport-class.ts';
 
 /** How long running calls may take to finish when the server stops. The process must exit within 1.5 s. */
 const STOP_GRACE_MS = 800;
@@ -192,14 +192,14 @@ async function staleDataCheck(
   { logger, onFatal }: StartParts,
 ): Promise<StaleDataCheck | undefined> {
   if (config.backup === undefined && config.restoreFrom === undefined) return undefined;
-  const loaded = await import('./member/stale-data-check.ts');
+  const loaded = await import('#member/wiring/stale-data-check.ts');
   return new loaded.StaleDataCheck({ config, files, logger: logger.child('backup'), onFatal });
 }
 
 /** Loads the Kubernetes client only for a server that uses it. */
 async function bootstrapRecord(config: ServerConfig, logger: RootLogger): Promise<BootstrapRecord | undefined> {
   if (config.bootstrapConfigMap === undefined) return undefined;
-  const loaded = await import('./member/bootstrap-record.ts');
+  const loaded = await import('#member/wiring/bootstrap-record.ts');
   return loaded.BootstrapRecord.open(config, config.bootstrapConfigMap, logger.child('bootstrap'));
 }
 
@@ -219,7 +219,7 @@ async function dataSources(
 async function restorer(config: ServerConfig, logger: RootLogger): Promise<DataSources['restorer']> {
   const { restoreFrom } = config;
   if (restoreFrom === undefined) return undefined;
-  const { removeInterrupted, restoreAtStart } = await import('./restore/restore-at-start.ts');
+  const { removeInterrupted, restoreAtStart } = await import('#member/restore/restore-at-start.ts');
   return {
     cleanUp: () => removeInterrupted(config),
     restore: async (leaveMember) =>
@@ -231,20 +231,20 @@ async function restorer(config: ServerConfig, logger: RootLogger): Promise<DataS
 function checkBackup({ backup, dataDir }: ServerConfig, logger: RootLogger): DataSources['checkBackup'] {
   if (backup === undefined) return undefined;
   return async (cluster) => {
-    const { checkBackupUnused } = await import('./restore/bootstrap-guard.ts');
+    const { checkBackupUnused } = await import('#member/restore/bootstrap-guard.ts');
     await checkBackupUnused({ dataDir, url: backup.to, logger: logger.child('bootstrap') }, cluster);
   };
 }
 
 async function directoryAccess(): Promise<DirectoryAccess> {
-  return (await import('./offline/offline-member.ts')).directoryAccess;
+  return (await import('#member/offline/offline-member.ts')).directoryAccess;
 }
 
 /** Loads the restore code only for a repair. */
 function backupSource({ backup, dataDir }: ServerConfig): BackupSource | undefined {
   if (backup === undefined) return undefined;
   return async (range, use) =>
-    (await import('./restore/state-from-backup.ts')).stateFromBackup(
+    (await import('#member/restore/state-from-backup.ts')).stateFromBackup(
       backup,
       dataDir,
       await directoryAccess(),
@@ -256,7 +256,7 @@ function backupSource({ backup, dataDir }: ServerConfig): BackupSource | undefin
 /** Loads the tracing libraries only if tracing is on, because most servers do without. */
 async function callTracer({ tracing }: ServerConfig, logger: RootLogger): Promise<CallTracer | undefined> {
   if (tracing === undefined) return undefined;
-  const loaded = await import('./observability/call-tracer.ts');
+  const loaded = await import('#adapters/observability/call-tracer.ts');
   logger.info('distributed tracing setup enabled', { ...tracing });
   return new loaded.CallTracer(tracing, logger.child('tracing'));
 }

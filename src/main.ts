@@ -1,28 +1,28 @@
 /**
  * The `quorate` command: runs a subcommand, or reads the configuration and runs a server until it receives a signal.
  */
-import './platform/debug-signal.ts';
-import { ifReadable } from './base/read-failure.ts';
-import { asError, messageOf } from './base/thrown.ts';
-import { endProcess, endWhenIdle } from './platform/end-process.ts';
-import { leaveEndSignals, onEndSignal } from './platform/end-signals.ts';
+import '#adapters/platform/debug-signal.ts';
+import { ifReadable } from '#core/base/read-failure.ts';
+import { asError, messageOf } from '#core/base/thrown.ts';
+import { endProcess, endWhenIdle } from '#adapters/platform/end-process.ts';
+import { leaveEndSignals, onEndSignal } from '#adapters/platform/end-signals.ts';
 import { writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import type { RunMark } from './bootstrap/repair/run-mark.ts';
-import { runSubcommand } from './cli/run-subcommand.ts';
-import { isSubcommand } from './cli/subcommands.ts';
-import { parseCommandLine } from './config/command-line.ts';
-import { withoutProgram } from './config/commands.ts';
-import type { ConfigWarning } from './config/config-warning.ts';
-import type { ServerConfig } from './config/server-config.ts';
+import type { RunMark } from '#member/bootstrap/repair/run-mark.ts';
+import { runSubcommand } from '#tools/cli/run-subcommand.ts';
+import { isSubcommand } from '#tools/cli/subcommands.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { withoutProgram } from '#adapters/config/commands.ts';
+import type { ConfigWarning } from '#adapters/config/config-warning.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
 import { type RunningServer, runServer, type TransportName } from './embed.ts';
-import { finishBackupMs } from './member/backup.ts';
-import type { ConfigFile } from './member/start-check.ts';
-import { createLogger, type RootLogger } from './observability/logger.ts';
-import { NodeFileSystem } from './platform/node-file-system.ts';
-import { RepairRestart } from './platform/repair-restart.ts';
-import { readyNotifier } from './platform/service-manager.ts';
-import { presentSegments } from './storage/wal/recovery.ts';
+import { finishBackupMs } from '#member/wiring/backup.ts';
+import type { ConfigFile } from '#member/wiring/start-check.ts';
+import { createLogger, type RootLogger } from '#adapters/observability/logger.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { RepairRestart } from '#adapters/platform/repair-restart.ts';
+import { readyNotifier } from '#adapters/platform/service-manager.ts';
+import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 
 const EXIT_FATAL = 2;
 /** The process exits within 1.5 s of a signal, even if something hangs. Only finishing a backup extends that. */
@@ -56,7 +56,7 @@ if (isSubcommand(args)) {
       out: (text) => process.stdout.write(`${text}\n`),
       error: (text) => process.stderr.write(`${text}\n`),
     },
-    async () => (await import('./offline/offline-member.ts')).directoryAccess,
+    async () => (await import('#member/offline/offline-member.ts')).directoryAccess,
   );
   // Writes to a pipe are asynchronous, and exiting would cut off a long output.
   await new Promise((resolve) => process.stdout.write('', resolve));

@@ -1,6 +1,6 @@
 /** What clients notice of one bad member while the others form a healthy quorum. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { decodeKeyValue } from '../../src/mvcc/key-value.ts';
+import { decodeKeyValue } from '#core/mvcc/key-value.ts';
 import { type BenchCase, type CaseContext, cost, inPhase, type Measurement } from '../case.ts';
 import { failures, writeFigures } from '../kubernetes/figures.ts';
 import { Tally } from '../kubernetes/tally.ts';

@@ -2,7 +2,7 @@
  * How long nobody can write when the leader ends: killed, or told to stop. A put every few milliseconds through each of the
  * other members, whether those before it were answered or not, as many clients would make.
  */
-import { encodePutRequest } from '../../src/gen/rpc.ts';
+import { encodePutRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { grpcFrame } from '../load/grpc-frame.ts';

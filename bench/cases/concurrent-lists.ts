@@ -3,7 +3,7 @@ import { mkdtempSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { encodeRangeRequest } from '../../src/gen/rpc.ts';
+import { encodeRangeRequest } from '#core/gen/rpc.ts';
 import { type BenchCase, type CaseContext, cost, type Measurement } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
 import { grpcFrame } from '../load/grpc-frame.ts';

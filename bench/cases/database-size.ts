@@ -3,7 +3,7 @@
  * The figures are sizes and not times, so each value size has its own server and all run at the same time.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { encodeDeleteRangeRequest } from '../../src/gen/rpc.ts';
+import { encodeDeleteRangeRequest } from '#core/gen/rpc.ts';
 import { type BenchCase, type CaseContext, cost, MB, type Measurement } from '../case.ts';
 import { OpenLoop } from '../kubernetes/open-loop.ts';
 import { preloadResource, steady } from '../kubernetes/prepare.ts';

@@ -7,8 +7,8 @@
 import { get, type IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { ETCD_COMPAT_VERSION } from '../../src/config/version.ts';
-import { encodeMemberAddRequest, encodePutRequest } from '../../src/gen/rpc.ts';
+import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
+import { encodeMemberAddRequest, encodePutRequest } from '#core/gen/rpc.ts';
 import { CertificateFolder } from '../../test/support/certificates.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';

@@ -1,5 +1,5 @@
 /** The writes of a Kubernetes API server: create, and update guarded by the revision that was read last; 1 kB objects. */
-import { decodeTxnResponse, encodeTxnRequest } from '../../src/gen/rpc.ts';
+import { decodeTxnResponse, encodeTxnRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { runClosedLoop, type LoadRequest } from '../load/closed-loop.ts';

@@ -5,9 +5,9 @@ import {
   encodeLeaseRevokeRequest,
   encodeTxnRequest,
   encodeWatchRequest,
-} from '../../src/gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
-import { EMPTY } from '../../src/base/bytes.ts';
+import { EMPTY } from '#core/base/bytes.ts';
 import { preload } from '../load/preload.ts';
 import { KeySpace, VALUE_BYTES, putsOf, seededRandom, valueOf } from '../load/workload.ts';
 import { withClients } from './clients.ts';

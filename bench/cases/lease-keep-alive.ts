@@ -1,5 +1,5 @@
 /** Keep-alives on one stream for each lease, each sent when the last was answered. */
-import { decodeLeaseKeepAliveResponse, encodeLeaseKeepAliveRequest } from '../../src/gen/rpc.ts';
+import { decodeLeaseKeepAliveResponse, encodeLeaseKeepAliveRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import type { CallHandler, ClientStream } from '../load/client-stream.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';

@@ -1,6 +1,6 @@
 /** A LIST of all pods in pages, as an API server makes it when it starts, while the Kubernetes writes continue. */
-import { successor } from '../../src/base/bytes.ts';
-import { keyOf } from '../../src/mvcc/key-value.ts';
+import { successor } from '#core/base/bytes.ts';
+import { keyOf } from '#core/mvcc/key-value.ts';
 import { type BenchCase, cost, type Measurement } from '../case.ts';
 import { type Deployment, deploymentCase } from '../kubernetes/deployment.ts';
 import { writeFigures } from '../kubernetes/figures.ts';

@@ -5,7 +5,7 @@ import {
   type RangeRequestInit,
   SortOrder,
   SortTarget,
-} from '../../src/gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
 import { GRPC_PREFIX_BYTES, grpcFrame } from '../load/grpc-frame.ts';

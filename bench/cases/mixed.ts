@@ -1,5 +1,5 @@
 /** 80 reads to 20 writes of random keys; every reply's status is checked, and of one in 64 the content. */
-import { decodeRangeResponse, encodePutRequest, encodeRangeRequest } from '../../src/gen/rpc.ts';
+import { decodeRangeResponse, encodePutRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { runClosedLoop, type LoadRequest } from '../load/closed-loop.ts';

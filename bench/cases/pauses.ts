@@ -9,7 +9,7 @@ import {
   encodeRangeRequest,
   encodeSnapshotRequest,
   encodeTxnRequest,
-} from '../../src/gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import type { BenchCase, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';

@@ -1,5 +1,5 @@
 /** What a put waits for while others make large LISTs, each client one after the other. */
-import { encodePutRequest, encodeRangeRequest } from '../../src/gen/rpc.ts';
+import { encodePutRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import type { BenchCase } from '../case.ts';
 import { PATH, type Client } from '../load/client.ts';
 import { runClosedLoop } from '../load/closed-loop.ts';

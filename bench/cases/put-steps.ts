@@ -5,7 +5,7 @@
 import { get as getPlain, type IncomingMessage } from 'node:http';
 import { get as getSecure } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { encodePutRequest, encodeRangeRequest } from '../../src/gen/rpc.ts';
+import { encodePutRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { clientTls, clientUrl } from '../load/client-tls.ts';
 import { PATH } from '../load/client.ts';

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { decodeHashKVResponse, encodeHashKVRequest } from '../../src/gen/rpc.ts';
+import { decodeHashKVResponse, encodeHashKVRequest } from '#core/gen/rpc.ts';
 import { type BenchCase, type CaseContext, cost, MB, type Measurement, type StartServer } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
 import { clientTls } from '../load/client-tls.ts';

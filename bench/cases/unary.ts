@@ -1,5 +1,5 @@
 /** Put and range of one key, by h2load. */
-import { encodePutRequest, encodeRangeRequest } from '../../src/gen/rpc.ts';
+import { encodePutRequest, encodeRangeRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { Client, PATH } from '../load/client.ts';
 import { GRPC_PREFIX_BYTES, grpcFrame } from '../load/grpc-frame.ts';

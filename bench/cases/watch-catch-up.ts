@@ -1,5 +1,5 @@
 /** Watchers that begin at an old revision: how fast they get what they missed, and what a put waits for meanwhile. */
-import { decodeWatchResponse, encodePutRequest, encodeWatchRequest } from '../../src/gen/rpc.ts';
+import { decodeWatchResponse, encodePutRequest, encodeWatchRequest } from '#core/gen/rpc.ts';
 import type { BenchCase } from '../case.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';
 import { grpcFrame } from '../load/grpc-frame.ts';

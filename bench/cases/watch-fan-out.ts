@@ -1,6 +1,6 @@
 /** One key written, many watchers of it: how many events per second reach them, and how old an event is on arrival. */
-import { getUint32BE } from '../../src/base/bytes.ts';
-import { encodePutRequest } from '../../src/gen/rpc.ts';
+import { getUint32BE } from '#core/base/bytes.ts';
+import { encodePutRequest } from '#core/gen/rpc.ts';
 import type { BenchCase, CaseContext, Measurement } from '../case.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { Latencies } from '../load/latencies.ts';

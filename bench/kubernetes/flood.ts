@@ -3,14 +3,14 @@
  * soon the usage report names the resource, and holds its totals to a full scan.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { prefixEnd, successor } from '../../src/base/bytes.ts';
-import { Code } from '../../src/base/etcd-error.ts';
-import { keyOfText } from '../../src/base/key-text.ts';
-import { decodeAlarmResponse, encodeAlarmRequest } from '../../src/gen/rpc.ts';
-import { MaintenanceService } from '../../src/gen/services.ts';
-import { decodeKeyValue } from '../../src/mvcc/key-value.ts';
-import type { UsageReport } from '../../src/ports/usage-report.ts';
-import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '../../src/rpc/services/usage-service.ts';
+import { prefixEnd, successor } from '#core/base/bytes.ts';
+import { Code } from '#core/base/etcd-error.ts';
+import { keyOfText } from '#core/base/key-text.ts';
+import { decodeAlarmResponse, encodeAlarmRequest } from '#core/gen/rpc.ts';
+import { MaintenanceService } from '#core/gen/services.ts';
+import { decodeKeyValue } from '#core/mvcc/key-value.ts';
+import type { UsageReport } from '#core/ports/usage-report.ts';
+import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '#adapters/rpc/services/usage-service.ts';
 import { cost, MB, type Measurement } from '../case.ts';
 import { withClient } from '../cases/clients.ts';
 import { CallError, type Client } from '../load/client.ts';

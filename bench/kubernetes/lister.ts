@@ -5,8 +5,8 @@
  * 10,000 objects at one revision, and the next one continues behind it. Every page asks for the rest of the prefix, as the API
  * server does, so the server also counts the remaining keys.
  */
-import { decodeRangeResponse, encodeRangeRequest } from '../../src/gen/rpc.ts';
-import { keyOf } from '../../src/mvcc/key-value.ts';
+import { decodeRangeResponse, encodeRangeRequest } from '#core/gen/rpc.ts';
+import { keyOf } from '#core/mvcc/key-value.ts';
 import { type Client, PATH } from '../load/client.ts';
 import type { Resource } from './resources.ts';
 

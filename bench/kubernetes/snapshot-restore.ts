@@ -2,7 +2,7 @@
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs';
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { decodeSnapshotResponse, encodeSnapshotRequest } from '../../src/gen/rpc.ts';
+import { decodeSnapshotResponse, encodeSnapshotRequest } from '#core/gen/rpc.ts';
 import { type CaseContext, cost, MB, type Measurement, type StartServer } from '../case.ts';
 import { withClient } from '../cases/clients.ts';
 import { CallError, type Client, PATH } from '../load/client.ts';

@@ -5,8 +5,8 @@
  * not retried. It may still have been applied, so the next guard of that object may fail; the writer then reads the object and
  * tries again. Any other failed guard means that the server lost or invented a write, and ends the run.
  */
-import { decodeTxnResponse, encodeTxnRequest } from '../../src/gen/rpc.ts';
-import { decodeKeyValue } from '../../src/mvcc/key-value.ts';
+import { decodeTxnResponse, encodeTxnRequest } from '#core/gen/rpc.ts';
+import { decodeKeyValue } from '#core/mvcc/key-value.ts';
 import { type Client, PATH } from '../load/client.ts';
 import { guardedDelete, guardedPut, seededRandom, valueOf } from '../load/workload.ts';
 import type { Resource } from './resources.ts';

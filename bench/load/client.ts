@@ -1,4 +1,4 @@
-import * as rpc from '../../src/gen/rpc.ts';
+import * as rpc from '#core/gen/rpc.ts';
 import type { CallHandler, ClientStream } from './client-stream.ts';
 import { Connection, type FlowControl } from './connection.ts';
 import { grpcFrame } from './grpc-frame.ts';

@@ -3,7 +3,7 @@
  * first request of a path a header is one byte. Responses may not use one (the client announces a table of 0 bytes), so
  * that a block can be read without its predecessors, and only for grpc-status and grpc-message.
  */
-import { huffmanDecode, huffmanDecodedMax } from '../../src/rpc/h2/huffman.ts';
+import { huffmanDecode, huffmanDecodedMax } from '#adapters/rpc/h2/huffman.ts';
 
 const STATIC_ENTRIES = 61;
 const METHOD_POST = 0x83;

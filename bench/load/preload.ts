@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { decodeTxnResponse, encodeTxnRequest } from '../../src/gen/rpc.ts';
+import { decodeTxnResponse, encodeTxnRequest } from '#core/gen/rpc.ts';
 import { CallError, Client, PATH } from './client.ts';
 import { type KeySpace, putsOf, seededRandom, shuffled, valueOf } from './workload.ts';
 

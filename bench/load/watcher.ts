@@ -1,7 +1,7 @@
-import { WireReader } from '../../src/base/wire.ts';
-import { decodeEvent } from '../../src/gen/mvccpb.ts';
-import { encodeWatchRequest, type WatchCreateRequestInit } from '../../src/gen/rpc.ts';
-import { KeyValueHead } from '../../src/mvcc/key-value.ts';
+import { WireReader } from '#core/base/wire.ts';
+import { decodeEvent } from '#core/gen/mvccpb.ts';
+import { encodeWatchRequest, type WatchCreateRequestInit } from '#core/gen/rpc.ts';
+import { KeyValueHead } from '#core/mvcc/key-value.ts';
 import type { CallHandler } from './client-stream.ts';
 import { CallError, type Client, PATH } from './client.ts';
 

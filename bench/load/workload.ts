@@ -1,6 +1,6 @@
 /** Keys, values and requests that the cases have in common. The same for both servers and every round. */
-import { CompareResult, CompareTarget, type RequestOpInit, type TxnRequestInit } from '../../src/gen/rpc.ts';
-import { prefixEnd } from '../../src/base/bytes.ts';
+import { CompareResult, CompareTarget, type RequestOpInit, type TxnRequestInit } from '#core/gen/rpc.ts';
+import { prefixEnd } from '#core/base/bytes.ts';
 
 const utf8 = new TextEncoder();
 const KEY_DIGITS = 10;

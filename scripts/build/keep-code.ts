@@ -8,10 +8,10 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { encodePutRequest, encodeRangeRequest, encodeTxnRequest } from '../../src/gen/rpc.ts';
+import { encodePutRequest, encodeRangeRequest, encodeTxnRequest } from '#core/gen/rpc.ts';
 import { loadProgram } from '../../src/entry/load-program.ts';
-import { NodeClock } from '../../src/platform/node-clock.ts';
-import { UnaryClient } from '../../src/rpc/unary-client.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { UnaryClient } from '#adapters/rpc/unary-client.ts';
 
 const ROUNDS = 100;
 

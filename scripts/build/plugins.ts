@@ -68,7 +68,7 @@ export function latePackages(root: string): Plugin {
         groupOf.has(path) ? { path, namespace: 'late-package' } : undefined,
       );
       bundler.onLoad({ filter: /.*/, namespace: 'late-package' }, async ({ path }) => {
-        const header = "import { requirePart as quorateRequirePart } from './src/platform/bundle-parts.ts';";
+        const header = "import { requirePart as quorateRequirePart } from './src/adapters/platform/bundle-parts.ts';";
         const load = `quorateRequirePart(${JSON.stringify(groupOf.get(path))})[${JSON.stringify(path)}]`;
         const names = exportsOf((await import(path)) as object);
         if (CALLED_LATE.has(path)) {

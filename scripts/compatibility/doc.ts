@@ -1,9 +1,9 @@
 /** docs/compatibility.md, from the tables of this folder, the option table, the protocol files and the registered metrics. */
-import { OPTION_GROUPS } from '../../src/config/options.ts';
-import { BACKUP_OPTIONS } from '../../src/config/options/backup.ts';
-import { GATE_OPTIONS } from '../../src/config/options/legacy.ts';
-import { OWN_OPTIONS } from '../../src/config/options/own.ts';
-import type { OptionSpec } from '../../src/config/option-spec.ts';
+import { OPTION_GROUPS } from '#adapters/config/options.ts';
+import { BACKUP_OPTIONS } from '#adapters/config/options/backup.ts';
+import { GATE_OPTIONS } from '#adapters/config/options/legacy.ts';
+import { OWN_OPTIONS } from '#adapters/config/options/own.ts';
+import type { OptionSpec } from '#adapters/config/option-spec.ts';
 import type { Entry, Status } from './entry.ts';
 import { FLAG_DIFFERENCES, flagNote } from './flag-notes.ts';
 import { HTTP_PATHS, type Listener, type PathProbe } from './http-paths.ts';

@@ -1,5 +1,5 @@
 /** etcd's HTTP paths, each with a probe and the status that etcd and quorate return. A test sends the probes to both. */
-import { GATEWAY_PATHS } from '../../src/http/gateway/paths.ts';
+import { GATEWAY_PATHS } from '#adapters/http/gateway/paths.ts';
 import type { Status } from './entry.ts';
 
 /** Which URLs serve a path: client URLs, --listen-metrics-urls or peer URLs. */

@@ -1,10 +1,10 @@
 /** Metrics of etcd 3.7 and of quorate. */
 import etcdMetrics from './etcd-metrics.json' with { type: 'json' };
-import { createEtcdMetrics } from '../../src/observability/etcd-metrics.ts';
-import { GrpcMetrics } from '../../src/observability/grpc-metrics.ts';
-import { MetricRegistry } from '../../src/observability/metric-registry.ts';
-import { registerProcessMetrics } from '../../src/observability/process-metrics.ts';
-import { scrapes } from '../../src/observability/scrape-metrics.ts';
+import { createEtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
+import { GrpcMetrics } from '#adapters/observability/grpc-metrics.ts';
+import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import { registerProcessMetrics } from '#adapters/observability/process-metrics.ts';
+import { scrapes } from '#adapters/observability/scrape-metrics.ts';
 import { metricDifference } from './metric-differences.ts';
 import type { Entry } from './entry.ts';
 

@@ -1,5 +1,5 @@
 /** RPCs of etcd: those of the protocol files in proto/, all of which are served. */
-import { ALL_SERVICES } from '../../src/gen/services.ts';
+import { ALL_SERVICES } from '#core/gen/services.ts';
 import type { Entry, Status } from './entry.ts';
 
 interface Remark {

@@ -2,7 +2,7 @@
  * Commands of etcd's tools. Tests check that the list is complete, and that the named test runs the command. Where that test
  * runs it against both servers, it compares the output.
  */
-import { isSubcommand } from '../../src/cli/subcommands.ts';
+import { isSubcommand } from '#tools/cli/subcommands.ts';
 import type { Status } from './entry.ts';
 
 /** A file in test/integration, and the title of a test in it. */
@@ -22,9 +22,12 @@ export interface ToolCommand {
   readonly until?: string;
 }
 
-const ALONE = 'etcdctl.test.ts';
-const CLUSTER = 'etcdctl-cluster.test.ts';
-const RESTORE = { file: 'snapshot-restore.test.ts', title: 'a snapshot restored by etcdutl starts a real etcd' };
+const ALONE = 'api/etcdctl.test.ts';
+const CLUSTER = 'cluster/etcdctl-cluster.test.ts';
+const RESTORE = {
+  file: 'commands/snapshot-restore.test.ts',
+  title: 'a snapshot restored by etcdutl starts a real etcd',
+};
 
 function runBy(file: string, title: string, ...commands: string[]): ToolCommand[] {
   return commands.map((command) => ({ command, status: 'works', test: { file, title } }));
@@ -115,5 +118,5 @@ export const ETCD_SUBCOMMANDS: readonly ToolCommand[] = ['gateway', 'grpc-proxy'
   command,
   status: 'not offered',
   note: "Run etcd's binary for this; it works in front of quorate.",
-  test: { file: 'proxies.test.ts', title: `etcd's ${command}` },
+  test: { file: 'network/proxies.test.ts', title: `etcd's ${command}` },
 }));

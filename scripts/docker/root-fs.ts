@@ -5,7 +5,7 @@
  */
 import { chmodSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { loadAddon } from '../../src/storage/lmdb/native/addon.ts';
+import { loadAddon } from '#adapters/storage/lmdb/native/addon.ts';
 import { copyFile, copyProgram } from '../release/program-files.ts';
 
 const ENV = '/usr/bin/env';

@@ -2,7 +2,7 @@
 import { randomBytes, webcrypto } from 'node:crypto';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { x509 } from '../../src/platform/tls/x509.ts';
+import { x509 } from '#adapters/platform/tls/x509.ts';
 import { apiServerPki, type KindPlan, memberNames, memberPki } from './plan.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };

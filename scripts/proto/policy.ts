@@ -73,7 +73,7 @@ export function memberName(field: string): string {
   return camel.charAt(0).toLowerCase() + camel.slice(1);
 }
 
-/** Every .proto file below proto/, and the TypeScript file below src/gen that it becomes. */
+/** Every .proto file below proto/, and the TypeScript file below src/core/gen that it becomes. */
 export const PROTO_FILES: ReadonlyArray<readonly [proto: string, output: string]> = [
   ['etcdserverpb/rpc.proto', 'rpc.ts'],
   ['etcdserverpb/raft_internal.proto', 'raft-internal.ts'],

@@ -2,15 +2,15 @@
  * Implements the package's startServer(). It runs in the host's process, so it never exits, handles signals or reads
  * the environment.
  */
-import { asError } from '../base/thrown.ts';
+import { asError } from '#core/base/thrown.ts';
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseCommandLine } from '../config/command-line.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { runServer, type RunningServer } from '../embed.ts';
-import { createLogger } from '../observability/logger.ts';
+import { createLogger } from '#adapters/observability/logger.ts';
 import type * as api from '../public-api.ts';
 
 const HOST = '127.0.0.1';

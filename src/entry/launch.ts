@@ -1,8 +1,8 @@
 /** The command's entry point. It checks Node's version and handles --version before the slow load of the program. */
-import '../platform/debug-signal.ts';
-import '../platform/end-signals.ts';
+import '#adapters/platform/debug-signal.ts';
+import '#adapters/platform/end-signals.ts';
 import { setFlagsFromString } from 'node:v8';
-import { versionText } from '../config/version.ts';
+import { versionText } from '#adapters/config/version.ts';
 import { loadProgram } from './load-program.ts';
 import { nodeVersionProblem } from './node-version.ts';
 

@@ -4,8 +4,8 @@
  * passes in `quorateProgram`.
  */
 import type { Program } from './load-program.ts';
-import { openParts } from '../platform/bundle-parts.ts';
-import { loadFileLockAddon } from '../platform/file-lock.ts';
+import { openParts } from '#adapters/platform/bundle-parts.ts';
+import { loadFileLockAddon } from '#adapters/platform/file-lock.ts';
 
 declare const quorateProgram: Program;
 /** Set by scripts/build.ts. */

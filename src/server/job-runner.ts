@@ -2,10 +2,10 @@
  * Runs long jobs in time slices on the main thread, so that no request waits long for the event loop. Jobs are served
  * round-robin, one slice per event-loop iteration.
  */
-import { asError } from '../base/thrown.ts';
-import { etcdError } from '../base/etcd-error.ts';
-import type { Clock } from '../ports/clock.ts';
-import type { Job } from '../ports/job.ts';
+import { asError } from '#core/base/thrown.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Job } from '#core/ports/job.ts';
 
 /** How long one slice may block the event loop while no requests are pending. */
 const SLICE_MS = 1;

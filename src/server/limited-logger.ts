@@ -1,5 +1,5 @@
 /** Rate-limits log lines that any remote client can cause, and counts the suppressed ones. */
-import type { LogFields, Logger } from '../ports/logger.ts';
+import type { LogFields, Logger } from '#core/ports/logger.ts';
 
 const BURST_LINES = 50;
 const LINES_PER_SECOND = 5;

@@ -1,4 +1,4 @@
-import { Queue } from '../base/queue.ts';
+import { Queue } from '#core/base/queue.ts';
 
 /** Runs at most `max` tasks at a time, in FIFO order. */
 export class Semaphore {

@@ -1,7 +1,7 @@
 /** The banner above every page, which names what makes the cluster reject writes. */
 import type { ClusterView } from './cluster-view.ts';
 import { nameOf } from './members-table.ts';
-import type { Metrics } from '../base/metrics-text.ts';
+import type { Metrics } from '#core/base/metrics-text.ts';
 
 /** Empty if there is no alarm and no full quota. */
 export function alarmText({ alarms, members }: ClusterView, metrics: Metrics | undefined): string {

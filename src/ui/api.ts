@@ -4,11 +4,11 @@
  */
 import { fromBase64, toBase64 } from './bytes.ts';
 import type { ClusterFailure, ClusterView, ObjectView } from './cluster-view.ts';
-import type { UsageReport } from '../ports/usage-report.ts';
+import type { UsageReport } from '#core/ports/usage-report.ts';
 import { jsonLines } from './json-lines.ts';
 import type { KeyValue } from './key-value.ts';
 import { isSecret, isSecretKey } from './kubernetes.ts';
-import { parseMetrics, type Metrics } from '../base/metrics-text.ts';
+import { parseMetrics, type Metrics } from '#core/base/metrics-text.ts';
 
 const CODE_UNAUTHENTICATED = 16;
 const TIMEOUT_MS = 10_000;

@@ -1,6 +1,6 @@
 /** The dashboard's tile about this member's scrubs and repairs. */
 import { count, duration, NONE } from './format.ts';
-import { total, type Metrics } from '../base/metrics-text.ts';
+import { total, type Metrics } from '#core/base/metrics-text.ts';
 
 /** `now`: Unix time. */
 export function integrityTile(metrics: Metrics | undefined, now: number): { value: string; note: string } {

@@ -5,7 +5,7 @@ import type { ClusterView } from './cluster-view.ts';
 import { button, el, setText } from './dom.ts';
 import { KeysPage } from './keys-page.ts';
 import { loginPage } from './login.ts';
-import type { Metrics } from '../base/metrics-text.ts';
+import type { Metrics } from '#core/base/metrics-text.ts';
 import { Overview, POLL_SECONDS } from './overview.ts';
 import { Risks } from './risks.ts';
 import { UsagePage } from './usage-page.ts';

@@ -8,7 +8,7 @@ import { History } from './history.ts';
 import { integrityTile } from './integrity.ts';
 import { freeSpace, MembersTable, nameOf } from './members-table.ts';
 import { figures, lagOf, REQUEST_KINDS, roundTripOf, sizeOf, type Reading } from './readings.ts';
-import { total } from '../base/metrics-text.ts';
+import { total } from '#core/base/metrics-text.ts';
 
 export const POLL_SECONDS = 2;
 const COLOURS = 6;

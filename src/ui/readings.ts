@@ -1,7 +1,7 @@
 /** Computes the displayed figures from two consecutive polls. */
 import type { ClusterView, MemberView } from './cluster-view.ts';
 import type { Row } from './history.ts';
-import { buckets, total, type Metrics, type Buckets } from '../base/metrics-text.ts';
+import { buckets, total, type Metrics, type Buckets } from '#core/base/metrics-text.ts';
 
 export interface Reading {
   /** Unix time. */

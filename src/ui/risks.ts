@@ -1,8 +1,8 @@
 /** The part of the banner that names what puts the cluster at risk, although it serves. */
 import type { ClusterView } from './cluster-view.ts';
 import { duration } from './format.ts';
-import { total, type Metrics } from '../base/metrics-text.ts';
-import { reportedProblems } from '../base/self-check.ts';
+import { total, type Metrics } from '#core/base/metrics-text.ts';
+import { reportedProblems } from '#core/base/self-check.ts';
 
 /** Longer than a listing of the backup is cached. */
 const LATE_SECONDS = 45;

@@ -1,7 +1,7 @@
 /** The usage page: what fills the store, by prefix and by key. */
 import { explain, type Api } from './api.ts';
 import { Chart, WINDOW_SECONDS } from './chart.ts';
-import type { KeyUsage, QuotaUsage, UsageReport } from '../ports/usage-report.ts';
+import type { KeyUsage, QuotaUsage, UsageReport } from '#core/ports/usage-report.ts';
 import { el, field, setText } from './dom.ts';
 import { bytes, count, percent, short } from './format.ts';
 import { History } from './history.ts';

@@ -1,5 +1,5 @@
 /** The table of prefixes: two levels, sorted by the server. Rows are reused, so that a refresh keeps focus and selection. */
-import type { Figures, PrefixUsage, SortOrder, UsageReport } from '../ports/usage-report.ts';
+import type { Figures, PrefixUsage, SortOrder, UsageReport } from '#core/ports/usage-report.ts';
 import { button, el, setText } from './dom.ts';
 import { bytes, count, NONE, short } from './format.ts';
 

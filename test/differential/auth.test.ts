@@ -1,6 +1,6 @@
 /** Random changes of users, roles and permissions, and requests of these users, on etcd and on quorate: every outcome is the same. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { AuthClient, type Permission } from '../support/auth-client.ts';
 import { startQuorate, quorateExists } from '../support/quorate-process.ts';
 import { RawClient, RpcError } from '../support/raw-client.ts';

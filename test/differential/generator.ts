@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { JsonMessage, JsonValue, Operation, RevisionRef } from './operation.ts';
 
 /** Bytes that keys are made of: few, so that operations meet; the extremes, because they are special in ranges. */

@@ -1,6 +1,6 @@
 /** A few rounds of the doctor campaign, and rounds that show that its trials detect false claims. */
 import { expect, test, vi } from 'vitest';
-import type { CheckName, Report } from '../../src/doctor/checks.ts';
+import type { CheckName, Report } from '#tools/doctor/checks.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';

@@ -1,7 +1,7 @@
 /** Injects the faults that strike a running cluster. cluster.ts applies those of the configuration. */
 import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { must } from '../../src/base/assert.ts';
+import { must } from '#core/base/assert.ts';
 import { CLEAR } from '../faults/network/network.ts';
 import type { RawClient } from '../support/raw-client.ts';
 import type { Cluster, Member } from './cluster.ts';

@@ -1,5 +1,5 @@
 /** Derives a round's cluster and faults from its seed. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { ServerKind } from '../support/server-process.ts';
 
 export interface Shape {

@@ -1,6 +1,6 @@
 /** One round: starts a cluster, injects the faults, runs doctor, and tries its claims. */
-import { messageOf } from '../../src/base/thrown.ts';
-import type { Report } from '../../src/doctor/checks.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { Report } from '#tools/doctor/checks.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
 import { Cluster, type Member } from './cluster.ts';
 import { injectFaults, type Injected } from './faults.ts';

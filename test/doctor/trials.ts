@@ -3,9 +3,9 @@
  * claim was false, so a trial also catches unforeseen combinations of faults.
  */
 import { join } from 'node:path';
-import { messageOf } from '../../src/base/thrown.ts';
-import type { CheckName, Report } from '../../src/doctor/checks.ts';
-import type { Finding } from '../../src/doctor/finding.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { CheckName, Report } from '#tools/doctor/checks.ts';
+import type { Finding } from '#tools/doctor/finding.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
 import type { Cluster, Member } from './cluster.ts';
 import { reconnectFollowers, stop, type Injected } from './faults.ts';

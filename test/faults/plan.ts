@@ -1,5 +1,5 @@
 /** Derives the faults of each round from the seed. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { Fault } from './faults/fault.ts';
 
 export interface Step {

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { FaultType, Round } from './campaign.ts';
 import { checkAnswers } from './checks/answers.ts';
 import { checkCompactions } from './checks/compactions.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { QUORATE_VERSION } from '../../src/config/version.ts';
+import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { CertificateFolder } from '../support/certificates.ts';
 import { readSteps } from '../support/migration-guide.ts';
 import { etcdBinDir, etcdToolPath, NO_ETCD } from '../support/real-etcd.ts';

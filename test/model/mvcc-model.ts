@@ -3,11 +3,11 @@
  * ever written, so it can describe any revision, even a compacted one. The API suite checks its hashes against etcd.
  * Keys and values are latin-1 strings, one char per byte, so that they compare as bytes do.
  */
-import { fromBinaryString } from '../../src/base/bytes.ts';
-import { crc32c } from '../../src/base/crc32c.ts';
-import { EtcdError, etcdError } from '../../src/base/etcd-error.ts';
-import { encodeKeyValue } from '../../src/gen/mvccpb.ts';
-import { encodeRevision } from '../../src/mvcc/revision.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
+import { crc32c } from '#core/base/crc32c.ts';
+import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { encodeKeyValue } from '#core/gen/mvccpb.ts';
+import { encodeRevision } from '#core/mvcc/revision.ts';
 
 export interface Version {
   readonly key: string;

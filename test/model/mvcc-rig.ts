@@ -1,15 +1,15 @@
 /** A store beside the model, driven with the same operations; and random operations to drive them. */
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { fromBinaryString, toBinaryString } from '../../src/base/bytes.ts';
-import type { SeededRandom } from '../../src/base/random.ts';
-import { encodeKeyValue } from '../../src/gen/mvccpb.ts';
-import type { Backend } from '../../src/mvcc/backend.ts';
-import type { MvccEvent } from '../../src/mvcc/event.ts';
-import type { RangeQuery, RangeResult } from '../../src/mvcc/range.ts';
-import { MvccStore } from '../../src/mvcc/store.ts';
-import { WriteBuffer } from '../../src/mvcc/write-buffer.ts';
-import type { Job } from '../../src/ports/job.ts';
+import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
+import type { SeededRandom } from '#core/base/random.ts';
+import { encodeKeyValue } from '#core/gen/mvccpb.ts';
+import type { Backend } from '#core/mvcc/backend.ts';
+import type { MvccEvent } from '#core/mvcc/event.ts';
+import type { RangeQuery, RangeResult } from '#core/mvcc/range.ts';
+import { MvccStore } from '#core/mvcc/store.ts';
+import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
+import type { Job } from '#core/ports/job.ts';
 import { MemoryBackend } from '../support/memory-backend.ts';
 import {
   type ModelHash,

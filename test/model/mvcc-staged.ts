@@ -1,11 +1,11 @@
 /** Random write transactions in slices, on a store and the model, while everybody else must see the state before them. */
 import assert from 'node:assert/strict';
-import { EMPTY, fromBinaryString, toBinaryString } from '../../src/base/bytes.ts';
-import { rangeOf } from '../../src/apply/range-of.ts';
-import type { SeededRandom } from '../../src/base/random.ts';
-import type { MvccEvent } from '../../src/mvcc/event.ts';
-import type { StagedTxn } from '../../src/mvcc/staged-txn.ts';
-import { type Work, WorkJob } from '../../src/ports/job.ts';
+import { EMPTY, fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
+import { rangeOf } from '#core/apply/range-of.ts';
+import type { SeededRandom } from '#core/base/random.ts';
+import type { MvccEvent } from '#core/mvcc/event.ts';
+import type { StagedTxn } from '#core/mvcc/staged-txn.ts';
+import { type Work, WorkJob } from '#core/ports/job.ts';
 import { bothOrError, modelQuery } from './mvcc-model.ts';
 import {
   KEYS,

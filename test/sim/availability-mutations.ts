@@ -10,7 +10,7 @@ export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'a proposal is retried although it was forwarded without a term',
-    'src/raft/proposals.ts',
+    'src/core/raft/proposals.ts',
     '  message.term = term;\n',
     '',
   ),
@@ -40,7 +40,7 @@ export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'the storage thread scans a commit that lacks the compacted revisions',
-    'src/mvcc/compaction.ts',
+    'src/core/mvcc/compaction.ts',
     'buffer.flushes + (buffer.flushing ? 2 : 1)',
     '0',
   ),

@@ -6,7 +6,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: times never go back, so a clock that was ahead once labels all later objects',
     edits: [
       {
-        file: 'src/backup/writer.ts',
+        file: 'src/adapters/backup/writer.ts',
         before: 'return use({ ...stamp, mark });',
         after: 'return use({ ...stamp, timeMs: Math.max(stamp.timeMs, position.end?.timeMs ?? 0), mark });',
       },
@@ -16,7 +16,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: retention trusts the wall clock alone',
     edits: [
       {
-        file: 'src/backup/catalog.ts',
+        file: 'src/adapters/backup/catalog.ts',
         before: 'ageMs >= keepMs && (timeMs <= nowMs - keepMs || timeMs > nowMs)',
         after: 'timeMs <= nowMs - keepMs',
       },
@@ -26,7 +26,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: the time between two terms counts as verified',
     edits: [
       {
-        file: 'src/backup/timeline.ts',
+        file: 'src/adapters/backup/timeline.ts',
         before: 'if (stamp.term === last.term && !isBack && jumpMs === undefined) {',
         after: 'if (!isBack && jumpMs === undefined) {',
       },
@@ -36,7 +36,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: a jump ahead is not recorded',
     edits: [
       {
-        file: 'src/backup/stamp-clock.ts',
+        file: 'src/adapters/backup/stamp-clock.ts',
         before: 'if (Math.abs(wallMs - previousMs) <= JUMP_TOLERANCE_MS) {',
         after: 'if (previousMs - wallMs <= JUMP_TOLERANCE_MS) {',
       },
@@ -46,7 +46,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: a restore takes the first occurrence of a time that the clock showed twice',
     edits: [
       {
-        file: 'src/backup/locate-time.ts',
+        file: 'src/adapters/backup/locate-time.ts',
         before: "    if (hasJumped && (isCovered || mayBeIdle)) return { kind: 'ambiguous' };\n",
         after: '    if (hasJumped) break;\n',
       },
@@ -56,7 +56,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     name: 'backup: a restore stops at the first batch with a later time',
     edits: [
       {
-        file: 'src/backup/time-cut.ts',
+        file: 'src/adapters/backup/time-cut.ts',
         before: '  const lastIndex =',
         after: '  if (timeMs > cut.targetMs) return undefined;\n  const lastIndex =',
       },

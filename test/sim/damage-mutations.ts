@@ -5,13 +5,13 @@ import type { SourceMutation } from './source-mutations.ts';
 export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a block is used without its checksum',
-    'src/storage/database/block.ts',
+    'src/adapters/storage/database/block.ts',
     'crc32(bytes.subarray(WORD_BYTES, headBytes)) === getUint32LE(bytes, 0);',
     'true;',
   ),
   mutation(
     'zeros before later groups of the WAL count as a torn write',
-    'src/storage/wal/group-search.ts',
+    'src/adapters/storage/wal/group-search.ts',
     'if (later !== undefined) throw',
     'if (later === -1) throw',
   ),
@@ -35,31 +35,31 @@ export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'a member that gives up its log votes as if it never had one',
-    'src/bootstrap/repair/repair.ts',
+    'src/member/bootstrap/repair/repair.ts',
     'directory.markRolledBack(current.term, end);',
     'void end;',
   ),
   mutation(
     'a failed read counts as damage',
-    'src/storage/database/verify.ts',
+    'src/adapters/storage/database/verify.ts',
     'fault, isUnreadable: true,',
     'fault, isUnreadable: false,',
   ),
   mutation(
     'a log is given up without a source',
-    'src/bootstrap/repair/plan-repair.ts',
+    'src/member/bootstrap/repair/plan-repair.ts',
     "return offered.log ? step : 'await-peers';",
     'return step;',
   ),
   mutation(
     'a waiting member never verifies its own database again',
-    'src/member/awaited-state.ts',
+    'src/member/wiring/awaited-state.ts',
     'if (isDue && !server.disk.isStalled) void this.#verifyAgain();',
     'void isDue;',
   ),
   mutation(
     'a WAL that restarts at the applied index drops its later entries',
-    'src/bootstrap/repair/repair.ts',
+    'src/member/bootstrap/repair/repair.ts',
     'this.#replaceWal({ ...this.#readTail(wal, applied.index), start: applied });',
     'const tail = this.#readTail(wal, applied.index);\n' +
       'this.#replaceWal({ ...tail, entries: [], hardState: { ...tail.hardState, commit: applied.index }, start: applied });',

@@ -1,5 +1,5 @@
 /** Runs in which disks damage the members' files or fail to read them, amid the other faults. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { DamageTarget, Fault, FaultKind, Plan, ReadFault } from './plan.ts';
 
 const DAMAGE_SEED = 17_000_023;

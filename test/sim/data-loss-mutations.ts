@@ -14,7 +14,7 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'a diverged member serves again after a restart',
-    'src/bootstrap/history-conflict.ts',
+    'src/member/bootstrap/history-conflict.ts',
     "directory.write('diverged', text);",
     '',
   ),
@@ -26,19 +26,19 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
   ),
   mutation(
     'a member that joins votes before its peers confirm that it has never run',
-    'src/bootstrap/join-cluster.ts',
+    'src/member/bootstrap/join-cluster.ts',
     'const isNew = await isConfirmedNew(check, found, deps);',
     'const isNew: boolean | undefined = true;',
   ),
   mutation(
     'a member that was rolled back does not notice',
-    'src/raft/rejoining.ts',
+    'src/core/raft/rejoining.ts',
     'if (state.rejoining !== undefined || !expectsLostEntries(state, message)) return;',
     'if (state.newcomer === undefined || !expectsLostEntries(state, message)) return;',
   ),
   mutation(
     'a rollback is noticed only where the log is too short',
-    'src/raft/acknowledged.ts',
+    'src/core/raft/acknowledged.ts',
     'return commit > (acknowledged.mayHaveSent ? log.lastIndex : 0);',
     'return commit > log.lastIndex;\n  if (type >= 0) return false;',
   ),

@@ -1,5 +1,5 @@
 /** Hung and slow disks: as one fault among many, and in runs of their own, where checks/disk-fault.ts can demand progress. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { DiskTrouble, Fault, Plan } from './plan.ts';
 
 const AMID_SEED = 11_000_027;

@@ -3,7 +3,7 @@ import { backgroundWorkOf } from './background-work.ts';
 import { amidDamage, amidReadErrors } from './damage-plans.ts';
 import { amidHungDisks, amidUnsyncedApplies, withDiskFaultAlone } from './disk-faults.ts';
 import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { amidLosses } from './losses.ts';
 import type { Action, ClientPlan, Fault, Knobs, Operation, Plan, TxnStep } from './plan.ts';
 import { withImpatientClients } from './workload/patience.ts';

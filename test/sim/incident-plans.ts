@@ -1,5 +1,5 @@
 /** Adds clusters that grow from one member, and the faults of world/incidents.ts, to a plan. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { Fault, Operation, Plan } from './plan.ts';
 
 const INCIDENTS_SEED = 11_000_027;

@@ -6,7 +6,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'readers see a large write before it is whole',
     edits: [
       {
-        file: 'src/mvcc/write-buffer.ts',
+        file: 'src/core/mvcc/write-buffer.ts',
         before: 'return new Stage((above) => this.#pin(above));',
         after: `const stage = new Stage((above) => this.#pin(above));
     this.#reader = new LayeredReader([...stage.layers, ...this.#reader.layers], this.#base.view, this.#base.cursors);
@@ -18,7 +18,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'a flush stores half of a large write',
     edits: [
       {
-        file: 'src/mvcc/write-buffer.ts',
+        file: 'src/core/mvcc/write-buffer.ts',
         before: 'return new Stage((above) => this.#pin(above));',
         after: `const stage = new Stage((above) => this.#pin(above));
     this.#frozen.unshift(...stage.layers);
@@ -30,19 +30,19 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'snapshots and long reads see half of a large write',
     edits: [
       {
-        file: 'src/mvcc/write-buffer.ts',
+        file: 'src/core/mvcc/write-buffer.ts',
         before: 'return new Stage((above) => this.#pin(above));',
         after: `const stage = new Stage((above) => this.#pin(above));
     (this as any).half = stage.layers;
     return stage;`,
       },
       {
-        file: 'src/mvcc/write-buffer.ts',
+        file: 'src/core/mvcc/write-buffer.ts',
         before: 'return this.#pin([]);',
         after: 'return this.#pin((this as any).half ?? []);',
       },
       {
-        file: 'src/mvcc/write-buffer.ts',
+        file: 'src/core/mvcc/write-buffer.ts',
         before: '    stage.close();\n',
         after: '    stage.close();\n    (this as any).half = [];\n',
       },
@@ -62,7 +62,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'a large write is visible before it counts as applied',
     edits: [
       {
-        file: 'src/apply/applier.ts',
+        file: 'src/core/apply/applier.ts',
         before: '      txn.publish();\n',
         after: '      txn.publish();\n      yield Infinity;\n',
       },
@@ -72,7 +72,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'a lease is gone before its many keys',
     edits: [
       {
-        file: 'src/apply/applier.ts',
+        file: 'src/core/apply/applier.ts',
         before: 'return { run: (txn) => revokeWork(txn, ID), onPublish: () => lessor.end(ID) };',
         after: 'lessor.end(ID);\n        return { run: (txn) => revokeWork(txn, ID) };',
       },
@@ -82,7 +82,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'keys are counted that a large write has not deleted yet',
     edits: [
       {
-        file: 'src/mvcc/store.ts',
+        file: 'src/core/mvcc/store.ts',
         before: 'const counts = this.#counts.fork();',
         after: 'const counts = this.#counts.fork();\n    this.#counts = counts;',
       },
@@ -92,7 +92,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     name: 'a member that stops in the middle of a large write keeps half of it',
     edits: [
       {
-        file: 'src/mvcc/store.ts',
+        file: 'src/core/mvcc/store.ts',
         before: '        stage.close();\n',
         after: '        this.buffer.publish(stage);\n',
       },
@@ -101,14 +101,18 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
   {
     name: 'watchers get only the beginning of a large revision',
     edits: [
-      { file: 'src/watch/large-round.ts', before: 'this.#nextSub = nextSub;', after: 'this.#nextSub = undefined;' },
+      {
+        file: 'src/core/watch/large-round.ts',
+        before: 'this.#nextSub = nextSub;',
+        after: 'this.#nextSub = undefined;',
+      },
     ],
   },
   {
     name: 'a large revision is given to watchers that have had it',
     edits: [
       {
-        file: 'src/watch/large-round.ts',
+        file: 'src/core/watch/large-round.ts',
         before: 'watcher.nextRev = this.#revision + 1;',
         after: 'watcher.nextRev = this.#revision + (this.#revision % 5 === 0 ? 0 : 1);',
       },

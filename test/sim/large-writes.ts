@@ -1,5 +1,5 @@
 /** What makes writes take long in the simulator, and what happens in the middle of them. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { Fault, Knobs, Operation, Plan } from './plan.ts';
 
 /** Of most runs: a write of a few keys takes as long as one of thousands. Not drawn, so that older seeds stay what they were. */

@@ -1,5 +1,5 @@
 /** What of a cluster's data gets lost in a run, what befalls those who begin without, and clusters that begin with a snapshot. */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { amidIncidents } from './incident-plans.ts';
 import type { Fault, Knobs, Plan } from './plan.ts';
 

@@ -2,15 +2,15 @@
  * Mistakes that are put into a member from outside, through its ports or by replacing a method, one at a time: the simulator
  * has to find each of them. What it would not find here, it would not find in the code.
  */
-import type { LocalMember } from '../../src/member/local-member.ts';
-import type { Backend, BackendView, Table } from '../../src/mvcc/backend.ts';
-import { type Batch, WriteBatch } from '../../src/mvcc/backend.ts';
-import type { MvccEvent } from '../../src/mvcc/event.ts';
-import { MessageType, type Message } from '../../src/gen/raftpb.ts';
-import type { Snapshot } from '../../src/mvcc/snapshot.ts';
-import type { Clock } from '../../src/ports/clock.ts';
-import type { File, FileSystem } from '../../src/ports/file-system.ts';
-import { getUint64BE, putUint64BE, toBinaryString } from '../../src/base/bytes.ts';
+import type { LocalMember } from '#member/wiring/local-member.ts';
+import type { Backend, BackendView, Table } from '#core/mvcc/backend.ts';
+import { type Batch, WriteBatch } from '#core/mvcc/backend.ts';
+import type { MvccEvent } from '#core/mvcc/event.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import type { Snapshot } from '#core/mvcc/snapshot.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { File, FileSystem } from '#core/ports/file-system.ts';
+import { getUint64BE, putUint64BE, toBinaryString } from '#core/base/bytes.ts';
 
 export interface Mutation {
   readonly name: string;

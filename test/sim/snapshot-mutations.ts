@@ -16,7 +16,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     name: 'a stored snapshot is removed before its database stands',
     edits: [
       {
-        file: 'src/snapshot/install.ts',
+        file: 'src/member/snapshot/install.ts',
         before:
           '    await this.#replace(metadata);\n    await this.#retryReads(() => discardIncoming(files, dir, metadata));\n',
         after: '    discardIncoming(files, dir, metadata);\n    await this.#replace(metadata);\n',
@@ -27,7 +27,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     name: 'the database of a leader is moved into place before it counts',
     edits: [
       {
-        file: 'src/snapshot/incoming-snapshot.ts',
+        file: 'src/member/snapshot/incoming-snapshot.ts',
         before: '    files.link(source, target);\n',
         after: '    files.rename(source, target);\n',
       },
@@ -36,18 +36,22 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
   {
     name: 'a member passes for the leader whose database it has taken',
     edits: [
-      { file: 'src/snapshot/incoming-snapshot.ts', before: "    batch.delete('meta', MEMBER_IDENTITY);\n", after: '' },
+      {
+        file: 'src/member/snapshot/incoming-snapshot.ts',
+        before: "    batch.delete('meta', MEMBER_IDENTITY);\n",
+        after: '',
+      },
     ],
   },
   {
     name: 'entries are applied before the state of the snapshot that they follow',
-    edits: [{ file: 'src/raft/raft-log.ts', before: '    if (this.#awaitsSnapshot) return 0;\n', after: '' }],
+    edits: [{ file: 'src/core/raft/raft-log.ts', before: '    if (this.#awaitsSnapshot) return 0;\n', after: '' }],
   },
   {
     name: 'of what waits for a snapshot, the entries that have left the memory are left out',
     edits: [
       {
-        file: 'src/snapshot/install.ts',
+        file: 'src/member/snapshot/install.ts',
         before: 'const reader = log.read(replayed.index);',
         after: 'const reader = log.read(replayed.index + 1);',
       },

@@ -19,42 +19,42 @@ export interface SourceMutation {
 
 export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   mutation('an entry of an earlier term is committed by counting', {
-    file: 'src/raft/replication.ts',
+    file: 'src/core/raft/replication.ts',
     before: ' || !log.holds(index, state.term)) return false;',
     after: ') return false;',
   }),
   mutation('a candidate without all that is committed is elected', {
-    file: 'src/raft/elections.ts',
+    file: 'src/core/raft/elections.ts',
     before: 'free && hasEnoughLog(state, message) && mayVote',
     after: 'free && mayVote',
   }),
   mutation('a member votes twice in a term', {
-    file: 'src/raft/elections.ts',
+    file: 'src/core/raft/elections.ts',
     before: '(state.vote === NONE && state.leader === NONE) ||',
     after: 'state.leader === NONE ||',
   }),
   mutation('a vote is promised before it is durable', {
-    file: 'src/raft/raft-state.ts',
+    file: 'src/core/raft/raft-state.ts',
     before: '      case MessageType.MsgAppResp:\n      case MessageType.MsgVoteResp:\n',
     after: '      case MessageType.MsgVoteResp:\n        return false;\n      case MessageType.MsgAppResp:\n',
   }),
   mutation('entries are acknowledged to the leader before they are durable', {
-    file: 'src/raft/raft-state.ts',
+    file: 'src/core/raft/raft-state.ts',
     before: '      case MessageType.MsgAppResp:\n      case MessageType.MsgVoteResp:\n',
     after: '      case MessageType.MsgAppResp:\n        return false;\n      case MessageType.MsgVoteResp:\n',
   }),
   mutation('a leader counts its own entries before they are durable', {
-    file: 'src/raft/replication.ts',
+    file: 'src/core/raft/replication.ts',
     before: 'if (state.tracker.progress.get(state.id)?.update(state.log.durable) === true)',
     after: 'if (state.tracker.progress.get(state.id)?.update(state.log.lastIndex) === true)',
   }),
   mutation('entries are taken over without a look at what is before them', {
-    file: 'src/raft/raft-log.ts',
+    file: 'src/core/raft/raft-log.ts',
     before: 'if (!this.holds(previous.index, previous.term)) return undefined;',
     after: 'if (previous.index > this.lastIndex) return undefined;',
   }),
   mutation('a late append cuts off what came after it', {
-    file: 'src/raft/raft-log.ts',
+    file: 'src/core/raft/raft-log.ts',
     before: '    if (known < entries.length) {\n',
     after: `    const end = previous.index + known;
     if (known > 0 && known === entries.length && end >= this.#committed && end < this.lastIndex) this.#truncateFrom(end + 1);
@@ -63,17 +63,17 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a follower cuts off what is committed',
     {
-      file: 'src/raft/following.ts',
+      file: 'src/core/raft/following.ts',
       before: 'if (index < log.committed) return accept(state, message.from, log.committed);',
       after: '',
     },
     {
-      file: 'src/raft/raft-log.ts',
+      file: 'src/core/raft/raft-log.ts',
       before: "    assert(index > this.#committed, 'a committed entry conflicts with the leader', {",
       after: "    assert(true, '', {",
     },
     {
-      file: 'src/raft/raft-log.ts',
+      file: 'src/core/raft/raft-log.ts',
       before: '    if (known < entries.length) {\n',
       after: `    const end = previous.index + known;
     if (known > 0 && known === entries.length && end < this.lastIndex) this.#truncateFrom(end + 1);
@@ -81,19 +81,19 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     },
   ),
   mutation('a learner counts when entries are committed', {
-    file: 'src/raft/tracker.ts',
+    file: 'src/core/raft/tracker.ts',
     before: 'return jointIndex(this.#configuration.voters,',
     after: 'return jointIndex(new Set([...this.#configuration.voters, ...this.#configuration.learners]),',
   }),
   mutation(
     'a learner votes and is elected',
     {
-      file: 'src/raft/tracker.ts',
+      file: 'src/core/raft/tracker.ts',
       before: 'return isVoter(this.#configuration, id);',
       after: 'return this.progress.has(id);',
     },
     {
-      file: 'src/raft/tracker.ts',
+      file: 'src/core/raft/tracker.ts',
       before: 'return jointVote(this.#configuration.voters,',
       after: 'return jointVote(new Set(this.progress.keys()),',
     },
@@ -101,18 +101,18 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'two changes of the members are under way at once',
     {
-      file: 'src/raft/proposals.ts',
+      file: 'src/core/raft/proposals.ts',
       before: "  if (state.pendingConfIndex > state.log.applied) return 'conf-change-pending';\n",
       after: '',
     },
     {
-      file: 'src/raft/proposals.ts',
+      file: 'src/core/raft/proposals.ts',
       before: 'change === undefined || pendingConfIndex > state.log.applied ||',
       after: 'change === undefined ||',
     },
   ),
   mutation('a change of the members is in force when it is proposed', {
-    file: 'src/raft/proposals.ts',
+    file: 'src/core/raft/proposals.ts',
     before: "if (outcome === 'accepted') state.pendingConfIndex = state.log.lastIndex;",
     after: `if (outcome === 'accepted') {
     state.pendingConfIndex = state.log.lastIndex;
@@ -120,12 +120,12 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   }`,
   }),
   mutation('a read is confirmed by the leader alone', {
-    file: 'src/raft/reads.ts',
+    file: 'src/core/raft/reads.ts',
     before: 'const round = state.tracker.quorumIndex((id) => state.readOnly.acknowledgedRound(id));',
     after: 'const { round } = state.readOnly;',
   }),
   mutation('a new leader answers reads before it knows what is committed', {
-    file: 'src/raft/reads.ts',
+    file: 'src/core/raft/reads.ts',
     before: 'if (!state.committedInTerm) state.earlyReads.push(read);\n  else confirm(state, read);',
     after: 'confirm(state, read);',
   }),
@@ -142,12 +142,12 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
   mutation(
     'a new leader gives leases less than their time',
     {
-      file: 'src/lease/lessor.ts',
+      file: 'src/core/lease/lessor.ts',
       before: 'planExpiries(seconds, nowMs + extendMs)',
       after: 'planExpiries(seconds, nowMs)',
     },
     {
-      file: 'src/lease/expiry-plan.ts',
+      file: 'src/core/lease/expiry-plan.ts',
       before: '(seconds[order[i] as number] as number) * 1000',
       after: '(seconds[order[i] as number] as number) * 500',
     },
@@ -160,28 +160,28 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
       after: `snapshot.metadata = { ...snapshot.metadata, index: snapshot.metadata.index + 1 };
       transport.sendSnapshot({ ...message, snapshot }, `,
     },
-    { file: 'src/snapshot/incoming-snapshot.ts', before: 'if (index !== metadata.index)', after: 'if (false)' },
+    { file: 'src/member/snapshot/incoming-snapshot.ts', before: 'if (index !== metadata.index)', after: 'if (false)' },
   ),
   mutation('a restored log goes back to the entries before the snapshot', {
-    file: 'src/storage/wal/log-assembler.ts',
+    file: 'src/adapters/storage/wal/log-assembler.ts',
     before: 'if (this.#isRestored(mark) || !this.#isOnPath(mark)) this.#replaceBy(mark);',
     after: 'if (!this.#isOnPath(mark)) this.#replaceBy(mark);',
   }),
   mutation('whoever founded a restored cluster is taken to have its data', {
-    file: 'src/raft/raft-log.ts',
+    file: 'src/core/raft/raft-log.ts',
     before:
       'return this.#isRestored && index === this.#snapshot.index && this.#applied > index ? undefined : this.termAt(index);',
     after: 'return this.termAt(index);',
   }),
   mutation('a restored member listens to others before it has compared data', {
-    file: 'src/member/peer-exchange.ts',
+    file: 'src/member/wiring/peer-exchange.ts',
     before: 'if (!isRestored && !isBootstrapping) return undefined;',
     after: 'if (isRestored || !isBootstrapping) return undefined;',
   }),
   mutation(
     'a founder that lost its data founds the cluster again',
     {
-      file: 'src/member/peer-exchange.ts',
+      file: 'src/member/wiring/peer-exchange.ts',
       before: 'if (!isRestored && !isBootstrapping) return undefined;',
       after: 'if (!isRestored) return undefined;',
     },
@@ -192,41 +192,41 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     },
   ),
   mutation('a member that lost its log votes at once', {
-    file: 'src/raft/elections.ts',
+    file: 'src/core/raft/elections.ts',
     before: 'const mayVote = state.rejoining?.mayVoteFor(message) !== false;',
     after: 'const mayVote = true;',
   }),
   mutation('one of two voters that lost its log votes for whoever asks', {
-    file: 'src/raft/rejoining.ts',
+    file: 'src/core/raft/rejoining.ts',
     before: 'return from === this.#otherOfTwo && !entries.some(addsVoter);',
     after: 'return from > 0n && this.#otherOfTwo !== undefined && !entries.some(addsVoter);',
   }),
   mutation('a member that lost its log follows any leader', {
-    file: 'src/raft/rejoining.ts',
+    file: 'src/core/raft/rejoining.ts',
     before: 'if (this.mayFollow(state, state.term) && !expectsLostEntries(state, message)) return true;',
     after: 'if (state.term > 0) return true;',
   }),
   mutation('a member that lost its log forgets that at its next start', {
-    file: 'src/bootstrap/directory/markers.ts',
+    file: 'src/member/bootstrap/directory/markers.ts',
     before: 'decode: decodeRejoining',
     after: 'decode: () => undefined',
   }),
   mutation(
     'a member without its database starts on half a log',
-    { file: 'src/bootstrap/start-plan.ts', before: '(hasLostDatabase(state) && hasSource)', after: 'false' },
+    { file: 'src/member/bootstrap/start-plan.ts', before: '(hasLostDatabase(state) && hasSource)', after: 'false' },
     {
-      file: 'src/bootstrap/lost-database.ts',
+      file: 'src/member/bootstrap/lost-database.ts',
       before: 'return segments.some(',
       after: 'return true || segments.some(',
     },
     {
-      file: 'src/bootstrap/open-log.ts',
+      file: 'src/member/bootstrap/open-log.ts',
       before: 'if (appliedIndex === 0 && start.index > 0) throw new Error(lostDatabase(config));',
       after: 'if (appliedIndex === 0) return;',
     },
   ),
   mutation('a second server takes the lock of a directory', {
-    file: 'src/storage/directory-lock.ts',
+    file: 'src/adapters/storage/directory-lock.ts',
     before: 'if (file.tryLock(!isReadOnly)) return file;',
     after: 'file.tryLock();\n      return file;',
   }),
@@ -236,7 +236,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     after: 'return;',
   }),
   mutation('a range that others read lacks what is not in the database yet', {
-    file: 'src/mvcc/range-task.ts',
+    file: 'src/core/mvcc/range-task.ts',
     before: 'changes: changes.pack(),',
     after: 'changes: [],',
   }),

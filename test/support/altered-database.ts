@@ -1,10 +1,10 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { WriteBatch } from '../../src/mvcc/backend.ts';
-import { commit } from '../../src/storage/bbolt/fill-database.ts';
-import { BUCKETS } from '../../src/storage/bbolt/snapshot-job.ts';
-import { DATABASE_FILE } from '../../src/storage/database-files.ts';
-import { openDatabase } from '../../src/storage/database/open.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
+import { commit } from '#adapters/storage/bbolt/fill-database.ts';
+import { BUCKETS } from '#adapters/storage/bbolt/snapshot-job.ts';
+import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
+import { openDatabase } from '#adapters/storage/database/open.ts';
 
 /** Returns the altered bytes, or undefined if nothing changes. */
 type Alter = (bytes: Uint8Array) => Uint8Array | undefined;

@@ -1,5 +1,5 @@
-import { BlockPool } from '../../src/base/block-pool.ts';
-import { FramedBlock } from '../../src/base/framed-block.ts';
+import { BlockPool } from '#core/base/block-pool.ts';
+import { FramedBlock } from '#core/base/framed-block.ts';
 
 /** All answers of a process are written over each other's bytes, as in a reader thread. */
 export const POOL = new BlockPool(8);

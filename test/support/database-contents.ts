@@ -1,14 +1,14 @@
 /** What a data directory in etcd's layout holds, for comparing two of them. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { decodeMetadata } from '../../src/gen/etcdserver.ts';
-import { decodeConfChange, decodeEntry, decodeHardState, EntryType } from '../../src/gen/raftpb.ts';
-import { decodeSnapshot } from '../../src/gen/walpb.ts';
-import { NodeFileSystem } from '../../src/platform/node-file-system.ts';
-import { DatabaseReader } from '../../src/storage/bbolt/database-reader.ts';
+import { decodeMetadata } from '#core/gen/etcdserver.ts';
+import { decodeConfChange, decodeEntry, decodeHardState, EntryType } from '#core/gen/raftpb.ts';
+import { decodeSnapshot } from '#core/gen/walpb.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { DatabaseReader } from '#adapters/storage/bbolt/database-reader.ts';
 import { StoredSnapshots } from './stored-snapshots.ts';
-import { RecordType } from '../../src/storage/wal/format.ts';
-import { SegmentReader } from '../../src/storage/wal/segment-reader.ts';
+import { RecordType } from '#adapters/storage/wal/format.ts';
+import { SegmentReader } from '#adapters/storage/wal/segment-reader.ts';
 
 const files = new NodeFileSystem();
 

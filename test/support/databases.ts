@@ -1,7 +1,7 @@
 /** Databases of format 2 whose journal is so small that a few rows fill a generation and checkpoint it. */
-import type { StoredBackend } from '../../src/mvcc/backend.ts';
-import { Database } from '../../src/storage/database/database.ts';
-import { LmdbBackend, openLmdbBackend } from '../../src/storage/lmdb/backend.ts';
+import type { StoredBackend } from '#core/mvcc/backend.ts';
+import { Database } from '#adapters/storage/database/database.ts';
+import { LmdbBackend, openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 
 export function withSmallJournal(file: StoredBackend, generationBytes = 30_000, pageBytes = 4096): Database {
   return new Database(file, { pageBytes, journalLimits: () => ({ generationBytes, checkpointRowsMin: 3 }) });

@@ -1,5 +1,5 @@
 /** Flags of etcd under the names that a release of it knows. */
-import { FEATURE_GATES } from '../../src/config/feature-gates.ts';
+import { FEATURE_GATES } from '#adapters/config/feature-gates.ts';
 
 const EXPERIMENTAL = '--experimental-';
 

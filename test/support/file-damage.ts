@@ -1,7 +1,7 @@
 /** Finds the bytes that a member's files use, and damages them. It parses the files by itself, for quorate and for etcd. */
 import { closeSync, openSync, readFileSync, readSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { DATABASE_FILE } from '../../src/storage/database-files.ts';
+import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 
 export const PAGE_BYTES = 4096;
 

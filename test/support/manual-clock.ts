@@ -1,5 +1,5 @@
 import { Heap } from './heap.ts';
-import type { Clock } from '../../src/ports/clock.ts';
+import type { Clock } from '#core/ports/clock.ts';
 
 interface Timer {
   readonly atMs: number;

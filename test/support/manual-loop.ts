@@ -1,5 +1,5 @@
-import { SeededRandom, type Random } from '../../src/base/random.ts';
-import type { Clock } from '../../src/ports/clock.ts';
+import { SeededRandom, type Random } from '#core/base/random.ts';
+import type { Clock } from '#core/ports/clock.ts';
 
 /** An event loop by hand: what is deferred runs when a test says so, in order or in an order that comes from a seed. */
 export class ManualLoop implements Clock {

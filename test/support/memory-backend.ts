@@ -1,9 +1,9 @@
 /** The Backend port in memory: for tests and the simulator. Nothing survives the process. */
-import { assert } from '../../src/base/assert.ts';
-import { compareBytes, copyBytes } from '../../src/base/bytes.ts';
-import { DamagedDataError } from '../../src/base/damage.ts';
-import { type ValueVisitor, ALL_TABLES } from '../../src/mvcc/backend.ts';
-import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '../../src/mvcc/backend.ts';
+import { assert } from '#core/base/assert.ts';
+import { compareBytes, copyBytes } from '#core/base/bytes.ts';
+import { DamagedDataError } from '#core/base/damage.ts';
+import { type ValueVisitor, ALL_TABLES } from '#core/mvcc/backend.ts';
+import type { Backend, BackendImage, BackendView, Batch, Cursor, Table } from '#core/mvcc/backend.ts';
 import { imageOf, rowsOf } from './memory-image.ts';
 import { SortedRows } from './sorted-rows.ts';
 import type { RowsCursor } from './sorted-rows.ts';

@@ -1,8 +1,8 @@
 /** A cluster for undo's tests that keeps its history in an array. Keys are text. */
-import { compareBytes } from '../../src/base/bytes.ts';
-import { etcdError } from '../../src/base/etcd-error.ts';
-import { utf8Encode } from '../../src/base/utf8.ts';
-import type { KeyValue } from '../../src/gen/mvccpb.ts';
+import { compareBytes } from '#core/base/bytes.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import type { KeyValue } from '#core/gen/mvccpb.ts';
 import {
   inRange,
   type Change,
@@ -11,7 +11,7 @@ import {
   type KeyRange,
   type RevisionSpan,
   type Write,
-} from '../../src/undo/history.ts';
+} from '#tools/undo/history.ts';
 import { text } from './values.ts';
 
 export class MemoryCluster implements Cluster {

@@ -2,8 +2,8 @@
  * A file system in memory that forgets like a real one: what was not synced may be gone after a crash, sector by sector, and
  * so may names. Everything random comes from a seed.
  */
-import { SeededRandom, type Random } from '../../src/base/random.ts';
-import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '../../src/ports/file-system.ts';
+import { SeededRandom, type Random } from '#core/base/random.ts';
+import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '#core/ports/file-system.ts';
 
 const SECTOR_BYTES = 512;
 

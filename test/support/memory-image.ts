@@ -1,6 +1,6 @@
 /** All rows of a MemoryBackend as the bytes of a file. */
-import { concatBytes, getUint32BE, putUint32BE } from '../../src/base/bytes.ts';
-import { ALL_TABLES, type BackendImage, type BackendView, type Batch, WriteBatch } from '../../src/mvcc/backend.ts';
+import { concatBytes, getUint32BE, putUint32BE } from '#core/base/bytes.ts';
+import { ALL_TABLES, type BackendImage, type BackendView, type Batch, WriteBatch } from '#core/mvcc/backend.ts';
 
 /** No file of a simulated database that is open begins so: those hold a small number. */
 const MAGIC = 0xff;

@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../../src/base/random.ts';
+import type { SeededRandom } from '#core/base/random.ts';
 
 export function pick<const T>(random: SeededRandom, choices: readonly T[]): T {
   return choices[random.below(choices.length)] as T;

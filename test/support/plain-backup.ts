@@ -1,9 +1,9 @@
 /** Backup objects without compression and checksums, so that they are written and read on virtual time. */
-import { BatchReader } from '../../src/backup/batches.ts';
-import type { Chain } from '../../src/backup/catalog.ts';
-import type { ObjectCodec } from '../../src/backup/sealed.ts';
-import { cutBatch } from '../../src/backup/time-cut.ts';
-import type { Entry } from '../../src/gen/raftpb.ts';
+import { BatchReader } from '#adapters/backup/batches.ts';
+import type { Chain } from '#adapters/backup/catalog.ts';
+import type { ObjectCodec } from '#adapters/backup/sealed.ts';
+import { cutBatch } from '#adapters/backup/time-cut.ts';
+import type { Entry } from '#core/gen/raftpb.ts';
 
 export const PLAIN_CODEC: ObjectCodec = {
   async *seal(_name, _key, content) {

@@ -1,5 +1,5 @@
-import { runSubcommand } from '../../src/cli/run-subcommand.ts';
-import { directoryAccess } from '../../src/offline/offline-member.ts';
+import { runSubcommand } from '#tools/cli/run-subcommand.ts';
+import { directoryAccess } from '#member/offline/offline-member.ts';
 
 export interface CommandResult {
   readonly exitCode: number;

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type MemberConfig, MemberProcess, withoutEtcdVariables } from '../../scripts/cluster/member-process.ts';
-import { messageOf } from '../../src/base/thrown.ts';
+import { messageOf } from '#core/base/thrown.ts';
 import { freePort } from './free-port.ts';
 
 export type ServerKind = 'etcd' | 'quorate';

@@ -5,8 +5,8 @@
 import { registerHooks } from 'node:module';
 
 const EDITS: Readonly<Record<string, readonly [string, string]>> = {
-  'src/apply/write-size.ts': ['LARGE_WRITE_KEYS = 512', 'LARGE_WRITE_KEYS = 0'],
-  'src/watch/watch-hub.ts': ['revisionEventsMax: 256', 'revisionEventsMax: 1'],
+  'src/core/apply/write-size.ts': ['LARGE_WRITE_KEYS = 512', 'LARGE_WRITE_KEYS = 0'],
+  'src/core/watch/watch-hub.ts': ['revisionEventsMax: 256', 'revisionEventsMax: 1'],
   'src/server/state/apply-loop.ts': ['LARGE_SLICE_MS = 3', 'LARGE_SLICE_MS = 0'],
 };
 

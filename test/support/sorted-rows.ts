@@ -2,8 +2,8 @@
  * Rows in key order, cheap to copy: a list of short sorted leaves. A frozen SortedRows never changes; thaw() gives a
  * changeable one that shares every leaf until it writes to it.
  */
-import { assert } from '../../src/base/assert.ts';
-import { compareBytes } from '../../src/base/bytes.ts';
+import { assert } from '#core/base/assert.ts';
+import { compareBytes } from '#core/base/bytes.ts';
 
 /** A leaf splits in two halves beyond this many rows. */
 const LEAF_ROWS_MAX = 128;

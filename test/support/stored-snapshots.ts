@@ -1,8 +1,8 @@
 /** Reads the .snap files of a directory, etcd's or ours. */
-import { crc32c } from '../../src/base/crc32c.ts';
-import { decodeSnapshot, type Snapshot } from '../../src/gen/raftpb.ts';
-import { decodeSnapshot as decodeEnvelope } from '../../src/gen/snappb.ts';
-import type { FileSystem } from '../../src/ports/file-system.ts';
+import { crc32c } from '#core/base/crc32c.ts';
+import { decodeSnapshot, type Snapshot } from '#core/gen/raftpb.ts';
+import { decodeSnapshot as decodeEnvelope } from '#core/gen/snappb.ts';
+import type { FileSystem } from '#core/ports/file-system.ts';
 
 export interface SnapFileName {
   readonly term: number;

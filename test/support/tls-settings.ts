@@ -1,5 +1,5 @@
 /** Settings for TlsEndpoint as a test needs them. */
-import type { NamedFile, TlsSettings } from '../../src/ports/tls-settings.ts';
+import type { NamedFile, TlsSettings } from '#core/ports/tls-settings.ts';
 import type { Issued } from './certificates.ts';
 
 export function named(flag: string, path: string): NamedFile {

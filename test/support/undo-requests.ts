@@ -1,13 +1,13 @@
 /** Lists and plans on a MemoryCluster, with the defaults of `quorate undo`. */
-import { EMPTY } from '../../src/base/bytes.ts';
-import { utf8Encode } from '../../src/base/utf8.ts';
-import { Roots } from '../../src/kubernetes/roots.ts';
-import { findDeletions } from '../../src/undo/deletions.ts';
-import type { Deletion } from '../../src/undo/grouping.ts';
-import type { Cluster } from '../../src/undo/history.ts';
-import { planUndo, type Plan } from '../../src/undo/plan.ts';
-import type { UndoRequest } from '../../src/undo/request.ts';
-import type { Keys } from '../../src/undo/scope.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { Roots } from '#core/kubernetes/roots.ts';
+import { findDeletions } from '#tools/undo/deletions.ts';
+import type { Deletion } from '#tools/undo/grouping.ts';
+import type { Cluster } from '#tools/undo/history.ts';
+import { planUndo, type Plan } from '#tools/undo/plan.ts';
+import type { UndoRequest } from '#tools/undo/request.ts';
+import type { Keys } from '#tools/undo/scope.ts';
 
 export const DEFAULT_ROOT = utf8Encode('/registry/');
 

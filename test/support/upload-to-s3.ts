@@ -1,5 +1,5 @@
 /** Writes an object of three parts, `large`, into the place that the first argument names. */
-import { openObjectStore } from '../../src/backup/open-store.ts';
+import { openObjectStore } from '#adapters/backup/open-store.ts';
 
 const MEGABYTE = new Uint8Array(1024 * 1024);
 

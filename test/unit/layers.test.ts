@@ -2,41 +2,45 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { describe, expect, test } from 'vitest';
 
-/** design: a file imports only from a lower level or from its own folder. */
+/** A file imports only from its own top folder or from one further left. */
+const TOP_FOLDERS = ['core', 'server', 'adapters', 'member', 'tools'];
+/** These folders only re-export files under the paths that released programs import. */
+const RELEASED_PATHS = ['config', 'observability'];
+/** A file imports only from its own folder or from a lower level. */
 const LEVELS: Record<string, number> = {
-  base: 0,
-  gen: 1,
-  ports: 1,
-  kubernetes: 1,
-  raft: 2,
-  mvcc: 2,
-  lease: 2,
-  watch: 3,
-  membership: 3,
-  auth: 3,
-  usage: 3,
-  apply: 4,
+  'core/base': 0,
+  'core/gen': 1,
+  'core/ports': 1,
+  'core/kubernetes': 1,
+  'core/raft': 2,
+  'core/mvcc': 2,
+  'core/lease': 2,
+  'core/watch': 3,
+  'core/membership': 3,
+  'core/auth': 3,
+  'core/usage': 3,
+  'core/apply': 4,
   server: 5,
-  undo: 5,
-  doctor: 5,
-  backup: 6,
-  storage: 6,
-  peer: 6,
-  rpc: 6,
-  http: 6,
-  observability: 6,
-  platform: 6,
-  config: 6,
-  discovery: 6,
-  workers: 7,
-  migrate: 7,
-  snapshot: 8,
-  bootstrap: 9,
-  restore: 10,
-  member: 11,
-  offline: 12,
-  frontend: 12,
-  cli: 13,
+  'tools/undo': 5,
+  'tools/doctor': 5,
+  'adapters/backup': 6,
+  'adapters/storage': 6,
+  'adapters/peer': 6,
+  'adapters/rpc': 6,
+  'adapters/http': 6,
+  'adapters/observability': 6,
+  'adapters/platform': 6,
+  'adapters/config': 6,
+  'adapters/discovery': 6,
+  'adapters/workers': 7,
+  'member/migrate': 7,
+  'member/snapshot': 8,
+  'member/bootstrap': 9,
+  'member/restore': 10,
+  'member/wiring': 11,
+  'member/offline': 12,
+  'member/frontend': 12,
+  'tools/cli': 13,
 };
 /** The entry points: the files at the top of src, and those in src/entry that load them. */
 const TOP_LEVEL = 14;
@@ -46,12 +50,15 @@ const BROWSER = 'ui';
 const BROWSER_PACKAGES: ReadonlySet<string> = new Set(['uplot']);
 const EXCHANGED = 'ui/cluster-view.ts';
 const SHARED_WITH_BROWSER: ReadonlySet<string> = new Set([
-  'ports/usage-report.ts',
-  'base/metrics-text.ts',
-  'base/self-check.ts',
+  'core/ports/usage-report.ts',
+  'core/base/metrics-text.ts',
+  'core/base/self-check.ts',
 ]);
 /** Speak to LMDB itself. */
-const NATIVE_LMDB: ReadonlySet<string> = new Set(['storage/lmdb/native/addon.ts', 'storage/lmdb/native/native.ts']);
+const NATIVE_LMDB: ReadonlySet<string> = new Set([
+  'adapters/storage/lmdb/native/addon.ts',
+  'adapters/storage/lmdb/native/native.ts',
+]);
 /** import/export … from '…', import '…' and import('…'); statements start a line, as the formatter leaves them. */
 const IMPORT =
   /^(?:import|export)\b[^'";]*\bfrom\s+['"]([^'"]+)['"]|^import\s+['"]([^'"]+)['"]|\bimport\(\s*['"]([^'"]+)['"]/gm;
@@ -63,8 +70,15 @@ interface Import {
 }
 
 function folderOf(path: string): string {
-  const [first, ...rest] = path.split('/');
-  return rest.length === 0 || first === 'entry' ? '' : (first ?? '');
+  const [first = '', second] = path.split('/');
+  if (second === undefined || first === 'entry' || RELEASED_PATHS.includes(first)) return '';
+  return first === 'server' || first === BROWSER ? first : `${first}/${second}`;
+}
+
+/** The position in TOP_FOLDERS; entry points come after all of them. */
+function topOf(path: string): number {
+  const index = TOP_FOLDERS.indexOf(path.split('/')[0] ?? '');
+  return index === -1 ? TOP_FOLDERS.length : index;
 }
 
 function levelOf(path: string): number {
@@ -88,6 +102,7 @@ function importsOf(file: string): Import[] {
 
 /** Where an import of one of our own files leads, from src; undefined for a package. */
 function resolvedTarget({ file, target }: Import): string | undefined {
+  if (target.startsWith('#')) return target.slice(1);
   return target.startsWith('.') ? relative(SRC, join(SRC, dirname(file), target)) : undefined;
 }
 
@@ -112,28 +127,32 @@ function violation(found: Import): string | undefined {
   const { file, target } = found;
   if (folderOf(file) === BROWSER) return browserViolation(found);
   const level = levelOf(file);
-  if (!target.startsWith('.')) {
+  const resolved = resolvedTarget(found);
+  if (resolved === undefined) {
     if (level <= PURE_LEVEL_MAX)
       return `src/${file} imports ${target}: levels 0 to 4 import no package and no node: module`;
     return undefined;
   }
-  const resolved = relative(SRC, join(SRC, dirname(file), target));
   if (resolved.startsWith('..')) return `src/${file} imports ${target}: outside of src`;
-  if (NATIVE_LMDB.has(resolved) && !file.startsWith('storage/lmdb/'))
-    return `src/${file} imports src/${resolved}: only src/storage/lmdb may`;
+  if (NATIVE_LMDB.has(resolved) && !file.startsWith('adapters/storage/lmdb/'))
+    return `src/${file} imports src/${resolved}: only src/adapters/storage/lmdb may`;
+  if (RELEASED_PATHS.includes(dirname(resolved)))
+    return `src/${file} imports src/${resolved}: use the file in src/adapters`;
   if (folderOf(resolved) === folderOf(file)) return undefined;
-  if (folderOf(resolved) === 'cli' && file !== 'main.ts')
+  if (resolved.startsWith('tools/') && !file.startsWith('tools/') && file !== 'main.ts')
     return `src/${file} imports src/${resolved}: only src/main.ts may`;
   if (folderOf(resolved) === BROWSER) {
     if (resolved === EXCHANGED && level > PURE_LEVEL_MAX) return undefined;
     return `src/${file} imports src/${resolved}: only src/${EXCHANGED} is for the server`;
   }
-  return levelOf(resolved) < level ? undefined : `src/${file} imports src/${resolved}: not from a lower level`;
+  return levelOf(resolved) < level && topOf(resolved) <= topOf(file)
+    ? undefined
+    : `src/${file} imports src/${resolved}: not from a lower level`;
 }
 
 function browserViolation({ file, target }: Import): string | undefined {
   if (BROWSER_PACKAGES.has(target)) return undefined;
-  const resolved = target.startsWith('.') ? relative(SRC, join(SRC, dirname(file), target)) : '';
+  const resolved = resolvedTarget({ file, target }) ?? '';
   if (SHARED_WITH_BROWSER.has(resolved)) return undefined;
   return folderOf(resolved) === BROWSER ? undefined : `src/${file} imports ${target}: it runs in a browser`;
 }
@@ -164,21 +183,25 @@ describe('layers', () => {
   });
 
   test('the check itself finds an upward import, an impure one and a stray lmdb', () => {
-    expect(violation({ file: 'base/x.ts', target: '../mvcc/backend.ts' })).toContain('not from a lower level');
-    expect(violation({ file: 'raft/x.ts', target: 'node:fs' })).toContain('levels 0 to 4');
-    expect(violation({ file: 'member/x.ts', target: '../storage/lmdb/native/native.ts' })).toContain(
-      'only src/storage/lmdb',
+    expect(violation({ file: 'core/base/x.ts', target: '#core/mvcc/backend.ts' })).toContain('not from a lower level');
+    expect(violation({ file: 'core/raft/x.ts', target: 'node:fs' })).toContain('levels 0 to 4');
+    expect(violation({ file: 'member/wiring/x.ts', target: '#adapters/storage/lmdb/native/native.ts' })).toContain(
+      'only src/adapters/storage/lmdb',
     );
-    expect(violation({ file: 'embed.ts', target: './cli/health.ts' })).toContain('only src/main.ts');
-    expect(violation({ file: 'server/x.ts', target: '../base/bytes.ts' })).toBeUndefined();
+    expect(violation({ file: 'embed.ts', target: '#tools/cli/health.ts' })).toContain('only src/main.ts');
+    expect(violation({ file: 'member/frontend/x.ts', target: '#tools/doctor/facts.ts' })).toContain('only src/main.ts');
+    expect(violation({ file: 'adapters/workers/x.ts', target: '#member/migrate/x.ts' })).toContain(
+      'not from a lower level',
+    );
+    expect(violation({ file: 'server/x.ts', target: '#core/base/bytes.ts' })).toBeUndefined();
   });
 
   test('the check keeps browser and server apart', () => {
-    expect(violation({ file: 'ui/x.ts', target: '../base/bytes.ts' })).toContain('runs in a browser');
+    expect(violation({ file: 'ui/x.ts', target: '#core/base/bytes.ts' })).toContain('runs in a browser');
     expect(violation({ file: 'ui/x.ts', target: 'node:fs' })).toContain('runs in a browser');
     expect(violation({ file: 'ui/x.ts', target: './api.ts' })).toBeUndefined();
-    expect(violation({ file: 'http/ui/x.ts', target: '../../ui/api.ts' })).toContain('is for the server');
-    expect(violation({ file: 'http/ui/x.ts', target: '../../ui/cluster-view.ts' })).toBeUndefined();
-    expect(violation({ file: 'apply/x.ts', target: '../ui/cluster-view.ts' })).toContain('is for the server');
+    expect(violation({ file: 'adapters/http/ui/x.ts', target: '../../../ui/api.ts' })).toContain('is for the server');
+    expect(violation({ file: 'adapters/http/ui/x.ts', target: '../../../ui/cluster-view.ts' })).toBeUndefined();
+    expect(violation({ file: 'core/apply/x.ts', target: '../../ui/cluster-view.ts' })).toContain('is for the server');
   });
 });

@@ -1,9 +1,9 @@
 /** The Auth service. Every request goes through the Raft log, with passwords replaced by their bcrypt hashes. */
-import type { AuthKind, AuthRequest } from '../../apply/auth-command.ts';
-import { composed } from '../../apply/proposal.ts';
-import type { Responses } from '../../apply/applier.ts';
-import type { AuthStore } from '../../auth/auth-store.ts';
-import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
+import type { AuthKind, AuthRequest } from '#core/apply/auth-command.ts';
+import { composed } from '#core/apply/proposal.ts';
+import type { Responses } from '#core/apply/applier.ts';
+import type { AuthStore } from '#core/auth/auth-store.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import type {
   AuthenticateRequest,
   AuthenticateResponseInit,
@@ -11,7 +11,7 @@ import type {
   AuthUserAddResponseInit,
   AuthUserChangePasswordRequest,
   AuthUserChangePasswordResponseInit,
-} from '../../gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { LimitedLogger } from '../limited-logger.ts';

@@ -1,18 +1,18 @@
 /** The Cluster service: lists and changes the membership (etcd-behaviour §2.9). */
-import { EMPTY } from '../../base/bytes.ts';
-import { etcdError, EtcdError } from '../../base/etcd-error.ts';
-import { ConfChangeType } from '../../gen/raftpb.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { etcdError, EtcdError } from '#core/base/etcd-error.ts';
+import { ConfChangeType } from '#core/gen/raftpb.ts';
 import type {
   MemberAddRequest,
   MemberAddResponseInit,
   MemberInit,
   MemberListResponseInit,
   MemberUpdateRequest,
-} from '../../gen/rpc.ts';
-import { memberId, type Sha1 } from '../../membership/ids.ts';
-import { encodeMember, encodePromotion, type Member } from '../../membership/member.ts';
-import { checkPeerUrls } from '../../membership/peer-urls.ts';
-import { checkAddition, checkPromotion, checkRemoval } from '../../membership/reconfiguration.ts';
+} from '#core/gen/rpc.ts';
+import { memberId, type Sha1 } from '#core/membership/ids.ts';
+import { encodeMember, encodePromotion, type Member } from '#core/membership/member.ts';
+import { checkPeerUrls } from '#core/membership/peer-urls.ts';
+import { checkAddition, checkPromotion, checkRemoval } from '#core/membership/reconfiguration.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
 

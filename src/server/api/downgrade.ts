@@ -1,8 +1,8 @@
 /** Downgrades the cluster to an earlier minor version (etcd-behaviour §2.10). */
-import { composed } from '../../apply/proposal.ts';
-import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
-import { DowngradeAction, type DowngradeRequest, type DowngradeResponseInit } from '../../gen/rpc.ts';
-import { isDowngradeFrom, isReached, isSupportedTarget, parseTarget, shortVersion } from '../../membership/versions.ts';
+import { composed } from '#core/apply/proposal.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { DowngradeAction, type DowngradeRequest, type DowngradeResponseInit } from '#core/gen/rpc.ts';
+import { isDowngradeFrom, isReached, isSupportedTarget, parseTarget, shortVersion } from '#core/membership/versions.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { memberVersions, type MemberVersionsDeps } from '../peers/member-versions.ts';
 

@@ -2,10 +2,10 @@
  * The v3election service. The leader is the first client in the election's key queue, and its key holds the proclaimed
  * value.
  */
-import { equalBytes } from '../../base/bytes.ts';
-import { Code, contextCanceled, EtcdError } from '../../base/etcd-error.ts';
-import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
-import type { ResponseHeader } from '../../gen/rpc.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { Code, contextCanceled, EtcdError } from '#core/base/etcd-error.ts';
+import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
+import type { ResponseHeader } from '#core/gen/rpc.ts';
 import type {
   CampaignRequest,
   CampaignResponseInit,
@@ -16,8 +16,8 @@ import type {
   ProclaimResponseInit,
   ResignRequest,
   ResignResponseInit,
-} from '../../gen/v3electionpb.ts';
-import type { WatchHub } from '../../watch/watch-hub.ts';
+} from '#core/gen/v3electionpb.ts';
+import type { WatchHub } from '#core/watch/watch-hub.ts';
 import type { Caller } from '../callers/caller.ts';
 import {
   below,

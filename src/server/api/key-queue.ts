@@ -2,11 +2,11 @@
  * The queue behind locks and elections (etcd-behaviour §2.13). Each client has a key `<name>/<lease in hex>`. The
  * client whose key has the lowest create revision is first.
  */
-import { received } from '../../apply/proposal.ts';
-import { responseBytes } from '../../apply/segmented-response.ts';
-import { concatBytes, prefixEnd, toBinaryString } from '../../base/bytes.ts';
-import { contextCanceled, etcdError, type EtcdError } from '../../base/etcd-error.ts';
-import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '../../gen/mvccpb.ts';
+import { received } from '#core/apply/proposal.ts';
+import { responseBytes } from '#core/apply/segmented-response.ts';
+import { concatBytes, prefixEnd, toBinaryString } from '#core/base/bytes.ts';
+import { contextCanceled, etcdError, type EtcdError } from '#core/base/etcd-error.ts';
+import { EventType, decodeEvent, decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
 import {
   CompareResult,
   CompareTarget,
@@ -23,9 +23,9 @@ import {
   type RangeResponse,
   type TxnRequestInit,
   type TxnResponse,
-} from '../../gen/rpc.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { WatchHub } from '../../watch/watch-hub.ts';
+} from '#core/gen/rpc.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { WatchHub } from '#core/watch/watch-hub.ts';
 import { SELF, type Caller } from '../callers/caller.ts';
 import type { ServerCore } from '../core.ts';
 import { KeyWatch } from './key-watch.ts';

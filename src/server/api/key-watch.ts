@@ -1,15 +1,15 @@
 /** A watch for the server's own use, read one response at a time. */
-import { concatBytes } from '../../base/bytes.ts';
-import { Code, EtcdError } from '../../base/etcd-error.ts';
+import { concatBytes } from '#core/base/bytes.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
 import {
   decodeWatchRequest,
   decodeWatchResponse,
   encodeWatchRequest,
   type WatchCreateRequestInit,
   type WatchResponse,
-} from '../../gen/rpc.ts';
-import type { WatchHub } from '../../watch/watch-hub.ts';
-import type { WatchStream } from '../../watch/watch-stream.ts';
+} from '#core/gen/rpc.ts';
+import type { WatchHub } from '#core/watch/watch-hub.ts';
+import type { WatchStream } from '#core/watch/watch-stream.ts';
 
 export class KeyWatch {
   readonly #stream: WatchStream;

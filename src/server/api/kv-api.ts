@@ -2,20 +2,20 @@
  * The KV service: Range, Put, DeleteRange, Txn and Compact. Write requests keep their encoded bytes, which go into the
  * Raft log unchanged.
  */
-import type { Responses } from '../../apply/applier.ts';
-import { authorizeTxn } from '../../apply/authorize.ts';
-import { readOnlyTxn } from '../../apply/kv.ts';
-import { SingleKeyResponse } from '../../apply/single-key-response.ts';
-import type { Proposal } from '../../apply/proposal.ts';
-import { isCompactionMark, putCost, txnCost } from '../../apply/quota-cost.ts';
-import { RangeResponseJob } from '../../apply/range-response-job.ts';
-import { rangeResult, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
-import { isSerializableTxn } from '../../apply/txn-kind.ts';
-import { validateDeleteRange, validatePut, validateRange, validateTxn } from '../../apply/validate.ts';
-import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
-import { AlarmType, encodeTxnResponse } from '../../gen/rpc.ts';
-import type { CompactionResponseInit, PutResponseInit, RangeRequest, TxnRequest } from '../../gen/rpc.ts';
-import type { RangeTask } from '../../mvcc/range-task.ts';
+import type { Responses } from '#core/apply/applier.ts';
+import { authorizeTxn } from '#core/apply/authorize.ts';
+import { readOnlyTxn } from '#core/apply/kv.ts';
+import { SingleKeyResponse } from '#core/apply/single-key-response.ts';
+import type { Proposal } from '#core/apply/proposal.ts';
+import { isCompactionMark, putCost, txnCost } from '#core/apply/quota-cost.ts';
+import { RangeResponseJob } from '#core/apply/range-response-job.ts';
+import { rangeResult, RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
+import { isSerializableTxn } from '#core/apply/txn-kind.ts';
+import { validateDeleteRange, validatePut, validateRange, validateTxn } from '#core/apply/validate.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { AlarmType, encodeTxnResponse } from '#core/gen/rpc.ts';
+import type { CompactionResponseInit, PutResponseInit, RangeRequest, TxnRequest } from '#core/gen/rpc.ts';
+import type { RangeTask } from '#core/mvcc/range-task.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Compactor } from '../state/compactor.ts';
 import type { Server, ServerCore } from '../core.ts';

@@ -2,10 +2,10 @@
  * Admission control for reads that take long or return much data. It limits their concurrency and memory, and serves
  * connections round-robin. Short reads are not delayed.
  */
-import type { ResponseJob } from '../../apply/range-response-job.ts';
-import { contextCanceled, etcdError } from '../../base/etcd-error.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Job } from '../../ports/job.ts';
+import type { ResponseJob } from '#core/apply/range-response-job.ts';
+import { contextCanceled, etcdError } from '#core/base/etcd-error.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Job } from '#core/ports/job.ts';
 import type { Caller } from '../callers/caller.ts';
 import { FairSemaphore } from '../callers/fair-semaphore.ts';
 import { SMALL_RESPONSE_BYTES, type MemoryBudget } from '../callers/memory-budget.ts';

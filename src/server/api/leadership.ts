@@ -1,5 +1,5 @@
 /** Leadership transfer, on a client's request or before this member stops. */
-import { etcdError } from '../../base/etcd-error.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
 import type { Server } from '../core.ts';
 
 const POLL_MS = 10;

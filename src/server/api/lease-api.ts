@@ -1,9 +1,9 @@
 /** The Lease service. */
-import { composed, received } from '../../apply/proposal.ts';
-import { authorizeLeaseRead, authorizeLeaseWrite } from '../../apply/authorize.ts';
-import { LEASE_COST_BYTES } from '../../apply/quota-cost.ts';
-import { NOBODY, type AuthInfo } from '../../auth/auth-info.ts';
-import { Code, diskStalled, etcdError, EtcdError, isEtcdError } from '../../base/etcd-error.ts';
+import { composed, received } from '#core/apply/proposal.ts';
+import { authorizeLeaseRead, authorizeLeaseWrite } from '#core/apply/authorize.ts';
+import { LEASE_COST_BYTES } from '#core/apply/quota-cost.ts';
+import { NOBODY, type AuthInfo } from '#core/auth/auth-info.ts';
+import { Code, diskStalled, etcdError, EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
 import {
   encodeLeaseGrantRequest,
   encodeLeaseRevokeRequest,
@@ -15,8 +15,8 @@ import {
   type LeaseRevokeResponseInit,
   type LeaseTimeToLiveRequest,
   type LeaseTimeToLiveResponseInit,
-} from '../../gen/rpc.ts';
-import { TTL_SECONDS_MAX } from '../../lease/lessor.ts';
+} from '#core/gen/rpc.ts';
+import { TTL_SECONDS_MAX } from '#core/lease/lessor.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { RenewalSlots, RenewalStream, type RenewalSink } from './renewal-stream.ts';

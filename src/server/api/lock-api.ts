@@ -1,8 +1,8 @@
 /** The v3lock service. The first client in the lock's key queue holds the lock. */
-import { received } from '../../apply/proposal.ts';
-import { Code, EtcdError } from '../../base/etcd-error.ts';
-import { encodeDeleteRangeRequest } from '../../gen/rpc.ts';
-import type { LockRequest, LockResponseInit, UnlockRequest, UnlockResponseInit } from '../../gen/v3lockpb.ts';
+import { received } from '#core/apply/proposal.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { encodeDeleteRangeRequest } from '#core/gen/rpc.ts';
+import type { LockRequest, LockResponseInit, UnlockRequest, UnlockResponseInit } from '#core/gen/v3lockpb.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { ServerCore } from '../core.ts';
 import {

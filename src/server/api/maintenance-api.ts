@@ -1,7 +1,7 @@
 /** The Maintenance service: alarms, status, hashes and defragmentation. */
-import type { CopyCheck } from '../../mvcc/backend.ts';
-import { composed } from '../../apply/proposal.ts';
-import { diskStalled, etcdError } from '../../base/etcd-error.ts';
+import type { CopyCheck } from '#core/mvcc/backend.ts';
+import { composed } from '#core/apply/proposal.ts';
+import { diskStalled, etcdError } from '#core/base/etcd-error.ts';
 import {
   AlarmAction,
   AlarmType,
@@ -10,10 +10,10 @@ import {
   type HashKVResponseInit,
   type HashResponseInit,
   type StatusResponseInit,
-} from '../../gen/rpc.ts';
-import { storageVersionOf } from '../../membership/versions.ts';
-import type { HashKv } from '../../mvcc/hash-kv.ts';
-import type { Gauge, Histogram } from '../../ports/metrics.ts';
+} from '#core/gen/rpc.ts';
+import { storageVersionOf } from '#core/membership/versions.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
+import type { Gauge, Histogram } from '#core/ports/metrics.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { hashKv } from '../state/worker-job.ts';

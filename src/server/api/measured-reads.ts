@@ -1,5 +1,5 @@
 /** Times reads twice: from the request's arrival, and for the read alone, after any wait for linearizability. */
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '#core/ports/clock.ts';
 
 export type ReadKind = 'Range' | 'ReadonlyTxn';
 

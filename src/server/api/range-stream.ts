@@ -1,12 +1,12 @@
 /** RangeStream: sends a range in chunks at one revision, so that the whole response need not be in memory at once. */
-import { authorizeRange } from '../../apply/authorize.ts';
-import { rangeResult, RangeResponseBuilder } from '../../apply/range-response-builder.ts';
-import { validateRange } from '../../apply/validate.ts';
-import { Code, EtcdError } from '../../base/etcd-error.ts';
-import { SegmentWriter } from '../../base/segment-writer.ts';
-import type { AuthInfo } from '../../auth/auth-info.ts';
-import { SortOrder, SortTarget, type RangeRequest } from '../../gen/rpc.ts';
-import type { RangeChunk } from '../../mvcc/range-stream.ts';
+import { authorizeRange } from '#core/apply/authorize.ts';
+import { rangeResult, RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
+import { validateRange } from '#core/apply/validate.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { SegmentWriter } from '#core/base/segment-writer.ts';
+import type { AuthInfo } from '#core/auth/auth-info.ts';
+import { SortOrder, SortTarget, type RangeRequest } from '#core/gen/rpc.ts';
+import type { RangeChunk } from '#core/mvcc/range-stream.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 import type { MemoryBudget } from '../callers/memory-budget.ts';

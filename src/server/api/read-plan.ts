@@ -1,7 +1,7 @@
 /** Chooses how a read is executed. KvApi executes the plan in the same event-loop iteration. */
-import { readsSingleKeys } from '../../apply/txn-kind.ts';
-import type { KeyInterval } from '../../auth/key-interval.ts';
-import type { RangeRequest, TxnRequest } from '../../gen/rpc.ts';
+import { readsSingleKeys } from '#core/apply/txn-kind.ts';
+import type { KeyInterval } from '#core/auth/key-interval.ts';
+import type { RangeRequest, TxnRequest } from '#core/gen/rpc.ts';
 import type { Server } from '../core.ts';
 import { isLong } from './worker-ranges.ts';
 

@@ -3,9 +3,9 @@
  * the renewals of all its leases on one stream. The stream therefore starts them concurrently, and responds in request
  * order, as etcd does.
  */
-import { Queue } from '../../base/queue.ts';
-import type { LeaseKeepAliveResponseInit } from '../../gen/rpc.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { Queue } from '#core/base/queue.ts';
+import type { LeaseKeepAliveResponseInit } from '#core/gen/rpc.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import type { Caller } from '../callers/caller.ts';
 
 /** Limits on concurrent renewals, beyond the one that each stream may always run. Reads share the same confirmations. */

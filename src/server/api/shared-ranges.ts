@@ -2,10 +2,10 @@
  * Clients that request the same range while it is being read share one result. After an outage, all clients list the
  * same objects at once, and separate reads would multiply CPU time and memory by the number of clients.
  */
-import { contextCanceled } from '../../base/etcd-error.ts';
-import { shareAmong } from '../../base/shared-memory.ts';
-import { encodeRangeRequest, type RangeRequest } from '../../gen/rpc.ts';
-import type { MvccStore } from '../../mvcc/store.ts';
+import { contextCanceled } from '#core/base/etcd-error.ts';
+import { shareAmong } from '#core/base/shared-memory.ts';
+import { encodeRangeRequest, type RangeRequest } from '#core/gen/rpc.ts';
+import type { MvccStore } from '#core/mvcc/store.ts';
 import type { Caller } from '../callers/caller.ts';
 
 export interface ReadRange {

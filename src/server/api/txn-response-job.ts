@@ -1,15 +1,15 @@
 /** Executes a read-only txn in slices. All of its comparisons and ranges see the state at the job's first step. */
-import { readQueries } from '../../apply/kv.ts';
-import { RangeComparison } from '../../apply/compare.ts';
-import { RangeResponseJob, type ResponseJob } from '../../apply/range-response-job.ts';
-import { rangeOf } from '../../apply/range-of.ts';
-import { RangeResponseBuilder } from '../../apply/range-response-builder.ts';
-import { must } from '../../base/assert.ts';
-import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '../../base/wire.ts';
-import { encodeTxnResponse, type RangeRequest, type ResponseHeaderInit, type TxnRequest } from '../../gen/rpc.ts';
-import { PinnedSource } from '../../mvcc/pinned-source.ts';
-import { RangeJob } from '../../mvcc/range.ts';
-import type { MvccStore } from '../../mvcc/store.ts';
+import { readQueries } from '#core/apply/kv.ts';
+import { RangeComparison } from '#core/apply/compare.ts';
+import { RangeResponseJob, type ResponseJob } from '#core/apply/range-response-job.ts';
+import { rangeOf } from '#core/apply/range-of.ts';
+import { RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
+import { must } from '#core/base/assert.ts';
+import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '#core/base/wire.ts';
+import { encodeTxnResponse, type RangeRequest, type ResponseHeaderInit, type TxnRequest } from '#core/gen/rpc.ts';
+import { PinnedSource } from '#core/mvcc/pinned-source.ts';
+import { RangeJob } from '#core/mvcc/range.ts';
+import type { MvccStore } from '#core/mvcc/store.ts';
 
 export interface TxnResult {
   readonly succeeded: boolean;

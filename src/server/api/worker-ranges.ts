@@ -1,9 +1,9 @@
 /** Offloads long ranges to reader threads. */
-import { EtcdError, etcdError } from '../../base/etcd-error.ts';
-import { messageOf } from '../../base/thrown.ts';
-import type { RangeRequest } from '../../gen/rpc.ts';
-import type { RangeTask } from '../../mvcc/range-task.ts';
-import { scanEnd } from '../../mvcc/live-scan.ts';
+import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { RangeRequest } from '#core/gen/rpc.ts';
+import type { RangeTask } from '#core/mvcc/range-task.ts';
+import { scanEnd } from '#core/mvcc/live-scan.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 import { LONG_RANGE_KEYS, type WorkerResponse } from '../state/readers.ts';

@@ -1,9 +1,9 @@
 /** Automatic compaction on the leader, as set by --auto-compaction-mode and --auto-compaction-retention. */
-import { received } from '../../apply/proposal.ts';
-import { isEtcdError } from '../../base/etcd-error.ts';
-import { goDuration } from '../../base/go-duration.ts';
-import { encodeCompactionRequest } from '../../gen/rpc.ts';
-import type { LogFields } from '../../ports/logger.ts';
+import { received } from '#core/apply/proposal.ts';
+import { isEtcdError } from '#core/base/etcd-error.ts';
+import { goDuration } from '#core/base/go-duration.ts';
+import { encodeCompactionRequest } from '#core/gen/rpc.ts';
+import type { LogFields } from '#core/ports/logger.ts';
 import { compactionSchedule, type AutoCompaction, type CompactionSchedule } from './compaction-schedule.ts';
 import type { Server, ServerCore } from '../core.ts';
 

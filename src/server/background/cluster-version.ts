@@ -2,8 +2,8 @@
  * On the leader: updates the cluster version from the members' versions and any requested downgrade (etcd-behaviour
  * §9.5).
  */
-import { composed } from '../../apply/proposal.ts';
-import { isReached, type MemberVersion, minorOf, nextClusterVersion, wouldRise } from '../../membership/versions.ts';
+import { composed } from '#core/apply/proposal.ts';
+import { isReached, type MemberVersion, minorOf, nextClusterVersion, wouldRise } from '#core/membership/versions.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { setDowngrade } from '../api/downgrade.ts';
 import { memberVersions } from '../peers/member-versions.ts';

@@ -1,5 +1,5 @@
 /** When automatic compaction is due, and up to which revision: etcd's two modes (etcd-behaviour §2.6). Pure arithmetic. */
-import { assert } from '../../base/assert.ts';
+import { assert } from '#core/base/assert.ts';
 
 /** What --auto-compaction-mode and --auto-compaction-retention ask for. */
 export type AutoCompaction =

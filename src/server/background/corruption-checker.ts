@@ -2,9 +2,9 @@
  * Compares this member's data with its peers': at start-up, and periodically on the leader. Diverged members would
  * return different results forever, so the CORRUPT alarm stops all of them until an operator intervenes.
  */
-import { composed } from '../../apply/proposal.ts';
-import { AlarmType } from '../../gen/rpc.ts';
-import type { HashKv } from '../../mvcc/hash-kv.ts';
+import { composed } from '#core/apply/proposal.ts';
+import { AlarmType } from '#core/gen/rpc.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
 import type { Server, ServerCore } from '../core.ts';
 import { hashKv } from '../state/worker-job.ts';
 import { compactionVerdict, differing, suspectOf, type PeerHash } from './corruption-rules.ts';

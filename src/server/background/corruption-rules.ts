@@ -1,5 +1,5 @@
 /** Decides from the members' hashes which members are corrupt (etcd-behaviour §9.5, §2.11). */
-import type { CompactionHash, HashKv } from '../../mvcc/hash-kv.ts';
+import type { CompactionHash, HashKv } from '#core/mvcc/hash-kv.ts';
 
 /** A peer's response to a request for its hash at a revision. */
 export interface PeerHash {

@@ -1,9 +1,9 @@
 /** Logs why a member has heard from no leader for a while. Raft itself is silent on a member that cannot campaign. */
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import { isVoter } from '../../raft/configuration.ts';
-import { quorumSize } from '../../raft/quorum.ts';
-import type { Raft } from '../../raft/raft.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import { isVoter } from '#core/raft/configuration.ts';
+import { quorumSize } from '#core/raft/quorum.ts';
+import type { Raft } from '#core/raft/raft.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 
 /** In election timeouts. An ordinary election is over before the first line. */

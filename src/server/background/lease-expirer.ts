@@ -3,9 +3,9 @@
  * this leader's term. Otherwise a leader that was paused could revoke, through its successor, leases that the successor
  * has renewed.
  */
-import { composed, received } from '../../apply/proposal.ts';
-import { isEtcdError } from '../../base/etcd-error.ts';
-import { encodeLeaseRevokeRequest } from '../../gen/rpc.ts';
+import { composed, received } from '#core/apply/proposal.ts';
+import { isEtcdError } from '#core/base/etcd-error.ts';
+import { encodeLeaseRevokeRequest } from '#core/gen/rpc.ts';
 import type { Server, ServerCore } from '../core.ts';
 
 /** How often to check for expired leases, as in etcd. */

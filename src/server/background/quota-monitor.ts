@@ -5,7 +5,7 @@
  * The quota counts only pages in use. Free pages are reused, but a large value needs adjacent ones, so the file can
  * outgrow its content. Operators and etcd's alerts compare the file size with the quota.
  */
-import { AlarmType } from '../../gen/rpc.ts';
+import { AlarmType } from '#core/gen/rpc.ts';
 import type { Server, ServerCore } from '../core.ts';
 
 const POLL_MS = 1000;

@@ -1,12 +1,12 @@
 /**
  * Identifies callers from their credentials and checks their permissions. While auth is off, it only tests one flag.
  */
-import { NOBODY, ROOT, type AuthInfo } from '../../auth/auth-info.ts';
-import type { AuthStore } from '../../auth/auth-store.ts';
-import { etcdError } from '../../base/etcd-error.ts';
-import type { KeyInterval } from '../../auth/key-interval.ts';
-import { authorizeRange } from '../../apply/authorize.ts';
-import type { RangeRequest } from '../../gen/rpc.ts';
+import { NOBODY, ROOT, type AuthInfo } from '#core/auth/auth-info.ts';
+import type { AuthStore } from '#core/auth/auth-store.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import type { KeyInterval } from '#core/auth/key-interval.ts';
+import { authorizeRange } from '#core/apply/authorize.ts';
+import type { RangeRequest } from '#core/gen/rpc.ts';
 import { SELF, type Caller } from './caller.ts';
 import type { Identity, TokenProvider } from './token-provider.ts';
 

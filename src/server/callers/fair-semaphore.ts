@@ -2,7 +2,7 @@
  * A semaphore for client requests. Waiting requests are served round-robin by connection, so that one client's burst
  * does not delay the others. Only their memory limits how many may wait.
  */
-import { contextCanceled, etcdError } from '../../base/etcd-error.ts';
+import { contextCanceled, etcdError } from '#core/base/etcd-error.ts';
 import type { Caller } from './caller.ts';
 
 export type Requester = Pick<Caller, 'cancelled' | 'connection' | 'heldBytes'>;

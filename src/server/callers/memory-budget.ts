@@ -8,7 +8,7 @@
  * A client that keeps reading is never evicted. Complete requests wait for the server, not for their client, so they
  * have a ceiling of their own.
  */
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import { Refusals } from './refusals.ts';
 
 /** A user of the budget, usually a connection. */

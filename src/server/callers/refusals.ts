@@ -1,5 +1,5 @@
 /** Counts and logs the requests that a limit refuses and the connections that it closes. docs/limits.md lists the limits. */
-import { silentLogger, type LogFields, type Logger } from '../../ports/logger.ts';
+import { silentLogger, type LogFields, type Logger } from '#core/ports/logger.ts';
 import { LimitedLogger } from '../limited-logger.ts';
 
 /** The log message of each limit. The keys are the values of the metric's label. */

@@ -1,8 +1,8 @@
 /** Issues auth tokens after a successful login, and maps tokens to users. */
-import type { AuthInfo } from '../../auth/auth-info.ts';
-import type { SimpleTokens } from '../../auth/simple-tokens.ts';
-import { indexOfToken } from '../../auth/simple-tokens.ts';
-import { etcdError } from '../../base/etcd-error.ts';
+import type { AuthInfo } from '#core/auth/auth-info.ts';
+import type { SimpleTokens } from '#core/auth/simple-tokens.ts';
+import { indexOfToken } from '#core/auth/simple-tokens.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
 import type { Caller } from './caller.ts';
 
 export interface TokenProvider {

@@ -4,9 +4,9 @@
  * An entry commits when a quorum has synced it, so the time until its commit measures the peers' disks, etcd's
  * included. The detector follows one entry at a time, and compares that time with the time until the local sync.
  */
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Raft } from '../../raft/raft.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { Raft } from '#core/raft/raft.ts';
 
 /** A sync is slow if it takes at least this long, and this many times as long as the commit. */
 const SLOW_MS_MIN = 50;

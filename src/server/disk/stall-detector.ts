@@ -5,9 +5,9 @@
  * healthy disk. While it lasts, small probe writes beside the database show whether the disk still responds. The same applies
  * while a defragmentation or a snapshot installation suspends commits. A full disk fails writes instead of holding them, so it is no stall.
  */
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { DiskHealth } from '../../raft/types.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { DiskHealth } from '#core/raft/types.ts';
 import type { WriteProgress } from './write-progress.ts';
 
 const POLL_MS = 200;

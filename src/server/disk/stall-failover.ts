@@ -5,8 +5,8 @@
  * while a quorum can still write, because an election needs durable votes. Raft keeps a stalled member from campaigning, and a member
  * whose disk was slow a moment ago from accepting a transfer, so leadership stays where it is when all disks are slow.
  */
-import { MessageType, type Message } from '../../gen/raftpb.ts';
-import type { Raft } from '../../raft/raft.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import type { Raft } from '#core/raft/raft.ts';
 import { moveLeader, type LeadershipDeps } from '../api/leadership.ts';
 import type { Server } from '../core.ts';
 

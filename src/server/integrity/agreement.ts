@@ -11,9 +11,9 @@
  *
  * Invariant: the baselines are durably forgotten before a snapshot replaces the state.
  */
-import { crc32c } from '../../base/crc32c.ts';
-import { messageOf } from '../../base/thrown.ts';
-import { utf8Encode } from '../../base/utf8.ts';
+import { crc32c } from '#core/base/crc32c.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
 import type { Server } from '../core.ts';
 import {
   EMPTY_BASELINE,

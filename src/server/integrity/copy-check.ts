@@ -1,6 +1,6 @@
 /** Makes a defragmentation depend on the verification of its copy. */
-import { asError } from '../../base/thrown.ts';
-import type { CopyCheck } from '../../mvcc/backend.ts';
+import { asError } from '#core/base/thrown.ts';
+import type { CopyCheck } from '#core/mvcc/backend.ts';
 import type { Verifier } from './verifier.ts';
 
 export function copyCheck(verifier: Pick<Verifier, 'verifyFile'>): CopyCheck {

@@ -10,8 +10,8 @@
  *    theirs, provided that it was known to agree with one of them.
  * 3. Without such a majority, the members raise the CORRUPT alarm and repair nothing.
  */
-import { composed } from '../../apply/proposal.ts';
-import { AlarmAction, AlarmType } from '../../gen/rpc.ts';
+import { composed } from '#core/apply/proposal.ts';
+import { AlarmAction, AlarmType } from '#core/gen/rpc.ts';
 import type { Server } from '../core.ts';
 import type { Agreement } from './agreement.ts';
 import type { ApplyDigests } from './apply-digests.ts';

@@ -2,10 +2,10 @@
  * Messages between quorate members that are no part of Raft. They travel on Raft's streams as MsgSnapStatus, which etcd and
  * earlier releases ignore when it comes from a peer. Like any message they may be lost, so their senders repeat them.
  */
-import { equalBytes } from '../../base/bytes.ts';
-import { utf8Decode, utf8Encode } from '../../base/utf8.ts';
-import { EntryType, MessageType, type Message } from '../../gen/raftpb.ts';
-import { newMessage } from '../../raft/messages.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { utf8Decode, utf8Encode } from '#core/base/utf8.ts';
+import { EntryType, MessageType, type Message } from '#core/gen/raftpb.ts';
+import { newMessage } from '#core/raft/messages.ts';
 import type { Server } from '../core.ts';
 import { areBaselines, type Baseline } from './baselines.ts';
 import type { StateSummary } from './state-summaries.ts';

@@ -1,5 +1,5 @@
 /** Asks the peers whether they can replace this member's database or log. Silence counts as no. */
-import type { Member } from '../../membership/member.ts';
+import type { Member } from '#core/membership/member.ts';
 import { newest, votersAmong, type KnownMembers } from '../peers/known-members.ts';
 import type { PeerCalls, PeerCondition } from '../peers/peer-transport.ts';
 

@@ -4,10 +4,10 @@
  * A pass pins a commit, so the database file grows by what is written meanwhile, and it does not shrink afterwards. A
  * pass therefore yields long before the volume is full.
  */
-import { messageOf } from '../../base/thrown.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Finding, Verification } from '../../ports/verifier.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { Finding, Verification } from '#core/ports/verifier.ts';
 
 /** The first pass does not wait for a full interval, because a member may be restarted more often than that. */
 const FIRST_PASS_MS = 10 * 60_000;

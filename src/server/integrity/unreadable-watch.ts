@@ -2,10 +2,10 @@
  * Follows a file that a scrub could not read. The member keeps serving and repeats the scrub. It restarts for a repair only
  * if the failure lasts and it has a source, so a failure of shared storage stops no member.
  */
-import { RETRYING_READ } from '../../base/read-failure.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Finding } from '../../ports/verifier.ts';
+import { RETRYING_READ } from '#core/base/read-failure.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { Finding } from '#core/ports/verifier.ts';
 
 /** The pause between two scrubs grows with the age of a lasting failure, within these limits. */
 const PAUSE_MS_MIN = 1000;

@@ -1,6 +1,6 @@
 /** Complete checks of a member's files. They read without the memory map, so that damage cannot kill the process. */
-import type { StoredBackend } from '../../mvcc/backend.ts';
-import type { Finding, Verification, VerifyOptions } from '../../ports/verifier.ts';
+import type { StoredBackend } from '#core/mvcc/backend.ts';
+import type { Finding, Verification, VerifyOptions } from '#core/ports/verifier.ts';
 
 export interface Verifier {
   /**

@@ -9,9 +9,9 @@
  * The member may have acknowledged entries before it first served. So the same number of peers must hold the longest log
  * that any of them had when enough first responded. After that, no candidate without those entries can win.
  */
-import { messageOf } from '../../base/thrown.ts';
-import type { Member } from '../../membership/member.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { Member } from '#core/membership/member.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
 import { type KnownMembers, newest, votersAmong } from './known-members.ts';
 import type { MemberProgress, PeerCalls, PeerMembers } from './peer-transport.ts';

@@ -16,11 +16,11 @@
  *
  * All requests are ones that etcd members answer.
  */
-import { MessageType, type Message } from '../../gen/raftpb.ts';
-import type { Cluster } from '../../membership/cluster.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import { isFromLeader } from '../../raft/messages.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import type { Cluster } from '#core/membership/cluster.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import { isFromLeader } from '#core/raft/messages.ts';
 import type { RaftNode } from '../raft/raft-node.ts';
 import type { PeerCalls, PeerTransport } from './peer-transport.ts';
 

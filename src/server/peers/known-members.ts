@@ -1,6 +1,6 @@
 /** Interprets the member lists that peers report. */
-import type { Member } from '../../membership/member.ts';
-import type { RejoiningRole } from '../../raft/types.ts';
+import type { Member } from '#core/membership/member.ts';
+import type { RejoiningRole } from '#core/raft/types.ts';
 import type { PeerMembers } from './peer-transport.ts';
 
 export type KnownMembers = Pick<PeerMembers, 'members' | 'progress'>;

@@ -2,8 +2,8 @@
  * Encodes the membership as etcd's v2 store. etcd members up to 3.6 read the membership from it in a MsgSnap
  * (etcd-behaviour §9.5).
  */
-import { utf8Encode } from '../../base/utf8.ts';
-import type { Cluster } from '../../membership/cluster.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import type { Cluster } from '#core/membership/cluster.ts';
 
 interface Node {
   readonly Path: string;

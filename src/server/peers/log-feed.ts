@@ -3,11 +3,11 @@
  * created, sent and stored may leave memory before the follower needs them. The leader retains their WAL segments,
  * within a limit (DurableLog.hold), and sends from disk until Raft can continue from memory.
  */
-import { MessageType, type Entry } from '../../gen/raftpb.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import { newMessage } from '../../raft/messages.ts';
-import type { LogPosition, ProgressStatus } from '../../raft/types.ts';
+import { MessageType, type Entry } from '#core/gen/raftpb.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import { newMessage } from '#core/raft/messages.ts';
+import type { LogPosition, ProgressStatus } from '#core/raft/types.ts';
 import type { DurableLog, EntryReader } from '../raft/durable-log.ts';
 import type { PeerTransport } from './peer-transport.ts';
 import type { RaftNode } from '../raft/raft-node.ts';

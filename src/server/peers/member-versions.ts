@@ -1,5 +1,5 @@
 /** Collects the versions that the members advertise, for deciding the cluster version and validating a downgrade. */
-import { type MemberVersion, standsFor } from '../../membership/versions.ts';
+import { type MemberVersion, standsFor } from '#core/membership/versions.ts';
 import type { Server } from '../core.ts';
 
 export type MemberVersionsDeps = Pick<Server, 'calls' | 'cluster' | 'memberId' | 'serverVersion'>;

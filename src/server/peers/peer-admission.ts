@@ -11,12 +11,12 @@
  *
  * Both checks use requests that etcd members also serve.
  */
-import { isEtcdError } from '../../base/etcd-error.ts';
-import type { Message } from '../../gen/raftpb.ts';
-import { MessageType } from '../../gen/raftpb.ts';
-import type { HashKv } from '../../mvcc/hash-kv.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
+import { isEtcdError } from '#core/base/etcd-error.ts';
+import type { Message } from '#core/gen/raftpb.ts';
+import { MessageType } from '#core/gen/raftpb.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
 import { differing } from '../background/corruption-rules.ts';
 import { DataLossCheck, type Finding } from './data-loss-check.ts';
 import type { PeerCalls } from './peer-transport.ts';

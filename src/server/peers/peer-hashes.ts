@@ -2,8 +2,8 @@
  * Computes the hashes that peers request. A hash of a large store can outlast the peer's timeout, and the peer then
  * asks again. Each running hash pins a database snapshot, so repeated requests share one, and their number is limited.
  */
-import { etcdError } from '../../base/etcd-error.ts';
-import type { HashKv } from '../../mvcc/hash-kv.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
 
 /** The leader's two checks, and the start-up checks of the other members of a cluster of seven. */
 export const RUNNING_MAX = 8;

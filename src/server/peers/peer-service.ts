@@ -1,17 +1,17 @@
 /** The server side of the peer protocol: passes Raft messages to the node, and serves peers' requests. */
 import { BOOTSTRAP_TERM } from '../raft/bootstrap.ts';
-import { equalBytes } from '../../base/bytes.ts';
-import { etcdError } from '../../base/etcd-error.ts';
-import { MessageType, type Message, type SnapshotMetadata } from '../../gen/raftpb.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import { MessageType, type Message, type SnapshotMetadata } from '#core/gen/raftpb.ts';
 import type {
   HashKVResponse,
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from '../../gen/rpc.ts';
-import type { Member } from '../../membership/member.ts';
-import { storageVersionOf } from '../../membership/versions.ts';
+} from '#core/gen/rpc.ts';
+import type { Member } from '#core/membership/member.ts';
+import { storageVersionOf } from '#core/membership/versions.ts';
 import { ownVersion } from './member-versions.ts';
 import type { ClusterApi } from '../api/cluster-api.ts';
 import type { Server } from '../core.ts';

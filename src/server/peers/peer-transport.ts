@@ -1,5 +1,5 @@
 /**
- * The server's interface to its peers. src/peer implements it with etcd's protocol over HTTP/1.1.
+ * The server's interface to its peers. src/adapters/peer implements it with etcd's protocol over HTTP/1.1.
  *
  * Guarantees:
  * - A message is delivered at most once. The transport reports the losses it notices with reportUnreachable(). Raft
@@ -7,16 +7,16 @@
  * - Messages of one kind (MsgApp, or all others) to one peer arrive in order as long as its streams stay up.
  * - Sending never blocks. Queues are bounded, and a message that does not fit is dropped and reported.
  */
-import type { Message } from '../../gen/raftpb.ts';
+import type { Message } from '#core/gen/raftpb.ts';
 import type {
   HashKVResponse,
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from '../../gen/rpc.ts';
-import type { Member } from '../../membership/member.ts';
-import type { MemberVersion } from '../../membership/versions.ts';
+} from '#core/gen/rpc.ts';
+import type { Member } from '#core/membership/member.ts';
+import type { MemberVersion } from '#core/membership/versions.ts';
 
 export interface PeerTransport {
   /**

@@ -2,12 +2,12 @@
  * Creates the snapshots that Raft requests, and passes them to the transport. A quorate member with the same database
  * format gets an image of the database file. Any other member gets a copy in etcd's bbolt format.
  */
-import { EMPTY } from '../../base/bytes.ts';
-import { MessageType, type Message, type Snapshot, type SnapshotMetadata } from '../../gen/raftpb.ts';
-import type { Cluster } from '../../membership/cluster.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import { newMessage } from '../../raft/messages.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { MessageType, type Message, type Snapshot, type SnapshotMetadata } from '#core/gen/raftpb.ts';
+import type { Cluster } from '#core/membership/cluster.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import { newMessage } from '#core/raft/messages.ts';
 import { REQUESTED_STATE } from '../integrity/notes.ts';
 import type { LogBarrier } from '../raft/log-barrier.ts';
 import { encodeLegacyStore } from './legacy-store.ts';

@@ -2,11 +2,11 @@
  * GET /members over Raft's streams, for the data-loss check of an initial member whose own connections fail while its
  * peers can reach it. The messages are of type MsgSnapStatus, which etcd and earlier releases ignore.
  */
-import { equalBytes } from '../../base/bytes.ts';
-import { utf8Encode } from '../../base/utf8.ts';
-import { EntryType, MessageType, type Message } from '../../gen/raftpb.ts';
-import { decodeMember, encodeMember } from '../../membership/member.ts';
-import { newMessage } from '../../raft/messages.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { EntryType, MessageType, type Message } from '#core/gen/raftpb.ts';
+import { decodeMember, encodeMember } from '#core/membership/member.ts';
+import { newMessage } from '#core/raft/messages.ts';
 import type { KnownMembers } from './known-members.ts';
 import type { PeerHandler, PeerTransport } from './peer-transport.ts';
 

@@ -7,8 +7,8 @@
  * heartbeat until it gets one. It eventually does: a response is dropped only when the commit index advances, and the
  * commit index cannot advance past the acknowledged index.
  */
-import { MessageType, type Message } from '../../gen/raftpb.ts';
-import type { Ready } from '../../raft/types.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import type { Ready } from '#core/raft/types.ts';
 
 export class Acknowledgements {
   /** The last MsgAppResp that was not dropped. */

@@ -2,8 +2,8 @@
  * Estimates how long a connection's writes take to apply. The size of a request says little about that: a txn of 50
  * bytes can scan thousands of keys.
  */
-import type { Command } from '../../apply/command.ts';
-import type { RequestOp, TxnRequest } from '../../gen/rpc.ts';
+import type { Command } from '#core/apply/command.ts';
+import type { RequestOp, TxnRequest } from '#core/gen/rpc.ts';
 
 /** The weight of the latest sample in an estimate. */
 const SAMPLE_WEIGHT = 1 / 4;

@@ -1,8 +1,8 @@
 /** Derives a new cluster's IDs, and the entries that every initial member's log starts with. */
-import type { Entry, HardState } from '../../gen/raftpb.ts';
-import { ConfChangeType, encodeConfChange, EntryType } from '../../gen/raftpb.ts';
-import { clusterId, memberId, type Sha1 } from '../../membership/ids.ts';
-import { encodeMember, type Member } from '../../membership/member.ts';
+import type { Entry, HardState } from '#core/gen/raftpb.ts';
+import { ConfChangeType, encodeConfChange, EntryType } from '#core/gen/raftpb.ts';
+import { clusterId, memberId, type Sha1 } from '#core/membership/ids.ts';
+import { encodeMember, type Member } from '#core/membership/member.ts';
 
 /** The term of the bootstrap entries. An entry with a later term comes from an elected leader. */
 export const BOOTSTRAP_TERM = 1;

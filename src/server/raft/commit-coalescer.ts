@@ -3,8 +3,8 @@
  * puts this halves the messages per put, and on a busy machine the messages dominate latency. If writes are further
  * apart, the leader sends the commit index at once.
  */
-import type { Clock } from '../../ports/clock.ts';
-import type { Raft } from '../../raft/raft.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Raft } from '#core/raft/raft.ts';
 
 /** The longest delay of a commit index. Entries that follow a commit within this time count as "soon". */
 const HOLD_MS = 1;

@@ -1,7 +1,7 @@
 /** Encodes a ConfState as etcd stores it in its database: JSON, with IDs as numbers that may exceed 2^53. */
-import { must } from '../../base/assert.ts';
-import { utf8Decode, utf8Encode } from '../../base/utf8.ts';
-import type { ConfState } from '../../gen/raftpb.ts';
+import { must } from '#core/base/assert.ts';
+import { utf8Decode, utf8Encode } from '#core/base/utf8.ts';
+import type { ConfState } from '#core/gen/raftpb.ts';
 
 type IdList = 'voters' | 'learners' | 'votersOutgoing' | 'learnersNext';
 

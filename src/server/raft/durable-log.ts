@@ -1,5 +1,5 @@
 /**
- * The server's interface to the Raft log on disk. src/storage/wal implements it in etcd's WAL format.
+ * The server's interface to the Raft log on disk. src/adapters/storage/wal implements it in etcd's WAL format.
  *
  * Guarantees:
  * - `done` without an error means that this append and all earlier ones survive a process or machine crash.
@@ -7,10 +7,10 @@
  * - The first error is final: every pending and later call fails, and nothing more is written. The process must exit; a
  *   restart reads whatever reached the disk.
  */
-import type { Metadata } from '../../gen/etcdserver.ts';
-import type { Entry, EntryInit, HardState } from '../../gen/raftpb.ts';
-import type { ConfStateInit } from '../../gen/raftpb.ts';
-import type { Snapshot } from '../../gen/walpb.ts';
+import type { Metadata } from '#core/gen/etcdserver.ts';
+import type { Entry, EntryInit, HardState } from '#core/gen/raftpb.ts';
+import type { ConfStateInit } from '#core/gen/raftpb.ts';
+import type { Snapshot } from '#core/gen/walpb.ts';
 
 /** `error` is undefined on success. */
 export type LogDone = (error?: Error) => void;

@@ -4,8 +4,8 @@
  * Times are on the caller's clock, which should stand still while no item can be served. A stall then does not look
  * like overload.
  */
-import { must } from '../../base/assert.ts';
-import { Queue } from '../../base/queue.ts';
+import { must } from '#core/base/assert.ts';
+import { Queue } from '#core/base/queue.ts';
 
 /** What a connection may send per round. */
 const QUANTUM_BYTES = 16 * 1024;

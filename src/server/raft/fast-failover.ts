@@ -5,10 +5,10 @@
  * Safety does not depend on the report being true. Members that still hear the leader refuse the pre-vote, and the
  * leader's next heartbeat restores it here.
  */
-import type { Clock } from '../../ports/clock.ts';
-import { isVoter } from '../../raft/configuration.ts';
-import type { Raft } from '../../raft/raft.ts';
-import { NONE } from '../../raft/types.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import { isVoter } from '#core/raft/configuration.ts';
+import type { Raft } from '#core/raft/raft.ts';
+import { NONE } from '#core/raft/types.ts';
 
 /** Time for the other followers to notice the exit too. Until then, leader stickiness makes them ignore the pre-vote. */
 const NOTICE_MS = 20;

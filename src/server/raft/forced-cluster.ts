@@ -1,5 +1,5 @@
 /** --force-new-cluster: turns a member's log into that of a single-member cluster, after permanent quorum loss. */
-import { EMPTY } from '../../base/bytes.ts';
+import { EMPTY } from '#core/base/bytes.ts';
 import {
   ConfChangeType,
   decodeConfChange,
@@ -8,8 +8,8 @@ import {
   type ConfState,
   type Entry,
   type HardState,
-} from '../../gen/raftpb.ts';
-import { encodeMember, encodePromotion, type Member } from '../../membership/member.ts';
+} from '#core/gen/raftpb.ts';
+import { encodeMember, encodePromotion, type Member } from '#core/membership/member.ts';
 
 export interface ForcedClusterInput {
   readonly self: bigint;

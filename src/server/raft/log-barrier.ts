@@ -4,10 +4,10 @@
  * A member may apply entries that only its peers have synced. Whatever stores the applied state, or reads applied
  * entries from the WAL, must pass this barrier first (docs/raft.md, "Applying before the local sync").
  */
-import { assert } from '../../base/assert.ts';
-import { Code, EtcdError } from '../../base/etcd-error.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Raft } from '../../raft/raft.ts';
+import { assert } from '#core/base/assert.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Raft } from '#core/raft/raft.ts';
 
 export interface LogBarrierDeps {
   readonly raft: Pick<Raft, 'committed' | 'durableIndex'>;

@@ -1,7 +1,7 @@
 /** Bounds the log: marks snapshots in the WAL, and drops entries that the database holds durably. */
-import type { ConfState } from '../../gen/raftpb.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Raft } from '../../raft/raft.ts';
+import type { ConfState } from '#core/gen/raftpb.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { Raft } from '#core/raft/raft.ts';
 import type { DurableLog } from './durable-log.ts';
 
 export interface LogCompactorOptions {

@@ -1,5 +1,5 @@
-import { EntryType, decodeConfChange, type Entry } from '../../gen/raftpb.ts';
-import { decodeMember, type Member } from '../../membership/member.ts';
+import { EntryType, decodeConfChange, type Entry } from '#core/gen/raftpb.ts';
+import { decodeMember, type Member } from '#core/membership/member.ts';
 
 /** The members that these entries add, or change. */
 export function membersIn(entries: readonly Entry[]): Member[] {

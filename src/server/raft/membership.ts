@@ -1,10 +1,10 @@
 /** Applies committed membership changes to Raft, the database and the peer transport. */
-import { EtcdError } from '../../base/etcd-error.ts';
-import { ConfChangeType, type ConfChange, type ConfState } from '../../gen/raftpb.ts';
-import type { Cluster, MemberChange } from '../../membership/cluster.ts';
-import { decodeMember, type Member } from '../../membership/member.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
+import { EtcdError } from '#core/base/etcd-error.ts';
+import { ConfChangeType, type ConfChange, type ConfState } from '#core/gen/raftpb.ts';
+import type { Cluster, MemberChange } from '#core/membership/cluster.ts';
+import { decodeMember, type Member } from '#core/membership/member.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 
 export interface MembershipDeps {

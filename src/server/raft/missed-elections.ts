@@ -2,8 +2,8 @@
  * Detects that this member was cut off during a leader change: entries of a term commit although the member neither
  * campaigned in that term nor was asked for its vote (docs/raft.md, "Retried proposals").
  */
-import { MessageType, type Message } from '../../gen/raftpb.ts';
-import { NONE, type Ready } from '../../raft/types.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import { NONE, type Ready } from '#core/raft/types.ts';
 
 export class MissedElections {
   /** The terms whose election this member saw. Those up to #committedTerm are removed as it advances. */

@@ -1,6 +1,6 @@
 /** Holds back the messages that must not leave before everything up to their Ready is durable (raft/types.ts, Ready). */
-import { Queue } from '../../base/queue.ts';
-import type { Message } from '../../gen/raftpb.ts';
+import { Queue } from '#core/base/queue.ts';
+import type { Message } from '#core/gen/raftpb.ts';
 
 interface Held {
   readonly messages: readonly Message[];

@@ -6,12 +6,12 @@
  *   later term is applied without it, the attempt is lost for good.
  * - No attempt begins once the member knows that the client has given up. It could overwrite that client's next write.
  */
-import { Code, EtcdError, etcdError } from '../../base/etcd-error.ts';
-import { MessageType, type ConfChange, type Message } from '../../gen/raftpb.ts';
-import type { Clock } from '../../ports/clock.ts';
-import { payloadBytes } from '../../raft/raft-log.ts';
-import type { Raft } from '../../raft/raft.ts';
-import { NONE, type ProposalOutcome } from '../../raft/types.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { MessageType, type ConfChange, type Message } from '#core/gen/raftpb.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import { payloadBytes } from '#core/raft/raft-log.ts';
+import type { Raft } from '#core/raft/raft.ts';
+import { NONE, type ProposalOutcome } from '#core/raft/types.ts';
 import { SELF } from '../callers/caller.ts';
 import type { MissedElections } from './missed-elections.ts';
 import type { LostAttempt, Proposals, Route } from './proposals.ts';

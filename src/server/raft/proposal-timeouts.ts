@@ -1,6 +1,6 @@
 /** Chooses the timeout error for a proposal from its likely cause (etcd-behaviour §2.14). */
-import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
-import type { Cluster } from '../../membership/cluster.ts';
+import { etcdError, type EtcdError } from '#core/base/etcd-error.ts';
+import type { Cluster } from '#core/membership/cluster.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { RaftNode } from './raft-node.ts';
 

@@ -1,10 +1,10 @@
 /** Proposals of this member that wait for their entry to be applied. */
-import { assert, must } from '../../base/assert.ts';
-import { Code, contextCanceled, EtcdError, etcdError } from '../../base/etcd-error.ts';
-import { Queue } from '../../base/queue.ts';
-import type { AnyResponse } from '../../apply/applier.ts';
-import type { Command } from '../../apply/command.ts';
-import type { RequestHeader } from '../../gen/raft-internal.ts';
+import { assert, must } from '#core/base/assert.ts';
+import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { Queue } from '#core/base/queue.ts';
+import type { AnyResponse } from '#core/apply/applier.ts';
+import type { Command } from '#core/apply/command.ts';
+import type { RequestHeader } from '#core/gen/raft-internal.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { ApplyCost } from './apply-costs.ts';
 

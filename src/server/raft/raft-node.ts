@@ -3,8 +3,8 @@
  * so the entries that arrive during one sync share the next (group commit).
  */
 import { WriteAdmission, type ClientWrite } from './write-admission.ts';
-import { assert, must } from '../../base/assert.ts';
-import { etcdError, type EtcdError } from '../../base/etcd-error.ts';
+import { assert, must } from '#core/base/assert.ts';
+import { etcdError, type EtcdError } from '#core/base/etcd-error.ts';
 import {
   MessageType,
   type ConfChange,
@@ -12,11 +12,11 @@ import {
   type Message,
   type Snapshot,
   type SnapshotMetadata,
-} from '../../gen/raftpb.ts';
-import type { Clock } from '../../ports/clock.ts';
-import { isSoleVoter } from '../../raft/configuration.ts';
-import type { Raft } from '../../raft/raft.ts';
-import { NONE, type RaftStatus, type Ready, type SoftState } from '../../raft/types.ts';
+} from '#core/gen/raftpb.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import { isSoleVoter } from '#core/raft/configuration.ts';
+import type { Raft } from '#core/raft/raft.ts';
+import { NONE, type RaftStatus, type Ready, type SoftState } from '#core/raft/types.ts';
 import type { ApplyLoop } from '../state/apply-loop.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';

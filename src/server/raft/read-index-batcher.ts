@@ -2,8 +2,8 @@
  * Batches linearizable reads into rounds. The reads of a round share one ReadIndex request, which is retried every 500
  * ms and with each new leader, until there is a response or the reads time out.
  */
-import { type EtcdError, etcdError, type EtcdErrorName } from '../../base/etcd-error.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { type EtcdError, etcdError, type EtcdErrorName } from '#core/base/etcd-error.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import type { RequestIds } from './request-ids.ts';
 
 export interface ReadIndexBatcherDeps {

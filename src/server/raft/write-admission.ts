@@ -11,9 +11,9 @@
  * - A proposal that the network has lost cannot keep the window closed: each tick admits one write, and the end of a
  *   write frees the window of all earlier ones.
  */
-import type { Command } from '../../apply/command.ts';
-import { type EtcdError, etcdError } from '../../base/etcd-error.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Command } from '#core/apply/command.ts';
+import { type EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import type { Caller } from '../callers/caller.ts';
 import { type ApplyCost, ApplyCosts } from './apply-costs.ts';
 import { FairQueue } from './fair-queue.ts';

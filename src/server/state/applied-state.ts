@@ -1,13 +1,13 @@
 /**
  * The position up to which the database reflects the log. It is committed atomically with the changes up to that index.
  */
-import { getUint64BE, putUint64BE } from '../../base/bytes.ts';
-import { utf8Encode } from '../../base/utf8.ts';
-import type { ConfState } from '../../gen/raftpb.ts';
-import { storedStorageVersion } from '../../membership/versions.ts';
-import type { Reader } from '../../mvcc/backend.ts';
-import { APPLIED } from '../../mvcc/meta.ts';
-import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
+import { getUint64BE, putUint64BE } from '#core/base/bytes.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import type { ConfState } from '#core/gen/raftpb.ts';
+import { storedStorageVersion } from '#core/membership/versions.ts';
+import type { Reader } from '#core/mvcc/backend.ts';
+import { APPLIED } from '#core/mvcc/meta.ts';
+import type { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { decodeConfState, encodeConfState } from '../raft/conf-state.ts';
 
 export interface AppliedState {

@@ -1,12 +1,12 @@
 /** Applies committed entries in order, in time slices, and settles their proposals. */
-import { assert } from '../../base/assert.ts';
-import type { EtcdError } from '../../base/etcd-error.ts';
-import { Queue } from '../../base/queue.ts';
-import type { AnyResponse, ApplyResult, EntryJob } from '../../apply/applier.ts';
-import type { EntryOrigin } from '../../apply/auth-command.ts';
-import type { Command } from '../../apply/command.ts';
-import { EntryType, type Entry } from '../../gen/raftpb.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { assert } from '#core/base/assert.ts';
+import type { EtcdError } from '#core/base/etcd-error.ts';
+import { Queue } from '#core/base/queue.ts';
+import type { AnyResponse, ApplyResult, EntryJob } from '#core/apply/applier.ts';
+import type { EntryOrigin } from '#core/apply/auth-command.ts';
+import type { Command } from '#core/apply/command.ts';
+import { EntryType, type Entry } from '#core/gen/raftpb.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import type { Proposals } from '../raft/proposals.ts';
 import type { Prefetcher } from './prefetcher.ts';
 import { readEntry } from './read-entry.ts';

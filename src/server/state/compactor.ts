@@ -1,7 +1,7 @@
 /** Deletes what compactions made unreachable, in slices, one compaction at a time. */
-import type { Job } from '../../ports/job.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Histogram } from '../../ports/metrics.ts';
+import type { Job } from '#core/ports/job.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { Histogram } from '#core/ports/metrics.ts';
 import { CompactionPace } from './compaction-pace.ts';
 import type { Flusher } from './flusher.ts';
 import type { JobRunner } from '../job-runner.ts';

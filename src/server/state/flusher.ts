@@ -13,11 +13,11 @@
  *   commit: idle -> scheduled -> awaiting-log -> writing -> idle; on a full disk, writing -> refused -> writing
  *   hold:   free -> exclusive -> free; if the buffer fills, exclusive -> shared -> free
  */
-import { assert } from '../../base/assert.ts';
-import { NoSpaceError, type Backend, type Batch } from '../../mvcc/backend.ts';
-import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Histogram } from '../../ports/metrics.ts';
+import { assert } from '#core/base/assert.ts';
+import { NoSpaceError, type Backend, type Batch } from '#core/mvcc/backend.ts';
+import type { WriteBuffer } from '#core/mvcc/write-buffer.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Histogram } from '#core/ports/metrics.ts';
 import type { WriteProgress } from '../disk/write-progress.ts';
 import type { LogBarrier } from '../raft/log-barrier.ts';
 

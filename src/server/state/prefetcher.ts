@@ -4,11 +4,11 @@
  *
  * A prefetch returns no data, and applying reads afresh. Its failure or timeout therefore costs only time.
  */
-import { EMPTY, equalBytes } from '../../base/bytes.ts';
-import { Queue } from '../../base/queue.ts';
-import { EntryType, type Entry } from '../../gen/raftpb.ts';
-import type { TxnRequest } from '../../gen/rpc.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { EMPTY, equalBytes } from '#core/base/bytes.ts';
+import { Queue } from '#core/base/queue.ts';
+import { EntryType, type Entry } from '#core/gen/raftpb.ts';
+import type { TxnRequest } from '#core/gen/rpc.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import { readEntry } from './read-entry.ts';
 import type { StorageWorker } from './storage-worker.ts';
 

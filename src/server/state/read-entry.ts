@@ -1,8 +1,8 @@
 /** Decodes the data of a log entry. */
-import { commandOf, entryId } from '../../apply/command.ts';
-import { legacyCommandOf } from '../../apply/legacy-command.ts';
-import { WireError } from '../../base/wire.ts';
-import { decodeInternalRaftRequest } from '../../gen/raft-internal.ts';
+import { commandOf, entryId } from '#core/apply/command.ts';
+import { legacyCommandOf } from '#core/apply/legacy-command.ts';
+import { WireError } from '#core/base/wire.ts';
+import { decodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
 import type { ReadEntry } from '../raft/proposals.ts';
 
 export function readEntry(data: Uint8Array): ReadEntry {

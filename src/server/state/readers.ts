@@ -1,9 +1,9 @@
 /** The interface to the reader threads, which handle long ranges, watch history and scans of the whole database. */
-import type { RangeTask } from '../../mvcc/range-task.ts';
-import type { HashKv } from '../../mvcc/hash-kv.ts';
-import type { PackedLayer } from '../../mvcc/packed-layer.ts';
-import type { ChunkCut } from '../../mvcc/range-chunk.ts';
-import type { EncodedHistory, HistoryQuery } from '../../watch/encoded-history.ts';
+import type { RangeTask } from '#core/mvcc/range-task.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
+import type { PackedLayer } from '#core/mvcc/packed-layer.ts';
+import type { ChunkCut } from '#core/mvcc/range-chunk.ts';
+import type { EncodedHistory, HistoryQuery } from '#core/watch/encoded-history.ts';
 import type { WorkerRead } from '../api/large-reads.ts';
 
 export interface WorkerResponse {

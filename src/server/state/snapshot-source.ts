@@ -1,4 +1,4 @@
-import type { SnapshotMetadata } from '../../gen/raftpb.ts';
+import type { SnapshotMetadata } from '#core/gen/raftpb.ts';
 
 /** Where Maintenance.Snapshot gets a consistent copy of the database from. */
 export interface SnapshotSource {

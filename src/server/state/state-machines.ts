@@ -1,13 +1,13 @@
 /** Loads the replicated state machines from the database: MVCC store, leases, alarms, membership and auth. */
-import { Alarms } from '../../apply/alarms.ts';
-import { AuthStore } from '../../auth/auth-store.ts';
-import { leaseTableKey } from '../../lease/lease-table.ts';
-import { Lessor } from '../../lease/lessor.ts';
-import { Cluster } from '../../membership/cluster.ts';
-import { persistsCheckpoints } from '../../membership/versions.ts';
-import type { Reader, Table } from '../../mvcc/backend.ts';
-import { MvccStore } from '../../mvcc/store.ts';
-import type { WriteBuffer } from '../../mvcc/write-buffer.ts';
+import { Alarms } from '#core/apply/alarms.ts';
+import { AuthStore } from '#core/auth/auth-store.ts';
+import { leaseTableKey } from '#core/lease/lease-table.ts';
+import { Lessor } from '#core/lease/lessor.ts';
+import { Cluster } from '#core/membership/cluster.ts';
+import { persistsCheckpoints } from '#core/membership/versions.ts';
+import type { Reader, Table } from '#core/mvcc/backend.ts';
+import { MvccStore } from '#core/mvcc/store.ts';
+import type { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 
 const REVOKE_RETRY_MS = 7000;
 

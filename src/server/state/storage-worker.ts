@@ -2,7 +2,7 @@
  * The interface to the storage thread (ADR 9). It only reads committed data, so the main thread can do any of its tasks
  * instead. Each method returns undefined if the thread is not available, and no promise rejects.
  */
-import type { CompactionScan, ScanResult } from '../../mvcc/compaction-scan.ts';
+import type { CompactionScan, ScanResult } from '#core/mvcc/compaction-scan.ts';
 
 export interface StorageWorker {
   /** Whether the database exceeds the available memory, and reads have recently missed the page cache. */

@@ -3,9 +3,9 @@
  * reserve leaves space for writes already accepted, and for the deletes and compactions that free space. A delete
  * consumes space until it is compacted, so the reserve grows with the keys: all of them can be deleted at once.
  */
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { StatVolume } from '../../ports/volume.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { StatVolume } from '#core/ports/volume.ts';
 
 /** The base reserve is 5% of the volume, up to this limit. The space to delete all keys is added to it. */
 const RESERVE_BYTES_MAX = 128 * 1024 ** 2;

@@ -1,7 +1,7 @@
 /** Schedules the watch hub's work: catch-up slices for unsynced watchers, and progress notification ticks. */
-import type { Random } from '../../base/random.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { WatchHub } from '../../watch/watch-hub.ts';
+import type { Random } from '#core/base/random.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { WatchHub } from '#core/watch/watch-hub.ts';
 
 /**
  * Work units per event-loop iteration: about 1 ms. Slices are measured in units because their socket writes happen

@@ -1,8 +1,8 @@
 /** Adapts the MVCC store to the watch hub's history interface. */
-import type { MvccEvent } from '../../mvcc/event.ts';
-import type { RevisionPart } from '../../mvcc/history.ts';
-import type { MvccStore } from '../../mvcc/store.ts';
-import type { HistoryChunk, WatchHistory } from '../../watch/ports.ts';
+import type { MvccEvent } from '#core/mvcc/event.ts';
+import type { RevisionPart } from '#core/mvcc/history.ts';
+import type { MvccStore } from '#core/mvcc/store.ts';
+import type { HistoryChunk, WatchHistory } from '#core/watch/ports.ts';
 import type { WorkerHistory } from './worker-history.ts';
 
 /** Rows per batch read by a worker. Batches are large because offloading costs the same for few rows as for many. */

@@ -1,11 +1,11 @@
 /** Reads history on worker threads for watchers that are far behind, prefetching one batch ahead of the hub. */
-import { messageOf } from '../../base/thrown.ts';
-import type { HistoryLimits } from '../../mvcc/history.ts';
-import { revisionMain } from '../../mvcc/revision.ts';
-import { DELETED } from '../../mvcc/row-bytes.ts';
-import type { MvccStore } from '../../mvcc/store.ts';
-import { decodeHistory } from '../../watch/encoded-history.ts';
-import type { HistoryChunk } from '../../watch/ports.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { HistoryLimits } from '#core/mvcc/history.ts';
+import { revisionMain } from '#core/mvcc/revision.ts';
+import { DELETED } from '#core/mvcc/row-bytes.ts';
+import type { MvccStore } from '#core/mvcc/store.ts';
+import { decodeHistory } from '#core/watch/encoded-history.ts';
+import type { HistoryChunk } from '#core/watch/ports.ts';
 import type { Server } from '../core.ts';
 import { LimitedLogger } from '../limited-logger.ts';
 

@@ -1,10 +1,10 @@
 /** Runs a task on a worker thread, against the state at the time the job is created. */
-import { must } from '../../base/assert.ts';
-import { messageOf } from '../../base/thrown.ts';
-import type { HashKv } from '../../mvcc/hash-kv.ts';
-import type { Layer } from '../../mvcc/layer.ts';
-import { type PackedLayer, packLayer } from '../../mvcc/packed-layer.ts';
-import { type Job, type Work, WorkJob } from '../../ports/job.ts';
+import { must } from '#core/base/assert.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
+import type { Layer } from '#core/mvcc/layer.ts';
+import { type PackedLayer, packLayer } from '#core/mvcc/packed-layer.ts';
+import { type Job, type Work, WorkJob } from '#core/ports/job.ts';
 import type { Server } from '../core.ts';
 import type { WorkerTask, PinnedBackend, TaskResults } from './readers.ts';
 

@@ -1,6 +1,6 @@
 /** Streams a snapshot from a worker thread. The snapshot shows the state at the time of the request. */
-import { messageOf } from '../../base/thrown.ts';
-import { WorkJob } from '../../ports/job.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { WorkJob } from '#core/ports/job.ts';
 import { type WorkerJobDeps, holdIfLarge, packLayers } from './worker-job.ts';
 import type { PinnedBackend, SnapshotOrder, SnapshotChunk, SnapshotChunks, SnapshotStream } from './readers.ts';
 

@@ -2,17 +2,17 @@
  * Rejects a request that would create a key under an exhausted prefix quota. The member that receives the request
  * decides before it proposes, so applying stays the same on all members, and concurrent requests may overshoot a limit.
  */
-import { authorize } from '../../apply/authorize.ts';
-import { holds, RangeComparison } from '../../apply/compare.ts';
-import type { Proposal } from '../../apply/proposal.ts';
-import { rangeOf } from '../../apply/range-of.ts';
-import { EMPTY, prefixEnd } from '../../base/bytes.ts';
-import { Code, EtcdError } from '../../base/etcd-error.ts';
-import { keyText } from '../../base/key-text.ts';
-import type { Compare, PutRequest, RequestOp, TxnRequest } from '../../gen/rpc.ts';
-import { POINTERS } from '../../mvcc/key-index.ts';
-import { EXEMPT_KEYS_MAX, ExemptKeys } from '../../usage/exempt-keys.ts';
-import { exhaustedQuota, type Quota } from '../../usage/quota.ts';
+import { authorize } from '#core/apply/authorize.ts';
+import { holds, RangeComparison } from '#core/apply/compare.ts';
+import type { Proposal } from '#core/apply/proposal.ts';
+import { rangeOf } from '#core/apply/range-of.ts';
+import { EMPTY, prefixEnd } from '#core/base/bytes.ts';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { keyText } from '#core/base/key-text.ts';
+import type { Compare, PutRequest, RequestOp, TxnRequest } from '#core/gen/rpc.ts';
+import { POINTERS } from '#core/mvcc/key-index.ts';
+import { EXEMPT_KEYS_MAX, ExemptKeys } from '#core/usage/exempt-keys.ts';
+import { exhaustedQuota, type Quota } from '#core/usage/quota.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 import type { UsageMonitor } from './usage-monitor.ts';

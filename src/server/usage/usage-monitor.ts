@@ -1,16 +1,16 @@
 /** Keeps the usage ledger of a running member: runs its scans in the background, times its rates and serves reports. */
-import { EMPTY, prefixEnd, startsWithBytes } from '../../base/bytes.ts';
-import { etcdError } from '../../base/etcd-error.ts';
-import { keyOfText, keyText } from '../../base/key-text.ts';
-import type { KeyVersion } from '../../mvcc/key-index.ts';
-import type { StoreObserver } from '../../mvcc/observer.ts';
-import { WorkJob, type Job } from '../../ports/job.ts';
-import { buildReport } from '../../usage/build-report.ts';
-import { scanGrouping } from '../../usage/drill-down.ts';
-import { Grouping, rootOfPrefix } from '../../usage/grouping.ts';
-import { Ledger } from '../../usage/ledger.ts';
-import { idleQuotas, notableQuotas, type QuotaSettings } from '../../usage/quota.ts';
-import type { QuotaUsage, UsageQuery, UsageReport } from '../../ports/usage-report.ts';
+import { EMPTY, prefixEnd, startsWithBytes } from '#core/base/bytes.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import { keyOfText, keyText } from '#core/base/key-text.ts';
+import type { KeyVersion } from '#core/mvcc/key-index.ts';
+import type { StoreObserver } from '#core/mvcc/observer.ts';
+import { WorkJob, type Job } from '#core/ports/job.ts';
+import { buildReport } from '#core/usage/build-report.ts';
+import { scanGrouping } from '#core/usage/drill-down.ts';
+import { Grouping, rootOfPrefix } from '#core/usage/grouping.ts';
+import { Ledger } from '#core/usage/ledger.ts';
+import { idleQuotas, notableQuotas, type QuotaSettings } from '#core/usage/quota.ts';
+import type { QuotaUsage, UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
 import type { Caller } from '../callers/caller.ts';
 import type { Server } from '../core.ts';
 

@@ -1,5 +1,5 @@
 /** HTTP/2 frames that cost their sender little. */
-import { encodeRangeRequest } from '../../../src/gen/rpc.ts';
+import { encodeRangeRequest } from '#core/gen/rpc.ts';
 import { F, T, block, data, field, frame, headers, message, settings, uint32 } from '../../support/h2-frames.ts';
 import type { Attack } from '../attack.ts';
 import { flood } from '../flood.ts';

@@ -7,8 +7,8 @@ import {
   encodeTxnRequest,
   encodeWatchRequest,
   type TxnRequestInit,
-} from '../../../src/gen/rpc.ts';
-import { encodeLockRequest } from '../../../src/gen/v3lockpb.ts';
+} from '#core/gen/rpc.ts';
+import { encodeLockRequest } from '#core/gen/v3lockpb.ts';
 import { F, T, block, data, frame, headers, message } from '../../support/h2-frames.ts';
 import type { Attack } from '../attack.ts';
 import { flood } from '../flood.ts';

@@ -1,5 +1,5 @@
 /** The peer port, for somebody who can reach it and knows the id of the cluster, which it tells everybody. */
-import { encodeMessage, MessageType } from '../../../src/gen/raftpb.ts';
+import { encodeMessage, MessageType } from '#core/gen/raftpb.ts';
 import type { Attack, AttackRun } from '../attack.ts';
 import { flood, type FloodOptions } from '../flood.ts';
 

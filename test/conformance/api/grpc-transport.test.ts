@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test, vi } from 'vitest';
-import { HpackDecoder } from '../../../src/rpc/h2/hpack-decoder.ts';
+import { HpackDecoder } from '#adapters/rpc/h2/hpack-decoder.ts';
 import { until } from '../../support/until.ts';
 import { describeTargets, type TargetGetter } from '../../support/target.ts';
 import {

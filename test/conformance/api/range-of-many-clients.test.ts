@@ -1,6 +1,6 @@
 /** After an outage all clients list the same objects at once, while others write. */
 import { expect, it } from 'vitest';
-import { must } from '../../../src/base/assert.ts';
+import { must } from '#core/base/assert.ts';
 import { describeTargets } from '../../support/target.ts';
 import { text, under } from '../../support/values.ts';
 

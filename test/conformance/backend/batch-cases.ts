@@ -1,6 +1,6 @@
 /** Commits of batches. */
 import { expect, test } from 'vitest';
-import { WriteBatch } from '../../../src/mvcc/backend.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
 import { bytes, commit, commitBatch, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 

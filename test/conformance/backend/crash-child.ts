@@ -3,8 +3,8 @@
  * Batch n puts n into meta/index and a row per table and i, of which batch n + KEPT deletes those again.
  */
 import { writeSync } from 'node:fs';
-import { WriteBatch } from '../../../src/mvcc/backend.ts';
-import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
+import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { withSmallJournal } from '../../support/databases.ts';
 import { INDEX_KEY, KEPT, batchRowKey, batchRows, readIndex } from './crash-rows.ts';
 

@@ -1,5 +1,5 @@
 /** The rows that crash-child.ts writes, as it and its test agree on. */
-import type { Backend } from '../../../src/mvcc/backend.ts';
+import type { Backend } from '#core/mvcc/backend.ts';
 
 export const INDEX_KEY: Uint8Array = Buffer.from('index');
 /** Rows of the newest so many batches are there. */

@@ -4,9 +4,9 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { openDatabase } from '../../../src/storage/database/open.ts';
-import { auditPages } from '../../../src/storage/lmdb/page-audit.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { openDatabase } from '#adapters/storage/database/open.ts';
+import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
 import { KEPT, batchRowKey, batchRows, readIndex } from './crash-rows.ts';
 
 const CHILD = join(import.meta.dirname, 'crash-child.ts');

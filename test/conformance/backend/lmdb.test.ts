@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Backend } from '../../../src/mvcc/backend.ts';
-import { openDatabase } from '../../../src/storage/database/open.ts';
-import { openLmdbBackend } from '../../../src/storage/lmdb/backend.ts';
+import type { Backend } from '#core/mvcc/backend.ts';
+import { openDatabase } from '#adapters/storage/database/open.ts';
+import { openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
 import { openSmallDatabase } from '../../support/databases.ts';
 import { backendConformance } from './suite.ts';
 import type { BackendUnderTest } from './suite.ts';

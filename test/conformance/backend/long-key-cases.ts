@@ -1,7 +1,7 @@
 /** Keys longer than a store may like. */
 import { expect, test } from 'vitest';
-import { compareBytes, concatBytes, equalBytes } from '../../../src/base/bytes.ts';
-import { WriteBatch } from '../../../src/mvcc/backend.ts';
+import { compareBytes, concatBytes, equalBytes } from '#core/base/bytes.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
 import { bytes, commit, commitBatch, defragment, longKey, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 

@@ -1,6 +1,6 @@
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { expect, test } from 'vitest';
-import { WriteBatch } from '../../../src/mvcc/backend.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
 import { backendConformance } from './suite.ts';
 import { withView } from './support.ts';
 

@@ -1,10 +1,10 @@
 /** Random operations against a model. */
 import { expect, test } from 'vitest';
-import { equalBytes } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import type { Random } from '../../../src/base/random.ts';
-import { WriteBatch } from '../../../src/mvcc/backend.ts';
-import type { BackendView } from '../../../src/mvcc/backend.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import type { Random } from '#core/base/random.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
+import type { BackendView } from '#core/mvcc/backend.ts';
 import { BackendModel } from './model.ts';
 import { bytes, commitBatch, defragment, withView } from './support.ts';
 import type { Subject } from './support.ts';

@@ -1,6 +1,6 @@
 /** A Backend as slow and as plain as can be: a map per table, sorted when asked. */
-import { fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
-import type { Table, WriteBatch } from '../../../src/mvcc/backend.ts';
+import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
+import type { Table, WriteBatch } from '#core/mvcc/backend.ts';
 
 interface Row {
   key: Uint8Array;

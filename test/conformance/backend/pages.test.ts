@@ -2,12 +2,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { must } from '../../../src/base/assert.ts';
-import type { BackendView } from '../../../src/mvcc/backend.ts';
-import { mapSizeBytes } from '../../../src/storage/lmdb/address-space.ts';
-import { LmdbBackend } from '../../../src/storage/lmdb/backend.ts';
-import { PageView } from '../../../src/storage/lmdb/reader/page-view.ts';
-import { sharePages, type SharedPages } from '../../../src/storage/lmdb/shared-pages.ts';
+import { must } from '#core/base/assert.ts';
+import type { BackendView } from '#core/mvcc/backend.ts';
+import { mapSizeBytes } from '#adapters/storage/lmdb/address-space.ts';
+import { LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
+import { PageView } from '#adapters/storage/lmdb/reader/page-view.ts';
+import { sharePages, type SharedPages } from '#adapters/storage/lmdb/shared-pages.ts';
 import { backendConformance } from './suite.ts';
 
 class ReadFromPages extends LmdbBackend {

@@ -1,6 +1,6 @@
 /** Rows: order, tables, values, last(). */
 import { expect, test } from 'vitest';
-import { TABLES } from '../../../src/mvcc/backend.ts';
+import { TABLES } from '#core/mvcc/backend.ts';
 import { bytes, commit, longKey, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 import { toHex } from '../../support/hex.ts';

@@ -1,7 +1,7 @@
 /** What every Backend has to do. Run it on each adapter with a function that makes an empty one. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { TABLES } from '../../../src/mvcc/backend.ts';
-import type { Backend } from '../../../src/mvcc/backend.ts';
+import { TABLES } from '#core/mvcc/backend.ts';
+import type { Backend } from '#core/mvcc/backend.ts';
 import { batchCases } from './batch-cases.ts';
 import { cursorCases } from './cursor-cases.ts';
 import { longKeyCases } from './long-key-cases.ts';

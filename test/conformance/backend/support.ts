@@ -1,8 +1,8 @@
 /** What the cases of the backend suite share. */
-import { must } from '../../../src/base/assert.ts';
-import { compareBytes, successor } from '../../../src/base/bytes.ts';
-import { WriteBatch } from '../../../src/mvcc/backend.ts';
-import type { Backend, BackendView, Batch, Cursor, Table } from '../../../src/mvcc/backend.ts';
+import { must } from '#core/base/assert.ts';
+import { compareBytes, successor } from '#core/base/bytes.ts';
+import { WriteBatch } from '#core/mvcc/backend.ts';
+import type { Backend, BackendView, Batch, Cursor, Table } from '#core/mvcc/backend.ts';
 import { toHex } from '../../support/hex.ts';
 
 /** Gives the backend of the test that runs. */

@@ -1,6 +1,6 @@
 /** Views while commits and defragmentations go on. */
 import { expect, test } from 'vitest';
-import type { BackendView } from '../../../src/mvcc/backend.ts';
+import type { BackendView } from '#core/mvcc/backend.ts';
 import { bytes, commit, defragment, longKey, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 import { toHex } from '../../support/hex.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { File, FileSystem, IoDone } from '../../../src/ports/file-system.ts';
+import type { File, FileSystem, IoDone } from '#core/ports/file-system.ts';
 
 export interface FileSystemSubject {
   readonly fs: FileSystem;

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { NodeFileSystem } from '../../../src/platform/node-file-system.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
 import { describeFileSystem } from './file-system-suite.ts';
 

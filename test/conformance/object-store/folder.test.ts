@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
-import { openObjectStore } from '../../../src/backup/open-store.ts';
+import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { objectStoreSuite } from './object-store-suite.ts';
 
 objectStoreSuite('a folder', async () => {

@@ -1,7 +1,7 @@
 /** What every place for backups has to do, whatever it is. */
 import { randomBytes } from 'node:crypto';
 import { afterEach, describe, expect, test } from 'vitest';
-import { ObjectMissing, type ObjectStore } from '../../../src/backup/object-store.ts';
+import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
 import { bytesOf, call, chunksOf, textOf } from './objects.ts';
 
 /** `open`: a store in a place of its own, which is empty; called again with `again`, another one in the same place. */

@@ -1,5 +1,5 @@
 /** What the tests of all places for backups write and read. */
-import type { ObjectStore } from '../../../src/backup/object-store.ts';
+import type { ObjectStore } from '#adapters/backup/object-store.ts';
 
 export const call = { signal: new AbortController().signal };
 

@@ -1,7 +1,7 @@
 /** Who the server is, and who asks it. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import type { ObjectStore } from '../../../src/backup/object-store.ts';
-import { openObjectStore } from '../../../src/backup/open-store.ts';
+import type { ObjectStore } from '#adapters/backup/object-store.ts';
+import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { S3Proxy, type Answer, type ProxyOptions } from '../../support/s3-proxy.ts';
 import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';

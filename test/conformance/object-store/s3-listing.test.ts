@@ -1,6 +1,6 @@
 /** Listings of a versioned bucket that is full of delete markers. */
 import { afterEach, expect, test } from 'vitest';
-import { openObjectStore } from '../../../src/backup/open-store.ts';
+import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { S3Proxy, type Answer } from '../../support/s3-proxy.ts';
 import { newS3Url } from '../../support/s3-server.ts';
 import { call } from './objects.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll } from 'vitest';
-import { openObjectStore } from '../../../src/backup/open-store.ts';
+import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
 import { objectStoreSuite } from './object-store-suite.ts';
 

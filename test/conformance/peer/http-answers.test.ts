@@ -1,18 +1,18 @@
 /** The peer port answers what a real etcd's answers, to good requests and to bad ones. */
 import http, { type IncomingHttpHeaders } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { etcdError } from '../../../src/base/etcd-error.ts';
-import { encodeLeaseInternalRequest } from '../../../src/gen/leasepb.ts';
-import { encodeMessage, MessageType } from '../../../src/gen/raftpb.ts';
-import { encodeLeaseKeepAliveRequest } from '../../../src/gen/rpc.ts';
-import type { Member } from '../../../src/membership/member.ts';
-import { HttpPeerCalls } from '../../../src/peer/http-peer-calls.ts';
-import { NodeClock } from '../../../src/platform/node-clock.ts';
-import type { PeerVersions } from '../../../src/server/peers/peer-transport.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import { encodeLeaseInternalRequest } from '#core/gen/leasepb.ts';
+import { encodeMessage, MessageType } from '#core/gen/raftpb.ts';
+import { encodeLeaseKeepAliveRequest } from '#core/gen/rpc.ts';
+import type { Member } from '#core/membership/member.ts';
+import { HttpPeerCalls } from '#adapters/peer/http-peer-calls.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import type { PeerVersions } from '#server/peers/peer-transport.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
 import { NO_ETCD, etcdBinDir, startEtcd } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { RecordingHandler, TestNode } from '../../unit/peer/support/node.ts';
+import { RecordingHandler, TestNode } from '../../unit/adapters/peer/support/node.ts';
 
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);

@@ -1,9 +1,9 @@
 /** A member that is only Raft, with its log in memory, behind the real transport: what a real etcd is given as its peer. */
 import { createHash } from 'node:crypto';
-import { concatBytes } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { decodeRequest, type Request } from '../../../src/gen/etcdserver.ts';
-import { decodeInternalRaftRequest, type InternalRaftRequest } from '../../../src/gen/raft-internal.ts';
+import { concatBytes } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { decodeRequest, type Request } from '#core/gen/etcdserver.ts';
+import { decodeInternalRaftRequest, type InternalRaftRequest } from '#core/gen/raft-internal.ts';
 import {
   ConfChangeType,
   EntryType,
@@ -11,19 +11,14 @@ import {
   decodeConfChange,
   type Entry,
   type Message,
-} from '../../../src/gen/raftpb.ts';
-import { decodeMember, type Member as ClusterMember } from '../../../src/membership/member.ts';
-import { HttpPeerTransport } from '../../../src/peer/http-peer-transport.ts';
-import { NodeClock } from '../../../src/platform/node-clock.ts';
-import { silentLogger } from '../../../src/ports/logger.ts';
-import { bootstrap } from '../../../src/server/raft/bootstrap.ts';
-import type {
-  MemberProgress,
-  PeerHandler,
-  PeerVersions,
-  OutgoingSnapshot,
-} from '../../../src/server/peers/peer-transport.ts';
-import { confState, emptyDisk, Member, type Disk } from '../../unit/raft/support/member.ts';
+} from '#core/gen/raftpb.ts';
+import { decodeMember, type Member as ClusterMember } from '#core/membership/member.ts';
+import { HttpPeerTransport } from '#adapters/peer/http-peer-transport.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { bootstrap } from '#server/raft/bootstrap.ts';
+import type { MemberProgress, PeerHandler, PeerVersions, OutgoingSnapshot } from '#server/peers/peer-transport.ts';
+import { confState, emptyDisk, Member, type Disk } from '../../unit/core/raft/support/member.ts';
 
 const TICK_MS = 100;
 

@@ -4,10 +4,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { utf8Encode } from '../../../src/base/utf8.ts';
-import { encodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
-import { MessageType } from '../../../src/gen/raftpb.ts';
-import { decodePutRequest, encodePutRequest } from '../../../src/gen/rpc.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { encodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
+import { MessageType } from '#core/gen/raftpb.ts';
+import { decodePutRequest, encodePutRequest } from '#core/gen/rpc.ts';
 import { etcdctl } from '../../support/etcdctl.ts';
 import { freePort } from '../../support/free-port.ts';
 import { NO_ETCD, etcdBinDir, startEtcd, etcdIsAtLeast, etcdSeries } from '../../support/real-etcd.ts';

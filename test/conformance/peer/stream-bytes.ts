@@ -1,10 +1,10 @@
 /** Compares bytes that a real etcd put on a stream with what our encoders make of the same messages. */
 import { expect } from 'vitest';
-import { MessageType, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from '../../../src/gen/raftpb.ts';
-import { FrameBuffer } from '../../../src/peer/codec/frame-buffer.ts';
-import { MessageDecoder, MessageEncoder } from '../../../src/peer/codec/message-codec.ts';
+import { MessageType, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from '#core/gen/raftpb.ts';
+import { FrameBuffer } from '#adapters/peer/codec/frame-buffer.ts';
+import { MessageDecoder, MessageEncoder } from '#adapters/peer/codec/message-codec.ts';
 import { etcdBinDir, etcdIsAtLeast } from '../../support/real-etcd.ts';
-import { MsgAppDecoder, MsgAppEncoder } from '../../../src/peer/codec/msgapp-codec.ts';
+import { MsgAppDecoder, MsgAppEncoder } from '#adapters/peer/codec/msgapp-codec.ts';
 
 /** etcd up to 3.5 does not know Message.vote, which 3.6 and we write always: this is all that differs. */
 const noVote = (): Buffer => (!etcdIsAtLeast('3.6') ? Buffer.of(0x68, 0x00) : Buffer.alloc(0));

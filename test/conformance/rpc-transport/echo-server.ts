@@ -1,20 +1,20 @@
 /** A server with one service of simple methods, on one transport, for the transport suite. */
 
-import type { Code } from '../../../src/base/etcd-error.ts';
-import { EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
-import { HttpServer } from '../../../src/http/http-server.ts';
-import { overHttp2 } from '../../../src/http/http2-server.ts';
-import { text } from '../../../src/http/http-message.ts';
-import { GrpcMetrics } from '../../../src/observability/grpc-metrics.ts';
-import { MetricRegistry } from '../../../src/observability/metric-registry.ts';
-import { NodeClock } from '../../../src/platform/node-clock.ts';
-import type { Logger } from '../../../src/ports/logger.ts';
-import { ClientListener } from '../../../src/rpc/client-listener.ts';
-import type { ListenAddress } from '../../../src/rpc/client-listener.ts';
-import { Dispatcher } from '../../../src/rpc/dispatcher.ts';
-import { ServiceRegistry } from '../../../src/rpc/service-registry.ts';
-import type { RpcContext, StreamCall } from '../../../src/rpc/transport.ts';
-import type { RpcTransport, TransportOptions } from '../../../src/rpc/transport-options.ts';
+import type { Code } from '#core/base/etcd-error.ts';
+import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { HttpServer } from '#adapters/http/http-server.ts';
+import { overHttp2 } from '#adapters/http/http2-server.ts';
+import { text } from '#adapters/http/http-message.ts';
+import { GrpcMetrics } from '#adapters/observability/grpc-metrics.ts';
+import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import { ClientListener } from '#adapters/rpc/client-listener.ts';
+import type { ListenAddress } from '#adapters/rpc/client-listener.ts';
+import { Dispatcher } from '#adapters/rpc/dispatcher.ts';
+import { ServiceRegistry } from '#adapters/rpc/service-registry.ts';
+import type { RpcContext, StreamCall } from '#adapters/rpc/transport.ts';
+import type { RpcTransport, TransportOptions } from '#adapters/rpc/transport-options.ts';
 import { httpHandler, type HttpState } from './http-handler.ts';
 
 export type MakeTransport = (options: TransportOptions) => RpcTransport;

@@ -1,4 +1,4 @@
-import { GrpcJsTransport } from '../../../src/rpc/grpc-js/grpc-js-transport.ts';
+import { GrpcJsTransport } from '#adapters/rpc/grpc-js/grpc-js-transport.ts';
 import { httpSuite } from './http-suite.ts';
 import { transportSuite } from './transport-suite.ts';
 import { wireSuite } from './wire-suite.ts';

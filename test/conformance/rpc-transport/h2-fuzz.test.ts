@@ -2,8 +2,8 @@
 
 import { randomInt } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { EchoClient } from './echo-client.ts';
 import { startEchoServer } from './echo-server.ts';
 import {

@@ -1,9 +1,9 @@
 /** How the HTTP/2 transport reports a connection's memory and progress to the memory budget. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
-import { BufferList, type TransportCall } from '../../../src/rpc/transport.ts';
-import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
-import { Refusals } from '../../../src/server/callers/refusals.ts';
+import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
+import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
+import { MemoryBudget } from '#server/callers/memory-budget.ts';
+import { Refusals } from '#server/callers/refusals.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { startEchoServer } from './echo-server.ts';
 import { F, FrameClient, T, block, data, field, frame, headers } from './frame-client.ts';

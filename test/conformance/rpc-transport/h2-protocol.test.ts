@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { NodeClock } from '../../../src/platform/node-clock.ts';
-import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { startEchoServer, uint32s } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions } from './echo-server.ts';
 import type { Frame } from './frame-client.ts';

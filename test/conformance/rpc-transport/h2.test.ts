@@ -1,4 +1,4 @@
-import { H2Transport } from '../../../src/rpc/h2/h2-transport.ts';
+import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { httpSuite } from './http-suite.ts';
 import { transportSuite } from './transport-suite.ts';
 import { wireSuite } from './wire-suite.ts';

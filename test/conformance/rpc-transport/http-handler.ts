@@ -1,7 +1,7 @@
 /** HTTP endpoints for the transport suite: what came with a request, answers of any length, and one that never ends. */
 
-import type { HttpHandler, HttpRequest, HttpResponse } from '../../../src/http/http-message.ts';
-import { text } from '../../../src/http/http-message.ts';
+import type { HttpHandler, HttpRequest, HttpResponse } from '#adapters/http/http-message.ts';
+import { text } from '#adapters/http/http-message.ts';
 
 export interface HttpState {
   /** Paths of requests whose client was gone before the end of its answer. */

@@ -2,8 +2,8 @@
 
 import type { ClientHttp2Session, OutgoingHttpHeaders } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';
-import { NodeClock } from '../../../src/platform/node-clock.ts';
-import { MemoryBudget } from '../../../src/server/callers/memory-budget.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { startEchoServer } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions, MakeTransport } from './echo-server.ts';
 import { answerOf, connect, grpcFrame, post, type RawAnswer } from './raw-http2.ts';

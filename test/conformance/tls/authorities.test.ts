@@ -1,6 +1,6 @@
 /** Files of authorities that hold no root, as those of Vault or of a company's own authority do: the same on quorate and on a real etcd. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { x509 } from '../../../src/platform/tls/x509.ts';
+import { x509 } from '#adapters/platform/tls/x509.ts';
 import { type Authority, CertificateFolder, type CertificateOptions, type Issued } from '../../support/certificates.ts';
 import { describeSecureServers, type SecureServer } from '../../support/secure-server.ts';
 

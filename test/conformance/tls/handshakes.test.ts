@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { sendBadCertificate } from '../../../src/platform/tls/refusal-alert.ts';
+import { sendBadCertificate } from '#adapters/platform/tls/refusal-alert.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
 import { describeSecureServers } from '../../support/secure-server.ts';
 

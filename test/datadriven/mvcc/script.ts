@@ -12,11 +12,11 @@
  *   start NAME range ...        step NAME UNITS          a range in slices
  *   flush, reopen
  */
-import { must } from '../../../src/base/assert.ts';
-import { fromBinaryString, getUint32BE, toBinaryString } from '../../../src/base/bytes.ts';
-import { EtcdError } from '../../../src/base/etcd-error.ts';
-import { TABLES } from '../../../src/mvcc/backend.ts';
-import type { MvccEvent } from '../../../src/mvcc/event.ts';
+import { must } from '#core/base/assert.ts';
+import { fromBinaryString, getUint32BE, toBinaryString } from '#core/base/bytes.ts';
+import { EtcdError } from '#core/base/etcd-error.ts';
+import { TABLES } from '#core/mvcc/backend.ts';
+import type { MvccEvent } from '#core/mvcc/event.ts';
 import {
   decodeHist,
   decodePointer,
@@ -26,14 +26,14 @@ import {
   histSub,
   histUserKey,
   type KeyVersion,
-} from '../../../src/mvcc/key-index.ts';
-import { decodeKeyValue } from '../../../src/mvcc/key-value.ts';
-import type { RangeQuery, RangeResult } from '../../../src/mvcc/range.ts';
-import { revisionIsTombstone, revisionMain, revisionSub } from '../../../src/mvcc/revision.ts';
-import { MvccStore } from '../../../src/mvcc/store.ts';
-import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
-import type { WriteTxn } from '../../../src/mvcc/write-txn.ts';
-import type { Job } from '../../../src/ports/job.ts';
+} from '#core/mvcc/key-index.ts';
+import { decodeKeyValue } from '#core/mvcc/key-value.ts';
+import type { RangeQuery, RangeResult } from '#core/mvcc/range.ts';
+import { revisionIsTombstone, revisionMain, revisionSub } from '#core/mvcc/revision.ts';
+import { MvccStore } from '#core/mvcc/store.ts';
+import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
+import type { WriteTxn } from '#core/mvcc/write-txn.ts';
+import type { Job } from '#core/ports/job.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 
 interface Command {

@@ -1,11 +1,11 @@
 /** The cluster that transcripts act on: commands in, what happened out, as text. README.md lists the commands. */
-import { must } from '../../../src/base/assert.ts';
-import { EMPTY } from '../../../src/base/bytes.ts';
-import { utf8Encode } from '../../../src/base/utf8.ts';
-import { ConfChangeTransition, ConfChangeType, MessageType } from '../../../src/gen/raftpb.ts';
-import type { AnyConfChange } from '../../../src/raft/conf-change.ts';
-import type { Message, Ready } from '../../../src/raft/types.ts';
-import { Member, confState, emptyDisk, type Tuning } from '../../unit/raft/support/member.ts';
+import { must } from '#core/base/assert.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { ConfChangeTransition, ConfChangeType, MessageType } from '#core/gen/raftpb.ts';
+import type { AnyConfChange } from '#core/raft/conf-change.ts';
+import type { Message, Ready } from '#core/raft/types.ts';
+import { Member, confState, emptyDisk, type Tuning } from '../../unit/core/raft/support/member.ts';
 import { entryText, messageText, readyText, statusText } from './text.ts';
 
 type Options = Map<string, string>;

@@ -1,8 +1,8 @@
 /** How transcripts show entries, messages, Readys and states: only what is not zero, always in the same order. */
-import { getUint64BE } from '../../../src/base/bytes.ts';
-import { ConfChangeType, MessageType } from '../../../src/gen/raftpb.ts';
-import { decodeAnyConfChange, type AnyConfChange } from '../../../src/raft/conf-change.ts';
-import type { ConfState, Entry, Message, RaftStatus, Ready } from '../../../src/raft/types.ts';
+import { getUint64BE } from '#core/base/bytes.ts';
+import { ConfChangeType, MessageType } from '#core/gen/raftpb.ts';
+import { decodeAnyConfChange, type AnyConfChange } from '#core/raft/conf-change.ts';
+import type { ConfState, Entry, Message, RaftStatus, Ready } from '#core/raft/types.ts';
 
 /** `index/term "data"`. */
 export function entryText(entry: Entry): string {

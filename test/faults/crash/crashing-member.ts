@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '#core/base/random.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { Load, type LoadResult } from './load.ts';

@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { RawClient, RpcError } from '../../support/raw-client.ts';
 import type { Change } from '../../support/history-model.ts';
 

@@ -2,10 +2,10 @@
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
-import { readJournal } from '../../../src/storage/database/journal.ts';
-import { readNewestCommit } from '../../../src/storage/lmdb/meta-pages.ts';
-import { PageView } from '../../../src/storage/lmdb/reader/page-view.ts';
+import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
+import { readJournal } from '#adapters/storage/database/journal.ts';
+import { readNewestCommit } from '#adapters/storage/lmdb/meta-pages.ts';
+import { PageView } from '#adapters/storage/lmdb/reader/page-view.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';

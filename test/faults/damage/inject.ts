@@ -2,7 +2,7 @@
 import { statSync, truncateSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '#core/base/random.ts';
 import type { FaultyDisks } from '../../support/faulty-disk.ts';
 import {
   blockStart,

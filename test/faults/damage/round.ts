@@ -1,7 +1,7 @@
 /** The fault type `damage`: each round starts a cluster under load, and injects disk faults one after the other. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { FaultyDisks } from '../../support/faulty-disk.ts';
 import { sample } from '../../support/metrics.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';

@@ -1,7 +1,7 @@
 /** Writes and reads while a fault runs its course, and holds every response to a model of the acknowledged writes. */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '#core/base/random.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { text } from '../../support/values.ts';
 

@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '#core/base/random.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import type { FaultCluster, Member } from '../cluster.ts';
 import type { Network } from '../network/network.ts';

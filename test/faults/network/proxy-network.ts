@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { Random } from '../../../src/base/random.ts';
+import type { Random } from '#core/base/random.ts';
 import { freePort } from '../../support/free-port.ts';
 import { Flow } from '../../support/network/flow.ts';
 import type { Command } from '../../support/server-process.ts';

@@ -1,6 +1,6 @@
 /** The fault type `operators`: restores and membership changes under write load, while members are killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { pick } from '../../support/pick.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';

@@ -1,5 +1,5 @@
 /** The maintenance procedures of an operator round. */
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '#core/base/random.ts';
 import { pick } from '../../support/pick.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import type { Fleet, Seat } from './fleet.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { Compare, RequestOp, ResponseOp } from '../../support/api-messages.ts';
 import { type CallOptions, RawClient, RpcError } from '../../support/raw-client.ts';
 import type { FaultCluster, Member } from '../cluster.ts';

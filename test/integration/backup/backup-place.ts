@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { BackupLine } from '../../../src/cli/data/list-backups.ts';
+import type { BackupLine } from '#tools/cli/data/list-backups.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import { until } from '../../support/until.ts';
 

@@ -2,7 +2,7 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SELF_CHECK_PARAMETER } from '../../../src/base/self-check.ts';
+import { SELF_CHECK_PARAMETER } from '#core/base/self-check.ts';
 import { sample } from '../../support/metrics.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';

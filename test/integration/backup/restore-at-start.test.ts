@@ -8,7 +8,7 @@ import { freePort } from '../../support/free-port.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { BackupPlace } from './backup-place.ts';
 import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';
-import { DATABASE_FILE } from '../../../src/storage/database-files.ts';
+import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 

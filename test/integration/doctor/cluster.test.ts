@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test, vi, type TestContext } from 'vitest';
-import { QUORATE_VERSION } from '../../../src/config/version.ts';
+import { QUORATE_VERSION } from '#adapters/config/version.ts';
 import { alterDatabase } from '../../support/altered-database.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { databasePath } from '../../support/file-damage.ts';

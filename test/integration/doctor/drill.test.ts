@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statfsSync, trunca
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import type { DrillReport } from '../../../src/cli/drill/report.ts';
+import type { DrillReport } from '#tools/cli/drill/report.ts';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { contentsOf } from '../../support/directory-contents.ts';
 import { freePort } from '../../support/free-port.ts';

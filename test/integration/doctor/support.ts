@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest';
-import type { CheckName, Report } from '../../../src/doctor/checks.ts';
+import type { CheckName, Report } from '#tools/doctor/checks.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 

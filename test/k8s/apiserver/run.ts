@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { MASTER_LEASE_TTL_SECONDS } from './api-server.ts';
 import { Model } from './model.ts';

@@ -1,12 +1,12 @@
 /** The same entries, carried out in one piece and in slices: the same answers, byte by byte, and the same database. */
 import { expect, test } from 'vitest';
-import { Applier, type ApplyResult } from '../../../src/apply/applier.ts';
-import type { Command } from '../../../src/apply/command.ts';
-import { responseBytes } from '../../../src/apply/segmented-response.ts';
-import { SimpleTokens } from '../../../src/auth/simple-tokens.ts';
-import { EMPTY, fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { readStateMachines } from '../../../src/server/state/state-machines.ts';
+import { Applier, type ApplyResult } from '#core/apply/applier.ts';
+import type { Command } from '#core/apply/command.ts';
+import { responseBytes } from '#core/apply/segmented-response.ts';
+import { SimpleTokens } from '#core/auth/simple-tokens.ts';
+import { EMPTY, fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { readStateMachines } from '#server/state/state-machines.ts';
 import {
   decodeTxnRequest,
   encodeDeleteRangeResponse,
@@ -15,9 +15,9 @@ import {
   encodeTxnResponse,
   type RequestOpInit,
   type TxnRequestInit,
-} from '../../../src/gen/rpc.ts';
-import type { MvccEvent } from '../../../src/mvcc/event.ts';
-import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
+} from '#core/gen/rpc.ts';
+import type { MvccEvent } from '#core/mvcc/event.ts';
+import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { KEYS, pick, randomRangeEnd, runJob } from '../../model/mvcc-rig.ts';
 

@@ -4,11 +4,11 @@
  * starts anew.
  */
 import { describe, expect, it } from 'vitest';
-import { EtcdError } from '../../../src/base/etcd-error.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { PROMOTED_EXPIRIES_PER_SECOND } from '../../../src/lease/expiry-plan.ts';
-import { leaseTableKey } from '../../../src/lease/lease-table.ts';
-import { Lessor } from '../../../src/lease/lessor.ts';
+import { EtcdError } from '#core/base/etcd-error.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { PROMOTED_EXPIRIES_PER_SECOND } from '#core/lease/expiry-plan.ts';
+import { leaseTableKey } from '#core/lease/lease-table.ts';
+import { Lessor } from '#core/lease/lessor.ts';
 
 const SEEDS = 3000;
 const STEPS = 60;

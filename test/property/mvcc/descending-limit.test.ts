@@ -1,9 +1,9 @@
 /** Ranges in descending order with a limit, which begin near their end, against the whole range read forwards. */
 import { expect, test } from 'vitest';
-import { EMPTY, fromBinaryString } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { PinnedSource } from '../../../src/mvcc/pinned-source.ts';
-import { RangeJob, type RangeResult } from '../../../src/mvcc/range.ts';
+import { EMPTY, fromBinaryString } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { PinnedSource } from '#core/mvcc/pinned-source.ts';
+import { RangeJob, type RangeResult } from '#core/mvcc/range.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import { toHex } from '../../support/hex.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { fromBinaryString } from '../../../src/base/bytes.ts';
-import { encodeKeyValue } from '../../../src/gen/mvccpb.ts';
-import type { HashKv } from '../../../src/mvcc/hash-kv.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
+import { encodeKeyValue } from '#core/gen/mvccpb.ts';
+import type { HashKv } from '#core/mvcc/hash-kv.ts';
 import { KEYS, StoreRig, pick, randomQuery, randomRangeEnd, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import type { KeyValue, RequestOp } from '../../support/api-messages.ts';
 import { RawClient, RpcError } from '../../support/raw-client.ts';

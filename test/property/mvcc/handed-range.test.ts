@@ -1,13 +1,13 @@
 /** Ranges that are read by somebody who sees only the backend and what was handed over, against the same ranges read by the store. */
 import { expect, test } from 'vitest';
-import { EtcdError } from '../../../src/base/etcd-error.ts';
-import { must } from '../../../src/base/assert.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { rangeTaskJob } from '../../../src/mvcc/range-task.ts';
-import type { RangeQuery, RangeResult } from '../../../src/mvcc/range.ts';
+import { EtcdError } from '#core/base/etcd-error.ts';
+import { must } from '#core/base/assert.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { rangeTaskJob } from '#core/mvcc/range-task.ts';
+import type { RangeQuery, RangeResult } from '#core/mvcc/range.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { KEYS, LEASES, StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
-import { fromBinaryString } from '../../../src/base/bytes.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
 import { toHex } from '../../support/hex.ts';
 
 const ROUNDS = 400;

@@ -1,9 +1,9 @@
 /** Ranges of which only some parts are read, against ranges over each of the parts. */
 import { expect, test } from 'vitest';
-import { EMPTY, compareBytes, fromBinaryString } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import type { Part } from '../../../src/mvcc/parts.ts';
-import { RangeJob, type RangeQuery, type RangeResult } from '../../../src/mvcc/range.ts';
+import { EMPTY, compareBytes, fromBinaryString } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import type { Part } from '#core/mvcc/parts.ts';
+import { RangeJob, type RangeQuery, type RangeResult } from '#core/mvcc/range.ts';
 import { modelQuery } from '../../model/mvcc-model.ts';
 import { StoreRig, pick, runJob, toQuery } from '../../model/mvcc-rig.ts';
 import { toHex } from '../../support/hex.ts';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { openDatabase } from '../../../src/storage/database/open.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { openDatabase } from '#adapters/storage/database/open.ts';
 import { StoreRig } from '../../model/mvcc-rig.ts';
 import { expectSameEverywhere, step } from '../../model/mvcc-steps.ts';
 

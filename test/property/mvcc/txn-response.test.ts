@@ -1,10 +1,10 @@
 /** A read-only txn in slices, with writes, flushes and compactions in between, against the same txn read at once. */
 import { describe, expect, test } from 'vitest';
-import { readOnlyTxn } from '../../../src/apply/kv.ts';
-import { fromBinaryString } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { encodeTxnResponse, type Compare, type RequestOp, type TxnRequest } from '../../../src/gen/rpc.ts';
-import { TxnResponseJob, encodeTxnResult } from '../../../src/server/api/txn-response-job.ts';
+import { readOnlyTxn } from '#core/apply/kv.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { encodeTxnResponse, type Compare, type RequestOp, type TxnRequest } from '#core/gen/rpc.ts';
+import { TxnResponseJob, encodeTxnResult } from '#server/api/txn-response-job.ts';
 import { bothOrError } from '../../model/mvcc-model.ts';
 import { KEYS, LEASES, StoreRig, pick, randomQuery, randomRangeEnd, randomTxn, runJob } from '../../model/mvcc-rig.ts';
 

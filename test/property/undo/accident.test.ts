@@ -3,9 +3,9 @@
  * restore its keys with their last values, apart from the reported skips, and change no other key.
  */
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { applyPlan } from '../../../src/undo/apply.ts';
-import { ALL_KEYS, NOW } from '../../../src/undo/history.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { applyPlan } from '#tools/undo/apply.ts';
+import { ALL_KEYS, NOW } from '#tools/undo/history.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { deletionsIn, planRow } from '../../support/undo-requests.ts';
 import { text } from '../../support/values.ts';

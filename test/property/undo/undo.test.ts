@@ -3,13 +3,13 @@
  * their responses. The model is a map, which follows every committed write.
  */
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { utf8Encode } from '../../../src/base/utf8.ts';
-import { Connection } from '../../../src/cli/client/connection.ts';
-import { connectionSettings } from '../../../src/cli/client/options.ts';
-import { LiveCluster } from '../../../src/cli/undo/live-cluster.ts';
-import { applyPlan, type Outcome } from '../../../src/undo/apply.ts';
-import { keyAt, NOW, withPrefix, type Cluster, type Write } from '../../../src/undo/history.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { Connection } from '#tools/cli/client/connection.ts';
+import { connectionSettings } from '#tools/cli/client/options.ts';
+import { LiveCluster } from '#tools/cli/undo/live-cluster.ts';
+import { applyPlan, type Outcome } from '#tools/undo/apply.ts';
+import { keyAt, NOW, withPrefix, type Cluster, type Write } from '#tools/undo/history.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { describeTargets } from '../../support/target.ts';
 import { DEFAULT_ROOT, planOn } from '../../support/undo-requests.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { keyOfText } from '../../../src/base/key-text.ts';
-import { Grouping, rootOfPrefix } from '../../../src/usage/grouping.ts';
+import { keyOfText } from '#core/base/key-text.ts';
+import { Grouping, rootOfPrefix } from '#core/usage/grouping.ts';
 
 const path = fc
   .array(fc.constantFrom('/', 'a', '/a', '/b', '/x.io', '/services'), { maxLength: 4 })

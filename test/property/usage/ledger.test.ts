@@ -1,15 +1,15 @@
 /** Holds the ledger to a full scan of table `rev`, with scans, large writes, compactions and flushes interleaved. */
 import { expect, test } from 'vitest';
-import { EMPTY, fromBinaryString, prefixEnd, toBinaryString } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { decodeKeyValue } from '../../../src/mvcc/key-value.ts';
-import { revisionIsTombstone } from '../../../src/mvcc/revision.ts';
-import type { StagedTxn } from '../../../src/mvcc/staged-txn.ts';
-import { MvccStore } from '../../../src/mvcc/store.ts';
-import { WriteBuffer } from '../../../src/mvcc/write-buffer.ts';
-import { WorkJob, type Job, type Work } from '../../../src/ports/job.ts';
-import type { Account } from '../../../src/usage/account.ts';
-import { Ledger, type LedgerLimits } from '../../../src/usage/ledger.ts';
+import { EMPTY, fromBinaryString, prefixEnd, toBinaryString } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { decodeKeyValue } from '#core/mvcc/key-value.ts';
+import { revisionIsTombstone } from '#core/mvcc/revision.ts';
+import type { StagedTxn } from '#core/mvcc/staged-txn.ts';
+import { MvccStore } from '#core/mvcc/store.ts';
+import { WriteBuffer } from '#core/mvcc/write-buffer.ts';
+import { WorkJob, type Job, type Work } from '#core/ports/job.ts';
+import type { Account } from '#core/usage/account.ts';
+import { Ledger, type LedgerLimits } from '#core/usage/ledger.ts';
 import { pick, runJob } from '../../model/mvcc-rig.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 

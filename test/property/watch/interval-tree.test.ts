@@ -1,8 +1,8 @@
 /** The interval tree against a list that is searched from end to end. */
 import { describe, expect, it } from 'vitest';
-import { compareBytes } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { IntervalTree, type Interval } from '../../../src/watch/interval-tree.ts';
+import { compareBytes } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { IntervalTree, type Interval } from '#core/watch/interval-tree.ts';
 import { toHex } from '../../support/hex.ts';
 
 /** CPU time of this process: unlike the wall's, not that of whatever else the machine does. */

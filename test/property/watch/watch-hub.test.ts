@@ -4,12 +4,12 @@
  * Every response is judged when it is sent; at the end everybody catches up, and nothing may be missing.
  */
 import { describe, expect, it } from 'vitest';
-import { equalBytes } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { decodeEvent } from '../../../src/gen/mvccpb.ts';
-import type { WatchCreateRequest, WatchResponse } from '../../../src/gen/rpc.ts';
-import type { WatchHubOptions } from '../../../src/watch/watch-hub.ts';
-import { bytes, inRange, World, type TestStream, type Write } from '../../unit/watch/world.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { decodeEvent } from '#core/gen/mvccpb.ts';
+import type { WatchCreateRequest, WatchResponse } from '#core/gen/rpc.ts';
+import type { WatchHubOptions } from '#core/watch/watch-hub.ts';
+import { bytes, inRange, World, type TestStream, type Write } from '../../unit/core/watch/world.ts';
 
 const SEEDS = 2000;
 const STEPS = 120;

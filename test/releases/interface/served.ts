@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as HttpPaths from '../../../scripts/compatibility/http-paths.ts';
-import { Code } from '../../../src/base/etcd-error.ts';
-import type * as Options from '../../../src/config/options.ts';
-import type * as Services from '../../../src/gen/services.ts';
-import type * as EtcdMetrics from '../../../src/observability/etcd-metrics.ts';
-import type * as Registry from '../../../src/observability/metric-registry.ts';
+import { Code } from '#core/base/etcd-error.ts';
+import type * as Options from '#adapters/config/options.ts';
+import type * as Services from '#core/gen/services.ts';
+import type * as EtcdMetrics from '#adapters/observability/etcd-metrics.ts';
+import type * as Registry from '#adapters/observability/metric-registry.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
 import { scrape } from '../../support/metrics.ts';
@@ -32,7 +32,7 @@ const RPC_TIMEOUT_MS = 1000;
 
 /** `knownRoutes` are tried beside those that the checkout lists. */
 export async function served(checkout: Checkout, knownRoutes: readonly string[]): Promise<Served> {
-  const { findOption } = await checkout.module<typeof Options>('src/config/options.ts');
+  const { findOption } = await checkout.module<typeof Options>('src/adapters/config/options.ts');
   const backup = mkdtempSync(join(tmpdir(), 'released-interface-'));
   const metricsPort = await freePort();
   const flags = [
@@ -81,7 +81,7 @@ async function routes(
 }
 
 async function rpcs(checkout: Checkout, endpoint: string): Promise<string[]> {
-  const { ALL_SERVICES } = await checkout.module<typeof Services>('src/gen/services.ts');
+  const { ALL_SERVICES } = await checkout.module<typeof Services>('src/core/gen/services.ts');
   const paths = ALL_SERVICES.flatMap(({ methods }) => Object.values(methods).map(({ path }) => path));
   const client = new RawClient(endpoint);
   const ifServed = async (path: string): Promise<string[]> => {
@@ -102,8 +102,8 @@ async function rpcs(checkout: Checkout, endpoint: string): Promise<string[]> {
 
 /** Each family with its type, and each of its labels. A scrape lacks the families that have no sample yet, such as those of peers. */
 async function metrics(checkout: Checkout, endpoint: string): Promise<string[]> {
-  const { MetricRegistry } = await checkout.module<typeof Registry>('src/observability/metric-registry.ts');
-  const { createEtcdMetrics } = await checkout.module<typeof EtcdMetrics>('src/observability/etcd-metrics.ts');
+  const { MetricRegistry } = await checkout.module<typeof Registry>('src/adapters/observability/metric-registry.ts');
+  const { createEtcdMetrics } = await checkout.module<typeof EtcdMetrics>('src/adapters/observability/etcd-metrics.ts');
   const registry = new MetricRegistry();
   createEtcdMetrics(registry);
   return [...registry.families(), ...(await scrape(endpoint)).values()].flatMap(({ name, type, labelNames }) => {

@@ -1,12 +1,12 @@
 /** The subcommands of a checkout, read from their --help. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type * as Subcommands from '../../../src/cli/subcommands.ts';
+import type * as Subcommands from '#tools/cli/subcommands.ts';
 import { captures, type Checkout } from './checkout.ts';
 
 /** Each command, its options with their short forms and choices, and the variables that stand for options. */
 export async function subcommands(checkout: Checkout): Promise<string[]> {
-  const file = 'src/cli/subcommands.ts';
+  const file = 'src/tools/cli/subcommands.ts';
   const { isSubcommand } = await checkout.module<typeof Subcommands>(file);
   const names = new Set(captures(checkout.text(file), /'([a-z-]+)'/g).filter((word) => isSubcommand([word])));
   const found: string[] = [];

@@ -1,7 +1,7 @@
 /** A write must not enter Raft after its client has given up, or may have without the member's knowledge. */
-import { MessageType } from '../../../src/gen/raftpb.ts';
-import type { LocalMember } from '../../../src/member/local-member.ts';
-import type { Caller } from '../../../src/server/callers/caller.ts';
+import { MessageType } from '#core/gen/raftpb.ts';
+import type { LocalMember } from '#member/wiring/local-member.ts';
+import type { Caller } from '#server/callers/caller.ts';
 import { SimContext } from '../world/calls.ts';
 import type { SimClock } from '../world/sim-clock.ts';
 import type { SimWorld } from '../world/sim-world.ts';

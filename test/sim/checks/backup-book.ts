@@ -1,10 +1,10 @@
 /** Holds a run's backup to the true, virtual time: nothing within the retention period is lost, and no restore point is mislabelled. */
-import { readCatalog, type Chain, type Generation } from '../../../src/backup/catalog.ts';
-import { JUMP_TOLERANCE_MS, parseClockRecord, type Stamp } from '../../../src/backup/clock-records.ts';
-import { parseObjectName, type ObjectName } from '../../../src/backup/names.ts';
-import { findTarget, TargetError } from '../../../src/backup/target.ts';
-import type { Random } from '../../../src/base/random.ts';
-import type { Entry } from '../../../src/gen/raftpb.ts';
+import { readCatalog, type Chain, type Generation } from '#adapters/backup/catalog.ts';
+import { JUMP_TOLERANCE_MS, parseClockRecord, type Stamp } from '#adapters/backup/clock-records.ts';
+import { parseObjectName, type ObjectName } from '#adapters/backup/names.ts';
+import { findTarget, TargetError } from '#adapters/backup/target.ts';
+import type { Random } from '#core/base/random.ts';
+import type { Entry } from '#core/gen/raftpb.ts';
 import { readPlainChain, type ReadState } from '../../support/plain-backup.ts';
 import type { SimWorld } from '../world/sim-world.ts';
 import { require } from '../world/violation.ts';

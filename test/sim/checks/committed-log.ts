@@ -3,9 +3,9 @@
  * before and after crashes: an acknowledged entry that is lost shows as another entry in its place. And nothing gets into it
  * that nobody asked for.
  */
-import { equalBytes } from '../../../src/base/bytes.ts';
-import { decodeInternalRaftRequest } from '../../../src/gen/raft-internal.ts';
-import type { Entry } from '../../../src/gen/raftpb.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { decodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
+import type { Entry } from '#core/gen/raftpb.ts';
 import { type Applied, describeEntry, ReferenceMember } from '../model/reference-member.ts';
 import { require } from '../world/violation.ts';
 

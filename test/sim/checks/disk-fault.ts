@@ -2,7 +2,7 @@
  * What must hold while disks hang or are slow and nothing else goes wrong: a member notices its hung disk and stops leading, the healthy
  * quorum takes writes, a slow disk is not taken for a hung one, and leadership moves only away from a single bad disk, once.
  */
-import type { Server } from '../../../src/server/core.ts';
+import type { Server } from '#server/core.ts';
 import type { DiskTrouble, Fault } from '../plan.ts';
 import { SimClient } from '../workload/sim-client.ts';
 import type { SimNode } from '../world/sim-node.ts';

@@ -1,7 +1,7 @@
 /** One member's log as it has been told to the disk, and how much of it the disk has acknowledged. */
-import type { MemberState } from '../../../src/bootstrap/member-state.ts';
-import { EntryType, type Entry, type HardState } from '../../../src/gen/raftpb.ts';
-import type { SnapshotMarkInit } from '../../../src/server/raft/durable-log.ts';
+import type { MemberState } from '#member/bootstrap/member-state.ts';
+import { EntryType, type Entry, type HardState } from '#core/gen/raftpb.ts';
+import type { SnapshotMarkInit } from '#server/raft/durable-log.ts';
 import { require } from '../world/violation.ts';
 
 interface Write {

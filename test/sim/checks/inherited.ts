@@ -2,7 +2,7 @@
  * Differences that members start with: leases without keys that only some databases hold. The model ignores them. The
  * members must report them, and must not repair them or raise an alarm.
  */
-import type { LocalMember } from '../../../src/member/local-member.ts';
+import type { LocalMember } from '#member/wiring/local-member.ts';
 
 const STRAY_LEASE_IDS: readonly bigint[] = [0x57a1_0000_0001n, 0x57a1_0000_0002n];
 

@@ -1,5 +1,5 @@
 /** What a process is held to at all times, and what it holds when it begins to serve. */
-import { rangeOf } from '../../../src/apply/range-of.ts';
+import { rangeOf } from '#core/apply/range-of.ts';
 import type { ReferenceMember } from '../model/reference-member.ts';
 import { membershipText } from '../model/reference-cluster.ts';
 import { encodedText, versionText } from '../model/versions.ts';

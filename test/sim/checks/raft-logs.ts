@@ -2,7 +2,7 @@
  * What Raft promises (paper, figure 3), held against every member's log from its first write on: log matching, leader
  * completeness, commits by a quorum of those that vote, and that nothing is promised to another member that is not durable.
  */
-import { equalBytes } from '../../../src/base/bytes.ts';
+import { equalBytes } from '#core/base/bytes.ts';
 import {
   type ConfChange,
   ConfChangeType,
@@ -11,10 +11,10 @@ import {
   MessageType,
   type Entry,
   type Message,
-} from '../../../src/gen/raftpb.ts';
-import { isFromLeader } from '../../../src/raft/messages.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
-import { BOOTSTRAP_TERM } from '../../../src/server/raft/bootstrap.ts';
+} from '#core/gen/raftpb.ts';
+import { isFromLeader } from '#core/raft/messages.ts';
+import type { Raft } from '#core/raft/raft.ts';
+import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import type { ReferenceCluster } from '../model/reference-cluster.ts';
 import type { SimNode, SimProcess } from '../world/sim-node.ts';
 import { require } from '../world/violation.ts';

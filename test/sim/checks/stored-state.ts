@@ -1,5 +1,5 @@
 /** No database commit and no snapshot for a peer holds an entry that the member's own WAL could lose in a crash. */
-import { must } from '../../../src/base/assert.ts';
+import { must } from '#core/base/assert.ts';
 import type { SimProcess } from '../world/sim-node.ts';
 import { Violation } from '../world/violation.ts';
 import type { DiskLog } from './disk-log.ts';

@@ -2,9 +2,9 @@
  * Holds one watch, over however many connections, to what watches promise: filter, ordered, unique, atomic, reliable,
  * resumable, bookmarkable, exact previous values.
  */
-import { toBinaryString } from '../../../src/base/bytes.ts';
-import { decodeEvent, EventType, type Event } from '../../../src/gen/mvccpb.ts';
-import type { WatchResponse } from '../../../src/gen/rpc.ts';
+import { toBinaryString } from '#core/base/bytes.ts';
+import { decodeEvent, EventType, type Event } from '#core/gen/mvccpb.ts';
+import type { WatchResponse } from '#core/gen/rpc.ts';
 import { inRange, type MvccModel, type Version } from '../../model/mvcc-model.ts';
 import { encodedText, versionText } from '../model/versions.ts';
 import type { WatchAction } from '../plan.ts';

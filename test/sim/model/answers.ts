@@ -7,7 +7,7 @@ import type {
   ResponseHeader,
   ResponseOp,
   TxnResponse,
-} from '../../../src/gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import type { Version } from '../../model/mvcc-model.ts';
 import { encodedText, versionText } from './versions.ts';
 

@@ -1,7 +1,7 @@
 /** Who belongs to the cluster after each entry of the log, by the rules of etcd's membership, slowly and simply. */
-import { type EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
-import { ConfChangeType, type ConfChange } from '../../../src/gen/raftpb.ts';
-import { decodeMember } from '../../../src/membership/member.ts';
+import { type EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { ConfChangeType, type ConfChange } from '#core/gen/raftpb.ts';
+import { decodeMember } from '#core/membership/member.ts';
 
 export interface ReferenceMembership {
   readonly id: bigint;

@@ -2,12 +2,12 @@
  * What the log makes of a member: applies every committed entry once, in order, and remembers how things stood after each.
  * Members are held to it: what they answer, what they send to watchers, and what they hold.
  */
-import { compareBytes, toBinaryString } from '../../../src/base/bytes.ts';
-import { crc32c } from '../../../src/base/crc32c.ts';
-import { EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
-import { commandOf, type Command } from '../../../src/apply/command.ts';
-import { decodeInternalRaftRequest, type InternalRaftRequest } from '../../../src/gen/raft-internal.ts';
-import { decodeConfChange, EntryType, type Entry } from '../../../src/gen/raftpb.ts';
+import { compareBytes, toBinaryString } from '#core/base/bytes.ts';
+import { crc32c } from '#core/base/crc32c.ts';
+import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { commandOf, type Command } from '#core/apply/command.ts';
+import { decodeInternalRaftRequest, type InternalRaftRequest } from '#core/gen/raft-internal.ts';
+import { decodeConfChange, EntryType, type Entry } from '#core/gen/raftpb.ts';
 import {
   AlarmAction,
   AlarmType,
@@ -18,8 +18,8 @@ import {
   type RangeRequest,
   type RequestOp,
   type TxnRequest,
-} from '../../../src/gen/rpc.ts';
-import { fromBinaryString } from '../../../src/base/bytes.ts';
+} from '#core/gen/rpc.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
 import { answerRange, deleteText, putText, rangeText, txnText } from './answers.ts';
 import { changeOf, type MembershipChange, ReferenceCluster } from './reference-cluster.ts';
 import { MvccModel, type Version } from '../../model/mvcc-model.ts';

@@ -1,6 +1,6 @@
 /** Formats versions of keys as text, which the simulator compares. */
-import { toBinaryString } from '../../../src/base/bytes.ts';
-import { decodeKeyValue } from '../../../src/gen/mvccpb.ts';
+import { toBinaryString } from '#core/base/bytes.ts';
+import { decodeKeyValue } from '#core/gen/mvccpb.ts';
 import type { Version } from '../../model/mvcc-model.ts';
 
 export function versionText({ key, value, createRevision, main, version, lease }: Version, keysOnly = false): string {

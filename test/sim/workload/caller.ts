@@ -1,6 +1,6 @@
 /** Calls a member, notes when what happened, and judges what every call has in common. */
-import type { EtcdError } from '../../../src/base/etcd-error.ts';
-import { etcdError } from '../../../src/base/etcd-error.ts';
+import type { EtcdError } from '#core/base/etcd-error.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
 import type { Outcome, Patience } from '../world/sim-network.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { SimWorld } from '../world/sim-world.ts';

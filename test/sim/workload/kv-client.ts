@@ -1,7 +1,7 @@
 /** Puts, deletes, transactions, ranges and compactions, each held to what the log makes of it. */
-import { fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
-import { etcdError } from '../../../src/base/etcd-error.ts';
-import { decodeKeyValue } from '../../../src/gen/mvccpb.ts';
+import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import { decodeKeyValue } from '#core/gen/mvccpb.ts';
 import {
   decodeCompactionResponse,
   decodeDeleteRangeResponse,
@@ -14,8 +14,8 @@ import {
   encodeRangeRequest,
   encodeRangeResponse,
   type RangeResponse,
-} from '../../../src/gen/rpc.ts';
-import { KVService } from '../../../src/gen/services.ts';
+} from '#core/gen/rpc.ts';
+import { KVService } from '#core/gen/services.ts';
 import type { RegisterOperation } from '../../support/linearizable.ts';
 import { answerRange, ofCompaction, ofDelete, ofPut, ofRange, ofTxn, rangeText, revisionOf } from '../model/answers.ts';
 import { withTag } from '../model/tags.ts';

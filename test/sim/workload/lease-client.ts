@@ -1,6 +1,6 @@
 /** Leases as clients use them, each answer held to what the log and the time make of it. */
-import { toBinaryString } from '../../../src/base/bytes.ts';
-import { etcdError } from '../../../src/base/etcd-error.ts';
+import { toBinaryString } from '#core/base/bytes.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
 import {
   decodeLeaseGrantResponse,
   decodeLeaseKeepAliveResponse,
@@ -13,8 +13,8 @@ import {
   encodeLeaseTimeToLiveRequest,
   type LeaseGrantResponse,
   type LeaseKeepAliveResponse,
-} from '../../../src/gen/rpc.ts';
-import { LeaseService } from '../../../src/gen/services.ts';
+} from '#core/gen/rpc.ts';
+import { LeaseService } from '#core/gen/services.ts';
 import type { ReferenceLease } from '../model/reference-member.ts';
 import { require } from '../world/violation.ts';
 import { isStrayLease } from '../checks/inherited.ts';

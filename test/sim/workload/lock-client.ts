@@ -1,6 +1,6 @@
 /** A lock as etcd's client library has it: a key with a lease under the lock's prefix; whoever's key is the oldest holds it. */
-import { fromBinaryString, toBinaryString } from '../../../src/base/bytes.ts';
-import { decodeKeyValue } from '../../../src/gen/mvccpb.ts';
+import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
+import { decodeKeyValue } from '#core/gen/mvccpb.ts';
 import {
   CompareResult,
   CompareTarget,
@@ -8,7 +8,7 @@ import {
   encodeTxnRequest,
   type TxnRequestInit,
   type TxnResponse,
-} from '../../../src/gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import { withTag } from '../model/tags.ts';
 import type { Holder } from '../checks/lock-book.ts';
 import type { LockAction } from '../plan.ts';

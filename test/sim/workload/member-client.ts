@@ -1,5 +1,5 @@
 /** What an operator does with the members: adds, promotes, removes, moves and lists them. */
-import { etcdError } from '../../../src/base/etcd-error.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
 import {
   decodeMemberAddResponse,
   decodeMemberListResponse,
@@ -9,8 +9,8 @@ import {
   encodeMemberRemoveRequest,
   encodeMemberUpdateRequest,
   type Member,
-} from '../../../src/gen/rpc.ts';
-import { ClusterService } from '../../../src/gen/services.ts';
+} from '#core/gen/rpc.ts';
+import { ClusterService } from '#core/gen/services.ts';
 import { membershipText, type MembershipChange, type ReferenceMembership } from '../model/reference-cluster.ts';
 import type { Action } from '../plan.ts';
 import type { Mark } from '../world/marks.ts';

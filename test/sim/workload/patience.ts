@@ -1,5 +1,5 @@
 /** How long the client of a write waits for the response. */
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { Plan } from '../plan.ts';
 import type { Patience } from '../world/sim-network.ts';
 

@@ -1,5 +1,5 @@
 /** Operations of a plan as encoded requests. */
-import { fromBinaryString } from '../../../src/base/bytes.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
 import {
   CompareResult,
   CompareTarget,
@@ -8,7 +8,7 @@ import {
   encodeTxnRequest,
   type PutRequestInit,
   type RequestOpInit,
-} from '../../../src/gen/rpc.ts';
+} from '#core/gen/rpc.ts';
 import { withTag } from '../model/tags.ts';
 import type { Action, PutAction, TxnAction, TxnStep } from '../plan.ts';
 

@@ -1,7 +1,7 @@
 /** What operators ask for: hashes, defragmentation, snapshots, and an end to the alarm. */
 import { createHash } from 'node:crypto';
-import { equalBytes } from '../../../src/base/bytes.ts';
-import { etcdError } from '../../../src/base/etcd-error.ts';
+import { equalBytes } from '#core/base/bytes.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
 import {
   AlarmAction,
   AlarmType,
@@ -13,8 +13,8 @@ import {
   encodeHashKVRequest,
   encodeMoveLeaderRequest,
   type HashKVResponse,
-} from '../../../src/gen/rpc.ts';
-import { MaintenanceService } from '../../../src/gen/services.ts';
+} from '#core/gen/rpc.ts';
+import { MaintenanceService } from '#core/gen/services.ts';
 import { require } from '../world/violation.ts';
 import type { Caller, Window } from './caller.ts';
 

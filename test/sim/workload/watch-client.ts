@@ -1,8 +1,8 @@
 /** One watch stream with its watches. When the connection breaks, it opens another and goes on where it was. */
-import { fromBinaryString } from '../../../src/base/bytes.ts';
-import type { EtcdError } from '../../../src/base/etcd-error.ts';
-import { decodeWatchResponse, encodeWatchRequest, type WatchResponse } from '../../../src/gen/rpc.ts';
-import { WatchService } from '../../../src/gen/services.ts';
+import { fromBinaryString } from '#core/base/bytes.ts';
+import type { EtcdError } from '#core/base/etcd-error.ts';
+import { decodeWatchResponse, encodeWatchRequest, type WatchResponse } from '#core/gen/rpc.ts';
+import { WatchService } from '#core/gen/services.ts';
 import { Watched } from '../checks/watched.ts';
 import type { WatchAction } from '../plan.ts';
 import type { ClientStream } from '../world/sim-network.ts';

@@ -1,4 +1,4 @@
-import type { Entry } from '../../../src/gen/raftpb.ts';
+import type { Entry } from '#core/gen/raftpb.ts';
 import { SimBackup, writesBackup } from './sim-backup.ts';
 import type { SimProcess } from './sim-node.ts';
 import { SimWorld } from './sim-world.ts';

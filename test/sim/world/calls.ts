@@ -1,6 +1,6 @@
 /** Calls as a member's services see them, without a transport in between. */
-import type { EtcdError } from '../../../src/base/etcd-error.ts';
-import { DRAIN_MARK_BYTES, type BufferList, type RpcContext, type StreamCall } from '../../../src/rpc/transport.ts';
+import type { EtcdError } from '#core/base/etcd-error.ts';
+import { DRAIN_MARK_BYTES, type BufferList, type RpcContext, type StreamCall } from '#adapters/rpc/transport.ts';
 
 const PEER = { address: '10.0.0.9:4000', isTls: false, commonName: undefined };
 const NO_METADATA = { get: () => undefined };

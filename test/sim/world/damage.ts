@@ -1,21 +1,21 @@
 /** Damages a member's files, wherever an intact copy of the data remains within the member's reach. */
-import { EMPTY } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import { ALL_TABLES, WriteBatch, type Table } from '../../../src/mvcc/backend.ts';
-import { runToEnd } from '../../../src/ports/job.ts';
-import { readApplied } from '../../../src/server/state/applied-state.ts';
-import { INDEX_TABLES } from '../../../src/storage/database/commit-plan.ts';
-import { verifyTables } from '../../../src/storage/database/verify.ts';
-import { examineWal, type ExaminedWal } from '../../../src/storage/wal/examine.ts';
-import { FRAME_ALIGN_BYTES } from '../../../src/storage/wal/format.ts';
-import { findGroup } from '../../../src/storage/wal/group-search.ts';
-import { presentSegments } from '../../../src/storage/wal/recovery.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { ALL_TABLES, WriteBatch, type Table } from '#core/mvcc/backend.ts';
+import { runToEnd } from '#core/ports/job.ts';
+import { readApplied } from '#server/state/applied-state.ts';
+import { INDEX_TABLES } from '#adapters/storage/database/commit-plan.ts';
+import { verifyTables } from '#adapters/storage/database/verify.ts';
+import { examineWal, type ExaminedWal } from '#adapters/storage/wal/examine.ts';
+import { FRAME_ALIGN_BYTES } from '#adapters/storage/wal/format.ts';
+import { findGroup } from '#adapters/storage/wal/group-search.ts';
+import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 import type { MemoryBackend } from '../../support/memory-backend.ts';
 import type { DamageTarget, ReadFault } from '../plan.ts';
 import type { SimNode } from './sim-node.ts';
 import type { SimWorld } from './sim-world.ts';
 import { Violation } from './violation.ts';
-import { DataDirectory } from '../../../src/bootstrap/directory/data-directory.ts';
+import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
 
 export const DATABASE_PATH = '/data/member/snap/quorate-2.mdb';
 const WAL_DIR = '/data/member/wal';

@@ -1,6 +1,6 @@
 /** Faults that take several steps, in which a member returns without data that it had and does not know it. */
-import { MessageType, type Message } from '../../../src/gen/raftpb.ts';
-import type { Raft } from '../../../src/raft/raft.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import type { Raft } from '#core/raft/raft.ts';
 import type { Fault } from '../plan.ts';
 import type { SimNode, SimProcess } from './sim-node.ts';
 import type { SimWorld } from './sim-world.ts';

@@ -1,5 +1,5 @@
 /** The ways from member to member, each direction by itself, and what is wrong with them. */
-import type { Random } from '../../../src/base/random.ts';
+import type { Random } from '#core/base/random.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
 

@@ -1,4 +1,4 @@
-import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '../../../src/ports/file-system.ts';
+import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '#core/ports/file-system.ts';
 import type { ReadFaults } from './read-faults.ts';
 
 /** A machine's files as one process sees them: not at all any more once it is dead, whatever it still tries. */

@@ -4,10 +4,10 @@
  * An etcd member sends its own proposals without a term and never repeats them. It keeps a peer's proposal until it
  * knows a leader, drops it during a leadership transfer, and panics if it has to relay one that has a term.
  */
-import { SeededRandom } from '../../../src/base/random.ts';
-import { MessageType, type Message } from '../../../src/gen/raftpb.ts';
-import type { LocalMember } from '../../../src/member/local-member.ts';
-import { NONE } from '../../../src/raft/types.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { MessageType, type Message } from '#core/gen/raftpb.ts';
+import type { LocalMember } from '#member/wiring/local-member.ts';
+import { NONE } from '#core/raft/types.ts';
 import type { Plan } from '../plan.ts';
 import type { Marks } from './marks.ts';
 import { require } from './violation.ts';

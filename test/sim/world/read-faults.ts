@@ -1,5 +1,5 @@
 /** Makes the reads or opens of a machine's processes fail for a while. No stored byte changes. */
-import type { FileSystem } from '../../../src/ports/file-system.ts';
+import type { FileSystem } from '#core/ports/file-system.ts';
 import type { MemoryFileSystem } from '../../support/memory-file-system.ts';
 import type { ReadFault } from '../plan.ts';
 

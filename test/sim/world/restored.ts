@@ -1,19 +1,19 @@
 /** Clusters that are founded from a snapshot: its data on the founders' disks, as `snapshot restore` leaves them, and in the model. */
 import { createHash } from 'node:crypto';
-import { fromBinaryString, putUint64BE } from '../../../src/base/bytes.ts';
-import { utf8Encode } from '../../../src/base/utf8.ts';
+import { fromBinaryString, putUint64BE } from '#core/base/bytes.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
 // Members read it when they need it, which would take real time in the middle of a run.
-import '../../../src/migrate/etcd-data.ts';
-import { encodeLease } from '../../../src/gen/leasepb.ts';
-import { leaseTableKey } from '../../../src/lease/lease-table.ts';
-import { encodeKeyValue } from '../../../src/gen/mvccpb.ts';
-import { encodeMember } from '../../../src/membership/member.ts';
-import { encodeRevision } from '../../../src/mvcc/revision.ts';
-import { silentLogger } from '../../../src/ports/logger.ts';
-import { bootstrap, type Bootstrap } from '../../../src/server/raft/bootstrap.ts';
-import { encodeConfState } from '../../../src/server/raft/conf-state.ts';
-import { DatabaseWriter } from '../../../src/storage/bbolt/database-writer.ts';
-import { createWal } from '../../../src/storage/wal/open.ts';
+import '#member/migrate/etcd-data.ts';
+import { encodeLease } from '#core/gen/leasepb.ts';
+import { leaseTableKey } from '#core/lease/lease-table.ts';
+import { encodeKeyValue } from '#core/gen/mvccpb.ts';
+import { encodeMember } from '#core/membership/member.ts';
+import { encodeRevision } from '#core/mvcc/revision.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { bootstrap, type Bootstrap } from '#server/raft/bootstrap.ts';
+import { encodeConfState } from '#server/raft/conf-state.ts';
+import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
+import { createWal } from '#adapters/storage/wal/open.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
 import type { ReferenceMember } from '../model/reference-member.ts';

@@ -1,7 +1,7 @@
 /** Which machines there are, which of them belong to the cluster, and how a member is configured when it starts. */
-import { parseCommandLine } from '../../../src/config/command-line.ts';
-import type { ServerConfig } from '../../../src/config/server-config.ts';
-import type { Member } from '../../../src/membership/member.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
+import type { Member } from '#core/membership/member.ts';
 import type { Applied } from '../model/reference-member.ts';
 import type { MembershipChange, ReferenceCluster } from '../model/reference-cluster.ts';
 import type { Knobs } from '../plan.ts';

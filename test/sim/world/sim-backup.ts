@@ -4,13 +4,13 @@
  * The backup only observes the cluster: it has its own random numbers, its clock costs no time, its snapshots are stand-ins, and a stop does
  * not wait for it. So a plan takes the same course with and without it.
  */
-import { StoreArchive, type Archive } from '../../../src/backup/archive.ts';
-import type { BackedUpMember } from '../../../src/backup/member-log.ts';
-import { BackupWriter, type BackupSettings } from '../../../src/backup/writer.ts';
-import { must } from '../../../src/base/assert.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import type { Clock } from '../../../src/ports/clock.ts';
-import type { Logger } from '../../../src/ports/logger.ts';
+import { StoreArchive, type Archive } from '#adapters/backup/archive.ts';
+import type { BackedUpMember } from '#adapters/backup/member-log.ts';
+import { BackupWriter, type BackupSettings } from '#adapters/backup/writer.ts';
+import { must } from '#core/base/assert.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
 import { PLAIN_CODEC } from '../../support/plain-backup.ts';
 import { BackupBook, type Upload } from '../checks/backup-book.ts';
 import type { Machine } from './machine.ts';

@@ -1,5 +1,5 @@
-import type { Random } from '../../../src/base/random.ts';
-import type { Clock } from '../../../src/ports/clock.ts';
+import type { Random } from '#core/base/random.ts';
+import type { Clock } from '#core/ports/clock.ts';
 import type { Machine } from './machine.ts';
 import type { Scheduler } from './scheduler.ts';
 

@@ -1,10 +1,10 @@
 /** A machine's database: MemoryBackend with a disk that takes its time and forgets at a crash what it may forget. */
-import type { Random } from '../../../src/base/random.ts';
-import type { BackendImage, BackendView, Batch, StoredBackend } from '../../../src/mvcc/backend.ts';
+import type { Random } from '#core/base/random.ts';
+import type { BackendImage, BackendView, Batch, StoredBackend } from '#core/mvcc/backend.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { isImage } from '../../support/memory-image.ts';
-import { readFileBytes } from '../../../src/storage/atomic-files.ts';
-import type { FileSystem } from '../../../src/ports/file-system.ts';
+import { readFileBytes } from '#adapters/storage/atomic-files.ts';
+import type { FileSystem } from '#core/ports/file-system.ts';
 import type { Machine } from './machine.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';

@@ -1,6 +1,6 @@
 /** A machine's file system with a disk that takes its time. What it forgets at a crash is MemoryFileSystem's. */
 import { ReadFaults } from './read-faults.ts';
-import type { Random } from '../../../src/base/random.ts';
+import type { Random } from '#core/base/random.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
 import type { Machine } from './machine.ts';
 import type { Marks } from './marks.ts';

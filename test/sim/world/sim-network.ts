@@ -2,9 +2,9 @@
  * What goes between machines. So far between clients and members only: every message takes its time, those of one stream
  * stay in order, and a connection breaks when the process at its end dies.
  */
-import { Code, EtcdError, etcdError } from '../../../src/base/etcd-error.ts';
-import type { Random } from '../../../src/base/random.ts';
-import { DEFAULT_WATCH_HUB_OPTIONS } from '../../../src/watch/watch-hub.ts';
+import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import type { Random } from '#core/base/random.ts';
+import { DEFAULT_WATCH_HUB_OPTIONS } from '#core/watch/watch-hub.ts';
 import { SimContext, SimStream } from './calls.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';

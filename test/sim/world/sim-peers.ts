@@ -2,9 +2,9 @@
  * The ports that members talk to each other through, over simulated links. Messages go as bytes, so that members share
  * nothing; a message reaches whoever runs at the other end when it arrives, a process that was started since included.
  */
-import { EtcdError } from '../../../src/base/etcd-error.ts';
-import type { Random } from '../../../src/base/random.ts';
-import { decodeMessage, encodeMessage, MessageType, type Message } from '../../../src/gen/raftpb.ts';
+import { EtcdError } from '#core/base/etcd-error.ts';
+import type { Random } from '#core/base/random.ts';
+import { decodeMessage, encodeMessage, MessageType, type Message } from '#core/gen/raftpb.ts';
 import {
   PeerCallError,
   type PeerCalls,
@@ -13,7 +13,7 @@ import {
   type PeerTransport,
   type RoundTrip,
   type OutgoingSnapshot,
-} from '../../../src/server/peers/peer-transport.ts';
+} from '#server/peers/peer-transport.ts';
 import type { Mutation } from '../mutations.ts';
 import type { Links } from './links.ts';
 import type { Marks } from './marks.ts';

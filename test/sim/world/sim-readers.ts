@@ -1,19 +1,19 @@
 /** Reads ranges as other threads do: some time after they were asked for, from the backend as it was, while all else goes on. */
-import { rangeTaskResponseJob, type RangeResponseJob } from '../../../src/apply/range-response-job.ts';
-import type { RangeBlocksBuilder } from '../../../src/apply/range-response-builder.ts';
-import { DamagedDataError } from '../../../src/base/damage.ts';
-import { etcdError } from '../../../src/base/etcd-error.ts';
-import type { SeededRandom } from '../../../src/base/random.ts';
-import type { Backend, BackendView } from '../../../src/mvcc/backend.ts';
-import type { RangeTask } from '../../../src/mvcc/range-task.ts';
-import { taskJob } from '../../../src/workers/reader-tasks.ts';
-import { CHUNK_BYTES } from '../../../src/workers/reader-messages.ts';
-import { packedState } from '../../../src/mvcc/packed-layer.ts';
-import type { FileSystem } from '../../../src/ports/file-system.ts';
-import type { WorkerRead } from '../../../src/server/api/large-reads.ts';
-import type { WorkerResponse, PinnedBackend, Readers, SnapshotChunk } from '../../../src/server/state/readers.ts';
-import { SnapshotStreamJob } from '../../../src/storage/bbolt/snapshot-stream-job.ts';
-import { encodeHistory, type EncodedHistory, type HistoryQuery } from '../../../src/watch/encoded-history.ts';
+import { rangeTaskResponseJob, type RangeResponseJob } from '#core/apply/range-response-job.ts';
+import type { RangeBlocksBuilder } from '#core/apply/range-response-builder.ts';
+import { DamagedDataError } from '#core/base/damage.ts';
+import { etcdError } from '#core/base/etcd-error.ts';
+import type { SeededRandom } from '#core/base/random.ts';
+import type { Backend, BackendView } from '#core/mvcc/backend.ts';
+import type { RangeTask } from '#core/mvcc/range-task.ts';
+import { taskJob } from '#adapters/workers/reader-tasks.ts';
+import { CHUNK_BYTES } from '#adapters/workers/reader-messages.ts';
+import { packedState } from '#core/mvcc/packed-layer.ts';
+import type { FileSystem } from '#core/ports/file-system.ts';
+import type { WorkerRead } from '#server/api/large-reads.ts';
+import type { WorkerResponse, PinnedBackend, Readers, SnapshotChunk } from '#server/state/readers.ts';
+import { SnapshotStreamJob } from '#adapters/storage/bbolt/snapshot-stream-job.ts';
+import { encodeHistory, type EncodedHistory, type HistoryQuery } from '#core/watch/encoded-history.ts';
 import { POOL, piecesOf } from '../../support/blocks.ts';
 import type { Scheduler } from './scheduler.ts';
 

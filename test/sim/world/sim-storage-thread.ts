@@ -1,14 +1,14 @@
 /** The storage thread on virtual time: it runs the real tasks with arbitrary delays, and fails some of them. */
-import type { SeededRandom } from '../../../src/base/random.ts';
-import type { BackendView } from '../../../src/mvcc/backend.ts';
-import { silentLogger } from '../../../src/ports/logger.ts';
-import { runToEnd } from '../../../src/ports/job.ts';
-import { LimitedLogger } from '../../../src/server/limited-logger.ts';
-import type { Database } from '../../../src/storage/database/database.ts';
-import { DatabaseView } from '../../../src/storage/database/database-view.ts';
-import { readJournal } from '../../../src/storage/database/journal.ts';
-import { OffloadedStorage, type TaskThread } from '../../../src/storage/database/offloaded-storage.ts';
-import { type StorageResult, type StorageTask, runStorageTask } from '../../../src/storage/database/storage-tasks.ts';
+import type { SeededRandom } from '#core/base/random.ts';
+import type { BackendView } from '#core/mvcc/backend.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { runToEnd } from '#core/ports/job.ts';
+import { LimitedLogger } from '#server/limited-logger.ts';
+import type { Database } from '#adapters/storage/database/database.ts';
+import { DatabaseView } from '#adapters/storage/database/database-view.ts';
+import { readJournal } from '#adapters/storage/database/journal.ts';
+import { OffloadedStorage, type TaskThread } from '#adapters/storage/database/offloaded-storage.ts';
+import { type StorageResult, type StorageTask, runStorageTask } from '#adapters/storage/database/storage-tasks.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
 

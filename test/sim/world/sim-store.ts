@@ -1,7 +1,7 @@
 /** One process's access to the object store of a run. Calls take time, and some fail before or after they took effect. */
-import { ObjectMissing, type ObjectStore, type StoredObject } from '../../../src/backup/object-store.ts';
-import type { Random } from '../../../src/base/random.ts';
-import type { Clock } from '../../../src/ports/clock.ts';
+import { ObjectMissing, type ObjectStore, type StoredObject } from '#adapters/backup/object-store.ts';
+import type { Random } from '#core/base/random.ts';
+import type { Clock } from '#core/ports/clock.ts';
 
 const LATENCY_MS = 10;
 const SLOW_MS = 800;

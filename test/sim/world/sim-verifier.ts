@@ -1,14 +1,14 @@
 /** The real checks of blocks, indexes and the WAL, over a simulated machine. It has no LMDB pages to check. */
-import { importHere, type ImportDatabase } from '../../../src/migrate/import-database.ts';
-import type { BackendView, StoredBackend } from '../../../src/mvcc/backend.ts';
-import type { FileSystem } from '../../../src/ports/file-system.ts';
-import { runToEnd } from '../../../src/ports/job.ts';
-import type { Finding } from '../../../src/ports/verifier.ts';
-import type { Verifier } from '../../../src/server/integrity/verifier.ts';
-import { fillTables } from '../../../src/storage/bbolt/fill-database.ts';
-import { VerifiedRows } from '../../../src/storage/database/source-rows.ts';
-import { findingOf, verifyTables } from '../../../src/storage/database/verify.ts';
-import { scrubWal } from '../../../src/storage/wal/scrub.ts';
+import { importHere, type ImportDatabase } from '#member/migrate/import-database.ts';
+import type { BackendView, StoredBackend } from '#core/mvcc/backend.ts';
+import type { FileSystem } from '#core/ports/file-system.ts';
+import { runToEnd } from '#core/ports/job.ts';
+import type { Finding } from '#core/ports/verifier.ts';
+import type { Verifier } from '#server/integrity/verifier.ts';
+import { fillTables } from '#adapters/storage/bbolt/fill-database.ts';
+import { VerifiedRows } from '#adapters/storage/database/source-rows.ts';
+import { findingOf, verifyTables } from '#adapters/storage/database/verify.ts';
+import { scrubWal } from '#adapters/storage/wal/scrub.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
 import { DATABASE_PATH } from './damage.ts';
 import type { SimDatabase } from './sim-database.ts';

@@ -1,8 +1,8 @@
 /** One run's machines, network, clients' books, and the time that they share. */
-import { must } from '../../../src/base/assert.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
-import type { Entry, Message } from '../../../src/gen/raftpb.ts';
-import type { ResponseHeader } from '../../../src/gen/rpc.ts';
+import { must } from '#core/base/assert.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import type { Entry, Message } from '#core/gen/raftpb.ts';
+import type { ResponseHeader } from '#core/gen/rpc.ts';
 import { PowerLoss, StaleFile } from '../../support/memory-file-system.ts';
 import { checkAbandonedWrites } from '../checks/abandoned-writes.ts';
 import { CommittedLog } from '../checks/committed-log.ts';
@@ -10,12 +10,12 @@ import { LeaseBook } from '../checks/lease-book.ts';
 import { LockBook } from '../checks/lock-book.ts';
 import { checkState, Leaders, Monotonic } from '../checks/process-state.ts';
 import { RaftLogs } from '../checks/raft-logs.ts';
-import type { Member } from '../../../src/membership/member.ts';
+import type { Member } from '#core/membership/member.ts';
 import type { MembershipChange } from '../model/reference-cluster.ts';
 import { describeEntry } from '../model/reference-member.ts';
 import type { Mutation } from '../mutations.ts';
 import type { Fault, Plan } from '../plan.ts';
-import { isDamage } from '../../../src/base/damage.ts';
+import { isDamage } from '#core/base/damage.ts';
 import { Damage } from './damage.ts';
 import { Incidents } from './incidents.ts';
 import { Links } from './links.ts';

@@ -1,7 +1,7 @@
 /** One direction of a simulated link, which carries the bytes of TCP connections under a LinkCondition. */
 import type { Socket } from 'node:net';
-import { Queue } from '../../../src/base/queue.ts';
-import type { Random } from '../../../src/base/random.ts';
+import { Queue } from '#core/base/queue.ts';
+import type { Random } from '#core/base/random.ts';
 
 export interface LinkCondition {
   /** `hold`: nothing passes until it is lifted. `drop`: what is sent meanwhile is lost, and with it the connection in the end. */

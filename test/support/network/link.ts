@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { freePort } from '../free-port.ts';
 import { Flow, type LinkCondition } from './flow.ts';
 import { keepaliveTimers } from './keepalive-timers.ts';

@@ -3,8 +3,8 @@ import { namespacedKeys, resource } from '../../../bench/kubernetes/resources.ts
 import { Tally } from '../../../bench/kubernetes/tally.ts';
 import { Writer } from '../../../bench/kubernetes/writer.ts';
 import { CallError, type Client } from '../../../bench/load/client.ts';
-import { decodeTxnRequest, encodeTxnResponse } from '../../../src/gen/rpc.ts';
-import { encodeDeleted } from '../../../src/mvcc/key-value.ts';
+import { decodeTxnRequest, encodeTxnResponse } from '#core/gen/rpc.ts';
+import { encodeDeleted } from '#core/mvcc/key-value.ts';
 
 /** A writer of one object, and a store that holds that object's mod revision. */
 function setUp() {

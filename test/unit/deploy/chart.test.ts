@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
-import { parseCommandLine } from '../../../src/config/command-line.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
 import { promqlUse } from '../../support/promql.ts';
 
 const REPO = join(import.meta.dirname, '../../..');

@@ -17,7 +17,7 @@ import {
   runArguments,
   templateFile,
 } from '../../../scripts/kind/plan.ts';
-import { parseCommandLine } from '../../../src/config/command-line.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const dir = mkdtempSync(join(tmpdir(), 'quorate-kind-'));

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
-import { parseCommandLine } from '../../../src/config/command-line.ts';
-import type { ServerConfig } from '../../../src/config/server-config.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
 const DEPLOY = join(REPO, 'deploy');
@@ -253,7 +253,7 @@ describe('the examples for kubeadm', () => {
 
   test('stacked: a tag that kubeadm reads as the version that quorate gives itself', () => {
     const config = theOnly<{ etcd: { local: { imageTag: string } } }>('deploy/kubeadm/stacked.yaml');
-    const version = /ETCD_COMPAT_VERSION = '([^']+)'/.exec(read('src/config/version.ts'))?.[1];
+    const version = /ETCD_COMPAT_VERSION = '([^']+)'/.exec(read('src/adapters/config/version.ts'))?.[1];
     expect(config).toMatchObject({ apiVersion: 'kubeadm.k8s.io/v1beta4', kind: 'ClusterConfiguration' });
     expect(config).toHaveProperty('controlPlaneEndpoint');
     expect(config.etcd.local.imageTag).toBe(`${version}-0`);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Job } from '../../../src/ports/job.ts';
-import { JobRunner } from '../../../src/server/job-runner.ts';
+import type { Job } from '#core/ports/job.ts';
+import { JobRunner } from '#server/job-runner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 /** Needs `units` units of work; tells what it did. */

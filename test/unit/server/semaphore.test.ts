@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Semaphore } from '../../../src/server/semaphore.ts';
+import { Semaphore } from '#server/semaphore.ts';
 
 test('so many run at a time, in order, and one that fails hands on its turn', async () => {
   const turns = new Semaphore(2);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import { isLinearizable, type RegisterOperation } from '../../support/linearizable.ts';
 
 function write(callMs: number, returnMs: number, value: string | undefined): RegisterOperation {

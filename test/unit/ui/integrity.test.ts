@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { integrityTile } from '../../../src/ui/integrity.ts';
-import { parseMetrics } from '../../../src/base/metrics-text.ts';
+import { parseMetrics } from '#core/base/metrics-text.ts';
 
 function tile(detections: number, pending: number, scrubbed: number): { value: string; note: string } {
   const lines = [

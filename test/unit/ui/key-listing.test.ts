@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '#core/base/random.ts';
 import type { RangeRequest, RangeResult } from '../../../src/ui/api.ts';
 import { ENTRIES_PER_PAGE, isFolder, listPage } from '../../../src/ui/key-listing.ts';
 import type { KeyValue } from '../../../src/ui/key-value.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { buckets, parseMetrics, total } from '../../../src/base/metrics-text.ts';
+import { buckets, parseMetrics, total } from '#core/base/metrics-text.ts';
 import { increase, quantile, rate } from '../../../src/ui/readings.ts';
 
 describe('the text format of metrics', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterView, MemberView } from '../../../src/ui/cluster-view.ts';
-import { parseMetrics } from '../../../src/base/metrics-text.ts';
+import { parseMetrics } from '#core/base/metrics-text.ts';
 import { figures, lag, lagOf, roundTripOf, sizeOf, type Reading } from '../../../src/ui/readings.ts';
 
 function member(id: string, raftIndex: number, appliedIndex: number): MemberView {

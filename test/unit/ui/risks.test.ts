@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseMetrics } from '../../../src/base/metrics-text.ts';
+import { parseMetrics } from '#core/base/metrics-text.ts';
 import { Risks } from '../../../src/ui/risks.ts';
 import type { ClusterView } from '../../../src/ui/cluster-view.ts';
 

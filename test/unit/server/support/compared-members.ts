@@ -1,13 +1,13 @@
 /** Members that consist only of the comparison with their peers, over states that a test can change at will. */
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import type { Message } from '../../../../src/gen/raftpb.ts';
-import { silentLogger } from '../../../../src/ports/logger.ts';
-import type { Server } from '../../../../src/server/core.ts';
-import { Agreement } from '../../../../src/server/integrity/agreement.ts';
-import { ApplyDigests } from '../../../../src/server/integrity/apply-digests.ts';
-import { decodeAgreement, encodeAgreement } from '../../../../src/server/integrity/baselines.ts';
-import { DivergenceCheck } from '../../../../src/server/integrity/divergence-check.ts';
-import { noteIn, type ReceivedNote } from '../../../../src/server/integrity/notes.ts';
+import type { Message } from '#core/gen/raftpb.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import type { Server } from '#server/core.ts';
+import { Agreement } from '#server/integrity/agreement.ts';
+import { ApplyDigests } from '#server/integrity/apply-digests.ts';
+import { decodeAgreement, encodeAgreement } from '#server/integrity/baselines.ts';
+import { DivergenceCheck } from '#server/integrity/divergence-check.ts';
+import { noteIn, type ReceivedNote } from '#server/integrity/notes.ts';
 
 export class ComparedMember {
   readonly id: bigint;

@@ -1,0 +1,96 @@
+/** The backup writer's view of its member. */
+import type { Entry } from '#core/gen/raftpb.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import type { EntryReader } from '#server/raft/durable-log.ts';
+import type { DatabaseSnapshot } from '#server/state/snapshot-source.ts';
+import { BatchWriter } from './batches.ts';
+import { markOf } from './recent-entries.ts';
+import type { Mark, RestorePoint } from './names.ts';
+
+export interface AppliedPoint {
+  readonly index: number;
+  readonly term: number;
+  readonly revision: number;
+}
+
+export interface BackedUpMember {
+  readonly clusterId: bigint;
+  /**
+   * Whether this member leads and has applied all entries of earlier terms. Two members may briefly both report this.
+   */
+  readonly isLeading: boolean;
+  /** The commit index if Raft has elected this member, even if it cannot apply anything; otherwise undefined. */
+  readonly leaderCommitIndex?: number | undefined;
+  applied(): AppliedPoint;
+  /** Resolves once every entry that the cluster had committed before the call is applied here. */
+  catchUp(): Promise<void>;
+  /** Resolves once the WAL is durable through an applied index. Rejects if it stops advancing, or on `signal`. */
+  untilDurable(index: number, signal: AbortSignal): Promise<void>;
+  /** Reads the entries after this index from the WAL. Throws if they have been purged. */
+  readLog(after: number): EntryReader;
+  /** Opens a snapshot of the state that is applied at the time of the call. */
+  openSnapshot(): Promise<DatabaseSnapshot>;
+}
+
+interface LookupDeps {
+  readonly member: BackedUpMember;
+  readonly clock: Clock;
+  readonly stopping: AbortSignal;
+}
+
+const READ_BYTES = 512 * 1024;
+
+/** Yields the entries in (after, through]. `through` must be applied and durable. */
+async function* entriesOf(reader: EntryReader, after: number, through: number, clock: Clock): AsyncGenerator<Entry[]> {
+  for (let last = after; last < through;) {
+    const entries = reader.next(through, READ_BYTES);
+    last = entries.at(-1)?.index ?? last;
+    if (entries.length > 0) yield entries;
+    // The read blocks the event loop, so yield between reads.
+    await new Promise<void>((resolve) => clock.soon(resolve));
+  }
+}
+
+/**
+ * Encodes the entries in (after, through] as batches. Their commit times are unknown, so all get the upper bound
+ * `timeMs`.
+ */
+export async function* batchesOnDisk(
+  reader: EntryReader,
+  after: number,
+  through: number,
+  timeMs: number,
+  clock: Clock,
+): AsyncGenerator<Uint8Array> {
+  for await (const entries of entriesOf(reader, after, through, clock)) {
+    const batches = new BatchWriter();
+    for (const entry of entries) batches.add(entry);
+    yield* batches.finish(timeMs);
+  }
+}
+
+/** Whether the member's log contains the marked entry. Also false if the log begins after it. */
+async function hasMark(deps: LookupDeps, mark: Mark | undefined): Promise<boolean> {
+  const entry = mark && (await appliedEntry(deps, mark.index));
+  return entry !== undefined && markOf(entry).hash === mark?.hash;
+}
+
+/**
+ * Whether the member's log contains the restore point. The mark alone does not prove it: a rolled-back disk may lack
+ * the elections after it.
+ */
+export async function hasRestorePoint(deps: LookupDeps, end: RestorePoint): Promise<boolean> {
+  if (!(await hasMark(deps, end.mark))) return false;
+  return end.index === end.mark?.index || (await appliedEntry(deps, end.index))?.term === end.term;
+}
+
+async function appliedEntry({ member, clock, stopping }: LookupDeps, index: number): Promise<Entry | undefined> {
+  if (index > member.applied().index) return undefined;
+  await member.untilDurable(index, stopping);
+  try {
+    for await (const [entry] of entriesOf(member.readLog(index - 1), index - 1, index, clock)) return entry;
+  } catch {
+    // The entry has been purged.
+  }
+  return undefined;
+}

@@ -1,0 +1,158 @@
+/** Finds where a new leader continues the backup: after its cluster's last writer, or in a new generation. */
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import { GenerationAge } from './ages.ts';
+import { continues, lastRestorePoint, newestChain, type Generation } from './catalog.ts';
+import { JUMP_TOLERANCE_MS } from './clock-records.ts';
+import { hasRestorePoint, type AppliedPoint, type BackedUpMember } from './member-log.ts';
+import { generationTag, generationText, type GenerationName, type RestorePoint } from './names.ts';
+import { StampClock, type Predecessor } from './stamp-clock.ts';
+import { lastTimeMs, timelineOf } from './timeline.ts';
+
+/** The writer's view of the backup during one term. */
+export interface BackupPosition {
+  /** After a later term has begun, another member may have written, also to another generation. */
+  readonly term: number;
+  readonly generation: GenerationName;
+  readonly stamps: StampClock;
+  /** Up to where the backup is written. undefined: a snapshot must come next. */
+  end: RestorePoint | undefined;
+  /** Monotonic time since which no object was stamped with the index of `end`. */
+  endSeenMs: number;
+  /** The newest snapshot, if the log follows it intact and without a gap. */
+  base: BaseSnapshot | undefined;
+  /** The size of the log after `base`. */
+  logBytes: number;
+  /** The name of the last log object that this member wrote. */
+  lastLog?: string;
+  /** Set once a later term has begun: the last state of `term`, beyond which this writer must not stamp. */
+  final?: AppliedPoint & Pick<RestorePoint, 'mark'>;
+}
+
+export interface BaseSnapshot {
+  readonly name: string;
+  readonly index: number;
+  readonly timeMs: number;
+  /** The same time on the monotonic clock, or a later one. */
+  readonly monotonicMs: number;
+  readonly bytes: number;
+}
+
+export interface PositionFinderDeps {
+  readonly keyId: string;
+  readonly member: BackedUpMember;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly randomTag: () => string;
+  readonly stopping: AbortSignal;
+}
+
+/** Enough for a leader change at the shortest backup interval. */
+const SAMPLES_MAX = 256;
+
+export class PositionFinder {
+  readonly #deps: PositionFinderDeps;
+  /** The generation of the last position. */
+  #lastGeneration = '';
+  /** The last monotonic time at which each index was still the applied one. Ascending. */
+  readonly #samples: { readonly index: number; readonly term: number; readonly atMs: number }[] = [];
+
+  constructor(deps: PositionFinderDeps) {
+    this.#deps = deps;
+  }
+
+  /** Call periodically, also on followers: the samples reveal at a leader change that this member's clock is ahead of the last writer's. */
+  sample(): void {
+    const { index, term } = this.#deps.member.applied();
+    if (this.#samples.at(-1)?.index === index) this.#samples.pop();
+    this.#samples.push({ index, term, atMs: this.#deps.clock.monotonicMs() });
+    if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
+  }
+
+  /** `generations`: a listing taken while this member led in `term`. undefined: it no longer does. */
+  async find(generations: readonly Generation[], term: number): Promise<BackupPosition | undefined> {
+    const { member } = this.#deps;
+    // Catch up first: a deposed leader would mistake its successor's objects for another cluster's backup.
+    await member.catchUp();
+    const own = await this.#ownOf(generations);
+    if (member.applied().term !== term) return undefined;
+    const position = own === undefined ? this.#begin(generations, term) : this.#resume(generations, own, term);
+    this.#lastGeneration = generationText(position.generation);
+    return position;
+  }
+
+  async #ownOf(generations: readonly Generation[]): Promise<Generation | undefined> {
+    const { keyId } = this.#deps;
+    for (const generation of generations.toReversed()) {
+      const end = lastRestorePoint(generation);
+      // After a long pause the log may not reach back to the mark.
+      const isKnown = generation === generations.at(-1) && generation.text === this.#lastGeneration;
+      if (end === undefined || !(isKnown || (await hasRestorePoint(this.#deps, end)))) continue;
+      // A successor without a mark is not recognised as own. A restore may still prefer it to this generation.
+      if (generations.some((later) => continues(later, generation))) return undefined;
+      // Only the newest own generation may grow: lineage.ts does not look at earlier ones.
+      return generation.name.key === keyId ? generation : undefined;
+    }
+    return undefined;
+  }
+
+  #resume(generations: readonly Generation[], generation: Generation, term: number): BackupPosition {
+    const { member, clock, logger } = this.#deps;
+    const end = lastRestorePoint(generation) as RestorePoint;
+    logger.info('going on with the backup', { generation: generation.text, from: end.index });
+    const number = nextNumber(generations);
+    if (generation.name.number < number - 1) {
+      logger.warn('another cluster has begun a backup at the same destination', { number });
+    }
+    const nowMs = clock.monotonicMs();
+    const age = GenerationAge.own(generation);
+    const chain = newestChain(generation);
+    let base: BaseSnapshot | undefined;
+    if (chain?.end.index === end.index) {
+      const { name, bytes, end: taken } = chain.snapshot;
+      base = { name, bytes, index: taken.index, timeMs: taken.timeMs, monotonicMs: nowMs - age.of(chain.snapshot) };
+    }
+    const timeMs = lastTimeMs(age.timeline) ?? end.timeMs;
+    const elapsedMsMax = nowMs - this.#lastSeenBeforeMs(end);
+    const latestMs = timeMs + elapsedMsMax + JUMP_TOLERANCE_MS;
+    const predecessor: Predecessor = { timeMs, earliestMs: timeMs - JUMP_TOLERANCE_MS, latestMs };
+    return {
+      term,
+      generation: generation.name,
+      stamps: new StampClock(clock, member.applied(), predecessor),
+      end,
+      endSeenMs: nowMs,
+      base,
+      logBytes: chain?.logs.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0,
+    };
+  }
+
+  /** A monotonic time at which `end` was not committed yet, unless this member lagged while it was applying entries. */
+  #lastSeenBeforeMs(end: RestorePoint): number {
+    const at = this.#samples.findLastIndex(({ index }) => index < end.index);
+    // If the next entries came only with a later term, this member may have been cut off from the leader that committed them.
+    const wasFollowing = this.#samples[at + 1]?.term === end.term;
+    return this.#samples[wasFollowing ? at : at - 1]?.atMs ?? -Infinity;
+  }
+
+  #begin(generations: readonly Generation[], term: number): BackupPosition {
+    const { keyId, member, clock, logger, randomTag } = this.#deps;
+    const generation = {
+      number: nextNumber(generations),
+      tag: generationTag(member.clusterId, randomTag()),
+      key: keyId,
+    };
+    logger.info('beginning a backup', { generation: generationText(generation) });
+    // If an earlier generation ends in the future, a start record makes this one the newer all the same.
+    const timeMs = generations.reduce(
+      (latest, before) => Math.max(latest, lastRestorePoint(before)?.timeMs ?? 0, lastTimeMs(timelineOf(before)) ?? 0),
+      0,
+    );
+    const stamps = new StampClock(clock, member.applied(), { timeMs, earliestMs: timeMs, latestMs: Infinity });
+    return { term, generation, stamps, end: undefined, endSeenMs: 0, base: undefined, logBytes: 0 };
+  }
+}
+
+function nextNumber(generations: readonly Generation[]): number {
+  return (generations.at(-1)?.name.number ?? 0) + 1;
+}

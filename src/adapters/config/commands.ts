@@ -1,0 +1,84 @@
+/** The command table. --help, the dispatch in src/tools/cli and the suggestion for a mistyped command all read it. */
+
+interface Command {
+  /** What follows the name in --help. */
+  readonly usage: string;
+  readonly description: string;
+}
+
+export const COMMANDS = {
+  health: { usage: '[--url <url>]', description: 'check whether a server is ready; exit code 0 if it is' },
+  doctor: { usage: '[--deep]', description: 'examine a running quorate or etcd cluster, and say what to fix' },
+  usage: { usage: '[--watch] [<file> | <data-dir>]', description: 'show which prefixes and keys fill the store' },
+  snapshot: { usage: 'save | status | restore <file>', description: 'save, examine or restore a snapshot file' },
+  hashkv: {
+    usage: '<file> | <data-dir>',
+    description: 'print the hash of the keys and their history in a snapshot or a data directory',
+  },
+  backups: { usage: '<url>', description: 'list the restore points of a continuous backup' },
+  restore: {
+    usage: '--from <url>',
+    description: 'create a data directory from a point in time of a continuous backup',
+  },
+  drill: { usage: '<url>', description: 'test a continuous backup: restore a copy, and compare it with the cluster' },
+  undo: {
+    usage: '[--namespace <name> | --prefix <prefix>]',
+    description: 'list recent deletions, or bring keys back in the running cluster',
+  },
+  history: { usage: '<key>', description: "list a key's versions, from the live history or a continuous backup" },
+  inspect: {
+    usage: '<data-dir>...',
+    description: 'compare the data directories of stopped members to find the newest',
+  },
+  verify: { usage: '<data-dir>', description: "check a stopped member's database and WAL for damage" },
+  'keep-history': {
+    usage: '<data-dir>',
+    description: "keep a member's history, and reject peers whose history conflicts with it",
+  },
+  'to-etcd': {
+    usage: '<data-dir>',
+    description: "convert a stopped member's data directory for etcd, or for an earlier release",
+  },
+  version: { usage: '', description: 'show the version; the same as --version' },
+  help: { usage: '[command]', description: "show this text (also -h and --help), or a command's options" },
+} as const satisfies Readonly<Record<string, Command>>;
+
+/**
+ * Drops a leading `etcd` or `quorate`. A container command written for etcd's image begins with the program, which this
+ * image already runs.
+ */
+export function withoutProgram(argv: readonly string[]): readonly string[] {
+  return /^(?:.*\/)?(?:etcd|quorate)$/.test(argv[0] ?? '') ? argv.slice(1) : argv;
+}
+
+/** The error message for an unknown command. It begins like etcd's. */
+export function unknownCommand(word: string): string {
+  const nearest = nearestCommand(word.toLowerCase());
+  const hint = nearest === undefined ? '' : `did you mean 'quorate ${nearest}'? Otherwise `;
+  return `'${word}' is not a valid flag or command: ${hint}see 'quorate --help'`;
+}
+
+const EDITS_MAX = 2;
+
+function nearestCommand(word: string): string | undefined {
+  const [nearest] = Object.keys(COMMANDS)
+    .filter((name) => Math.abs(name.length - word.length) <= EDITS_MAX)
+    .map((name) => ({ name, edits: editDistance(word, name) }))
+    .filter(({ edits }) => edits <= EDITS_MAX && edits < word.length)
+    .sort((a, b) => a.edits - b.edits);
+  return nearest?.name;
+}
+
+/** Levenshtein distance. */
+function editDistance(a: string, b: string): number {
+  let previous = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 0; i < a.length; i++) {
+    const row = [i + 1];
+    for (let j = 0; j < b.length; j++) {
+      const substitution = (previous[j] ?? 0) + (a[i] === b[j] ? 0 : 1);
+      row.push(Math.min(substitution, (previous[j + 1] ?? 0) + 1, (row[j] ?? 0) + 1));
+    }
+    previous = row;
+  }
+  return previous[b.length] ?? 0;
+}

@@ -1,0 +1,156 @@
+/**
+ * The JSON gateway over WebSockets, for clients without full-duplex HTTP (etcd-behaviour §5.3). Each incoming message
+ * is a part of the request body, and each line of the response is sent as a message. The auth token comes in a cookie,
+ * or as the subprotocol after `Bearer`.
+ */
+import { on } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { WebSocketServer, type WebSocket } from 'ws';
+import type { MemoryBudget } from '#server/callers/memory-budget.ts';
+import { RequestMemory } from '../request-memory.ts';
+import type { HttpRequest, HttpResponse } from '../http-message.ts';
+import { parseTarget } from '../http-target.ts';
+import type { JsonGateway } from './gateway.ts';
+import { JsonScanner } from './json-scanner.ts';
+
+const BEARER = 'Bearer';
+const TOKEN_COOKIE = /(?:^|;)\s*token=([^;]*)/;
+const FORWARDED: ReadonlySet<string> = new Set(['origin', 'referer']);
+const LINE_END = Buffer.from('\n');
+/** Backpressure: the socket is paused above this number of unread messages. */
+const WAITING_MAX = 1;
+const GOING_AWAY = 1001;
+const FAILED = 1011;
+
+export class WebSocketGateway {
+  readonly #gateway: JsonGateway;
+  readonly #held: MemoryBudget;
+  readonly #server: WebSocketServer;
+
+  constructor(gateway: JsonGateway, held: MemoryBudget) {
+    this.#gateway = gateway;
+    this.#held = held;
+    this.#server = new WebSocketServer({
+      noServer: true,
+      clientTracking: true,
+      maxPayload: gateway.bodyBytesMax,
+      perMessageDeflate: false,
+      // The client also offers its token as a subprotocol, and that must not be echoed.
+      handleProtocols: (protocols) => (protocols.has(BEARER) ? BEARER : false),
+    });
+  }
+
+  /** Upgrades the connection and serves it. */
+  accept(message: IncomingMessage, socket: Socket, head: Buffer): void {
+    this.#server.handleUpgrade(message, socket, head, (client) => {
+      void this.#serve(message, client);
+    });
+  }
+
+  /** Closes every WebSocket with "going away". */
+  stop(): void {
+    for (const client of this.#server.clients) client.close(GOING_AWAY);
+  }
+
+  async #serve(message: IncomingMessage, client: WebSocket): Promise<void> {
+    const gone = new AbortController();
+    client.on('error', () => client.terminate());
+    client.on('close', () => gone.abort());
+    const held = new RequestMemory(this.#held, () => client.terminate());
+    const request = this.#requestOf(message, client, gone.signal, held);
+    try {
+      const { body } = await this.#gateway.handle(request);
+      for await (const line of linesOf(body)) {
+        if (gone.signal.aborted) break;
+        await send(client, line);
+      }
+      client.close();
+    } catch {
+      client.close(FAILED);
+    } finally {
+      held.over();
+    }
+  }
+
+  #requestOf(message: IncomingMessage, client: WebSocket, signal: AbortSignal, held: RequestMemory): HttpRequest {
+    const target = parseTarget((message.url ?? '/').replace(/^\/v3beta\//, '/v3/'));
+    const token = tokenOf(message);
+    const parts = partsOf(client, message.socket, held);
+    return {
+      ...target,
+      method: 'POST',
+      isTls: message.socket instanceof TLSSocket,
+      signal,
+      body: this.#gateway.takesStream(target.path) ? parts : firstValue(parts, this.#gateway.bodyBytesMax),
+      abort: () => client.terminate(),
+      header: (name) => {
+        if (name === 'authorization') return token;
+        const value = FORWARDED.has(name) ? message.headers[name] : undefined;
+        return Array.isArray(value) ? value[0] : value;
+      },
+    };
+  }
+}
+
+/** Returns the auth token, if any. As in etcd, the cookie takes precedence. */
+function tokenOf({ headers }: IncomingMessage): string | undefined {
+  const cookie = TOKEN_COOKIE.exec(headers.cookie ?? '')?.[1];
+  if (cookie !== undefined) return `${BEARER} ${cookie}`;
+  const [, token] = (headers['sec-websocket-protocol'] ?? '').split(`${BEARER},`, 2);
+  return token === undefined ? undefined : `${BEARER} ${token.trim()}`;
+}
+
+/** Subscribes immediately, so that no message is lost before the body is read. */
+function partsOf(client: WebSocket, socket: Socket, held: RequestMemory): AsyncIterable<Uint8Array> {
+  const messages = on(client, 'message', { close: ['close'], highWaterMark: WAITING_MAX, lowWaterMark: WAITING_MAX });
+  // `ws` buffers an incomplete message, so count those bytes against the memory budget.
+  let unfinishedBytes = 0;
+  socket.prependListener('data', (chunk: Buffer) => {
+    unfinishedBytes += chunk.length;
+    held.changed(chunk.length);
+  });
+  client.on('message', (data: Buffer) => {
+    held.changed(data.length - unfinishedBytes);
+    unfinishedBytes = 0;
+  });
+  return (async function* () {
+    for await (const [data] of messages as AsyncIterable<[Buffer]>) {
+      held.changed(-data.length);
+      yield data;
+      yield LINE_END;
+    }
+  })();
+}
+
+/**
+ * Ends the body after the first complete JSON value. A non-streaming request has only one, and a WebSocket client
+ * cannot half-close to mark the end.
+ */
+async function* firstValue(parts: AsyncIterable<Uint8Array>, bytesMax: number): AsyncGenerator<Uint8Array> {
+  const scanner = new JsonScanner(bytesMax);
+  for await (const part of parts) {
+    for (const value of scanner.push(part)) {
+      yield Buffer.from(value);
+      return;
+    }
+  }
+}
+
+/** Splits the body into lines and skips empty ones. */
+async function* linesOf(body: HttpResponse['body']): AsyncGenerator<string> {
+  let rest = '';
+  const parts = typeof body === 'string' || body instanceof Uint8Array ? [Buffer.from(body).toString()] : body;
+  for await (const part of parts) {
+    const lines = (rest + part).split('\n');
+    rest = lines.pop() ?? '';
+    for (const line of lines) if (line !== '') yield line;
+  }
+  if (rest !== '') yield rest;
+}
+
+/** Resolves when the line is written to the socket or the client is gone. */
+function send(client: WebSocket, line: string): Promise<void> {
+  return new Promise((resolve) => client.send(line, () => resolve()));
+}

@@ -1,0 +1,32 @@
+/** The interface through which the dashboard's server side queries its member. */
+import type { AlarmView, BackupsView, MemberView, StatusView } from '../../../ui/cluster-view.ts';
+import type { UsageQuery, UsageReport } from '#core/ports/usage-report.ts';
+import type { KeySource } from './objects.ts';
+
+/** This member's local view of the cluster. */
+export interface OwnView {
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly version: string;
+  readonly clusterVersion?: string;
+  readonly leader: string;
+  readonly term: number;
+  readonly revision: number;
+  readonly alarms: readonly AlarmView[];
+  readonly members: readonly KnownMember[];
+  readonly authEnabled: boolean;
+  readonly status: StatusView;
+  readonly backups?: BackupsView;
+}
+
+export type KnownMember = Omit<MemberView, 'status' | 'error'>;
+
+export interface ClusterSource extends KeySource {
+  /** Rejects with an EtcdError if `token` is not authorized to view the dashboard. */
+  permit(token: string | undefined): Promise<void>;
+  own(): OwnView;
+  /** Rejects with an EtcdError if `token` may not read the keys in the query's scope. */
+  usage(token: string | undefined, query: UsageQuery): Promise<UsageReport>;
+  /** Fetches another member's status. Rejects within `timeoutMs` if the member does not respond. */
+  status(clientURLs: readonly string[], token: string | undefined, timeoutMs: number): Promise<StatusView>;
+}

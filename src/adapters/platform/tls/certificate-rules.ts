@@ -1,0 +1,47 @@
+/** Checks on the remote certificate beyond TLS verification: host name, allowlists and revocation. */
+import type { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+import { withoutZone } from '#core/base/ip-address.ts';
+import type { TlsSettings } from '#core/ports/tls-settings.ts';
+import { serialKey } from './revocation-list.ts';
+
+/** DNS names are matched as in etcd: no fallback to the common name, and a wildcard matches exactly one whole label. */
+const HOST_OPTIONS = { subject: 'never', wildcards: true, partialWildcards: false } as const;
+
+export function isFor(certificate: X509Certificate, host: string): boolean {
+  if (isIP(host) !== 0) return certificate.checkIP(withoutZone(host)) !== undefined;
+  return certificate.checkHost(host, HOST_OPTIONS) !== undefined;
+}
+
+/** The last common name if there are several; undefined if there is none. */
+export function commonNameOf(certificate: X509Certificate): string | undefined {
+  const name: unknown = certificate.toLegacyObject().subject?.CN;
+  const last: unknown = Array.isArray(name) ? name.at(-1) : name;
+  return typeof last === 'string' ? last : undefined;
+}
+
+/** Returns the reason why --*-allowed-cn or --*-allowed-hostname rejects the certificate, or undefined. */
+export function whyNotAllowed(
+  { allowedCommonNames, allowedHostnames }: TlsSettings,
+  certificate: X509Certificate,
+): string | undefined {
+  const isAllowed =
+    (allowedCommonNames.length === 0 || allowedCommonNames.includes(commonNameOf(certificate) ?? '')) &&
+    (allowedHostnames.length === 0 || allowedHostnames.some((host) => isFor(certificate, host)));
+  return isAllowed ? undefined : 'client certificate authentication failed';
+}
+
+/** Returns an error text if the certificate or another in its chain is revoked, otherwise undefined. */
+export function whyRevoked(revoked: ReadonlySet<string>, certificate: X509Certificate): string | undefined {
+  for (let at: X509Certificate | undefined = certificate; at !== undefined; at = issuerOf(at)) {
+    const serial = serialKey(at.serialNumber);
+    if (revoked.has(serial)) return `transport: certificate serial ${serial} revoked`;
+  }
+  return undefined;
+}
+
+/** The next certificate in the chain. undefined at its end, or for a certificate that is its own issuer. */
+function issuerOf(certificate: X509Certificate): X509Certificate | undefined {
+  const issuer = certificate.issuerCertificate;
+  return issuer === undefined || issuer.fingerprint256 === certificate.fingerprint256 ? undefined : issuer;
+}

@@ -1,0 +1,174 @@
+/** Base of unary and streaming calls: context, deadline, cancellation and completion. */
+
+import { WireError } from '#core/base/wire.ts';
+import { Code, contextCanceled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import type { Limit } from '#server/callers/refusals.ts';
+import { tokenOf } from './admission.ts';
+import { statusOf } from './status.ts';
+import type { CallEnvironment } from './call-environment.ts';
+import type { Deadline } from './deadline-wheel.ts';
+import type { MethodMetrics } from './rpc-metrics.ts';
+import type { CallSpan } from './rpc-tracer.ts';
+import type { Method } from './service-registry.ts';
+import type { Peer, RpcContext, RpcMetadata, TransportCall } from './transport.ts';
+
+export const SEND_BYTES_MAX = 2 ** 31 - 1;
+/** Timeouts below this are checked before the handler runs, because the deadline wheel is too coarse for them. */
+const SHORT_MS = 1;
+/** Metadata that marks a call forwarded by a JSON gateway. */
+const GATEWAY_HEADER = 'grpcgateway-accept';
+/** The errors with which handlers report a limit. By message, because the lock and election services drop the code. */
+const LIMIT_OF_MESSAGE: ReadonlyMap<string, Limit> = new Map([
+  [etcdError('TooManyRequests').message, 'pending-requests'],
+  [etcdError('TooManyOps').message, 'request-size'],
+  [etcdError('RequestTooLarge').message, 'request-size'],
+]);
+
+export abstract class CallBase implements RpcContext {
+  readonly path: string;
+  readonly deadlineMs: number | undefined;
+  protected readonly env: CallEnvironment;
+  protected readonly transport: TransportCall;
+  protected readonly metrics: MethodMetrics;
+  protected readonly startedMs: number;
+  /** Once true, the call is counted in the metrics and its handler can send nothing more. */
+  protected isOver = false;
+  #isCancelled = false;
+  /** Undefined when tracing is off. */
+  protected readonly span: CallSpan | undefined;
+  #deadline: Deadline | undefined;
+  #onCancel: (() => void)[] | undefined;
+
+  constructor(env: CallEnvironment, method: Method, metrics: MethodMetrics, transport: TransportCall) {
+    this.env = env;
+    this.path = method.path;
+    this.metrics = metrics;
+    this.transport = transport;
+    this.startedMs = env.clock.monotonicMs();
+    metrics.started();
+    if (env.tracer !== undefined) this.span = env.tracer.start(method.path, transport.metadata, transport.peer);
+    const { timeoutMs } = transport;
+    if (timeoutMs === undefined) {
+      this.deadlineMs = undefined;
+    } else {
+      this.deadlineMs = this.startedMs + timeoutMs;
+      this.#deadline = env.deadlines.add(this.deadlineMs, () => this.#expire());
+    }
+  }
+
+  get peer(): Peer {
+    return this.transport.peer;
+  }
+
+  get peerAddress(): string {
+    return this.transport.peer.address;
+  }
+
+  /** See Caller. */
+  get connection(): unknown {
+    const { connection, address } = this.transport.peer;
+    return connection ?? address;
+  }
+
+  get metadata(): RpcMetadata {
+    return this.transport.metadata;
+  }
+
+  get token(): string | undefined {
+    return tokenOf(this.transport.metadata);
+  }
+
+  get commonName(): string | undefined {
+    return this.metadata.get(GATEWAY_HEADER) === undefined ? this.transport.peer.commonName : undefined;
+  }
+
+  get cancelled(): boolean {
+    return this.#isCancelled;
+  }
+
+  onCancel(callback: () => void): void {
+    if (this.#isCancelled) callback();
+    else if (this.#onCancel === undefined) this.#onCancel = [callback];
+    else this.#onCancel.push(callback);
+  }
+
+  refused(limit: Limit): void {
+    this.env.refusals.record(limit, { remote: this.peerAddress, method: this.path });
+  }
+
+  /** Ends the call from outside its handler: sends the status to the client and runs the cancel callbacks. */
+  cancelWith({ code, message }: EtcdError): void {
+    if (this.isOver) return;
+    this.finish(code, message);
+    this.transport.sendStatus(code, message);
+    this.#noteCancelled();
+  }
+
+  /** Ends a call whose client is gone, and runs the cancel callbacks. */
+  protected abandon(): void {
+    if (this.isOver) return;
+    const { code, message } = contextCanceled();
+    this.finish(code, message);
+    this.#noteCancelled();
+  }
+
+  #noteCancelled(): void {
+    this.#isCancelled = true;
+    const callbacks = this.#onCancel;
+    this.#onCancel = undefined;
+    if (callbacks !== undefined) for (const callback of callbacks) this.#runCancelCallback(callback);
+  }
+
+  /** Marks the call as ended, records metrics and cancels the deadline. Returns the call's duration in ms. */
+  protected finish(code: Code, message = ''): number {
+    this.isOver = true;
+    this.#deadline?.cancel();
+    this.#deadline = undefined;
+    const tookMs = this.env.clock.monotonicMs() - this.startedMs;
+    this.metrics.handled(code, tookMs / 1000);
+    this.span?.end(code, message);
+    const limit = code === Code.OK ? undefined : LIMIT_OF_MESSAGE.get(message);
+    if (limit !== undefined) this.refused(limit);
+    this.onFinish();
+    return tookMs;
+  }
+
+  protected onFinish(): void {}
+
+  /** Ends the call with the status for an error that its handler threw. */
+  protected failWith(error: unknown): void {
+    const status = this.statusOf(error);
+    if (this.isOver) return;
+    this.finish(status.code, status.message);
+    this.transport.sendStatus(status.code, status.message);
+  }
+
+  protected statusOf(error: unknown): EtcdError {
+    if (error instanceof EtcdError || error instanceof WireError) return statusOf(error);
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    this.env.logger.error('handler failed', { method: this.path, error: text });
+    this.env.onPanic(error);
+    return statusOf(error);
+  }
+
+  /** Ends the call if its very short deadline has already passed. Returns whether it did. */
+  protected expireIfDue(): boolean {
+    const { deadlineMs } = this;
+    if (deadlineMs === undefined || deadlineMs - this.startedMs >= SHORT_MS) return false;
+    if (this.env.clock.monotonicMs() < deadlineMs) return false;
+    this.#expire();
+    return true;
+  }
+
+  #expire(): void {
+    this.cancelWith(new EtcdError(Code.DeadlineExceeded, 'context deadline exceeded'));
+  }
+
+  #runCancelCallback(callback: () => void): void {
+    try {
+      callback();
+    } catch (error) {
+      this.statusOf(error);
+    }
+  }
+}

@@ -1,0 +1,38 @@
+/** The dispatcher's state and dependencies that all open calls share. */
+
+import type { Clock } from '#core/ports/clock.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { Refusals } from '#server/callers/refusals.ts';
+import type { LimitedLogger } from '#server/limited-logger.ts';
+import type { DeadlineWheel } from './deadline-wheel.ts';
+import type { LeaderMonitor } from './leader-monitor.ts';
+import type { RpcMetrics } from './rpc-metrics.ts';
+import type { RpcTracer } from './rpc-tracer.ts';
+
+/** The member state that the admission checks read. */
+export interface MemberState {
+  hasLeader(): boolean;
+  isLearner(): boolean;
+  /** Whether the member refuses clients because its disk is stalled. Default: never. */
+  isUnavailable?(): boolean;
+}
+
+export interface CallEnvironment {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Under overload every call is slow, and logging each would take a quarter of the capacity. */
+  readonly slowCallLogger: LimitedLogger;
+  readonly refusals: Refusals;
+  readonly metrics: RpcMetrics;
+  /** undefined: calls are not traced. */
+  readonly tracer: RpcTracer | undefined;
+  readonly member: MemberState;
+  readonly deadlines: DeadlineWheel;
+  readonly leaderMonitor: LeaderMonitor;
+  /** Unary calls that take longer are logged; Infinity = never. */
+  readonly warnUnaryMs: number;
+  /** Called when a handler throws an unexpected error. The client receives Internal. */
+  readonly onPanic: (error: unknown) => void;
+  /** Throws WireError for a request that must not be decoded. */
+  readonly checkRequest: (request: Uint8Array) => void;
+}

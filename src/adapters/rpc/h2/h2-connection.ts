@@ -1,0 +1,594 @@
+/** One client's HTTP/2 connection: frame handling, streams and flow control (RFC 9113). */
+
+import type { Socket } from 'node:net';
+import { Code } from '#core/base/etcd-error.ts';
+import { SMALL_RESPONSE_BYTES, type Holder } from '#server/callers/memory-budget.ts';
+import type { Limit } from '#server/callers/refusals.ts';
+import { peerOf } from '../connection.ts';
+import { type PingPolicy, pingPolicy, TOO_MANY_PINGS } from '../ping-policy.ts';
+import { isPlainHttp } from '../plain-http.ts';
+import type { ResolvedTransportOptions } from '../transport-options.ts';
+import type { Peer } from '../transport.ts';
+import { STREAM_WINDOW_BYTES } from './connection-stream.ts';
+import type { ConnectionStream, StreamOwner } from './connection-stream.ts';
+import { ConnectionTimers } from './connection-timers.ts';
+import type { TimedConnection } from './connection-timers.ts';
+import { FloodGuard } from './flood-guard.ts';
+import { FrameParser } from './frame-parser.ts';
+import type { FrameSink } from './frame-parser.ts';
+import { ReadScheduler } from './read-scheduler.ts';
+import { FrameWriter } from './frame-writer.ts';
+import { dependencyAt, frameSizeError, paddingOf } from './frame-fields.ts';
+import { H2Stream } from './h2-stream.ts';
+import { HeaderBlock } from './header-block.ts';
+import { HEADER_LIST_BYTES_MAX, HpackDecoder } from './hpack-decoder.ts';
+import { HttpStream } from './http-stream.ts';
+import { PeerSettings } from './peer-settings.ts';
+import {
+  ConnectionError,
+  ErrorCode,
+  Flag,
+  FrameType,
+  Setting,
+  WINDOW_DEFAULT,
+  WINDOW_MAX,
+  protocolError,
+} from './protocol.ts';
+import { ReceiveWindow } from './receive-window.ts';
+import { RecentlyClosed } from './recently-closed.ts';
+import type { RequestHeaders } from './request-headers.ts';
+import type { Refusal } from './request-refusal.ts';
+import { ResponseEncoder } from './response-encoder.ts';
+import { SendScheduler } from './send-scheduler.ts';
+import type { WriteScheduler, ScheduledWriter } from './write-scheduler.ts';
+import { WRITE_CHUNK_BYTES, SocketCapacity } from './socket-capacity.ts';
+import { StreamTable } from './stream-table.ts';
+
+/** The connection's receive window: bytes that the client may send on all streams ahead of the server's reads. */
+const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
+/** A stream with at most this backlog is written on flush, without queueing behind large responses. */
+const SHORT_BYTES_MAX = 64 * 1024;
+/** Socket backlog above which a client that provokes replies without reading them is not read either. */
+const SOCKET_BYTES_MAX = 4 * 1024 * 1024;
+/** Hard limit on open streams, even if --max-concurrent-streams is higher. Clients are told, and wait. */
+const OPEN_STREAMS_MAX = 100_000;
+const TOO_LARGE: Refusal = { httpStatus: 431, code: Code.ResourceExhausted, message: 'the headers are too large' };
+/** Time for the final GOAWAY to reach the client. */
+const LINGER_MS = 500;
+
+export interface ConnectionOwner {
+  readonly options: ResolvedTransportOptions;
+  readonly writeScheduler: WriteScheduler;
+  closed(connection: H2Connection): void;
+}
+
+export class H2Connection implements FrameSink, StreamOwner, TimedConnection, ScheduledWriter, Holder {
+  readonly peer: Peer;
+  readonly writer: FrameWriter;
+  readonly encoder = new ResponseEncoder();
+  readonly scheduler = new SendScheduler();
+  readonly receiveWindow: ReceiveWindow;
+  readonly maxReceiveBytes: number;
+  isFlushDue = false;
+  readonly #owner: ConnectionOwner;
+  readonly #socket: Socket;
+  readonly #readScheduler: ReadScheduler;
+  readonly #decoder = new HpackDecoder();
+  readonly #settings = new PeerSettings();
+  readonly #guard = new FloodGuard((ms) => this.#owner.options.clock.after(ms, this.#readScheduler.pause()));
+  readonly #pings: PingPolicy;
+  readonly #streams = new StreamTable<ConnectionStream>();
+  readonly #streamsMax: number;
+  /** The highest stream id the client has used; streams up to it that are not in the map are closed. */
+  #lastStreamId = 0;
+  /** Set after HEADERS without END_HEADERS. Only CONTINUATION frames of that stream may follow. */
+  #headerBlock: HeaderBlock | undefined;
+  #hasSettings = false;
+  readonly #capacity: SocketCapacity;
+  /** Set while reading is paused until the socket drains. */
+  #resumeReading: (() => void) | undefined;
+  /** Whether a call has written or queued a small response since the last flush. */
+  #hasResponded = false;
+  readonly #recentlyClosed = new RecentlyClosed();
+  /** GOAWAY is sent: new streams are ignored, and the connection ends with the last open one. */
+  #isGoingAway = false;
+  /** Nothing more is read or sent. */
+  #isClosed = false;
+  readonly #timers: ConnectionTimers;
+  /** Memory that the connection currently holds, and the total that it has released. */
+  #heldBytes = 0;
+  #releasedBytes = 0;
+
+  constructor(socket: Socket, owner: ConnectionOwner) {
+    this.#socket = socket;
+    this.#owner = owner;
+    const { options } = owner;
+    this.peer = peerOf(socket);
+    this.writer = new FrameWriter({ zeroCopy: !this.peer.isTls });
+    this.#capacity = new SocketCapacity(options.clock, this.peer.isTls);
+    this.receiveWindow = new ReceiveWindow(CONNECTION_WINDOW_BYTES, options.held, options.clock, (bytes) => {
+      if (this.#isClosed) return;
+      this.writer.windowUpdate(0, bytes);
+      this.queued();
+    });
+    this.maxReceiveBytes = options.opener.maxReceiveBytes;
+    this.#pings = pingPolicy(options, this.peer.isTls);
+    this.#streamsMax = Math.min(options.maxConcurrentStreams, OPEN_STREAMS_MAX);
+    this.#readScheduler = new ReadScheduler({
+      socket,
+      clock: options.clock,
+      parser: new FrameParser(this),
+      isClosed: () => this.#isClosed,
+      onError: (error) => this.#fail(error),
+    });
+    this.#timers = new ConnectionTimers(this, options);
+    options.held.join(this);
+    socket.on('data', (chunk: Buffer) => this.#readScheduler.feed(chunk));
+    socket.on('drain', () => this.#onDrain());
+    socket.on('error', () => this.#close());
+    socket.on('end', () => this.#close());
+    socket.on('close', () => this.#close());
+    this.#sendSettings();
+  }
+
+  // ---- ScheduledWriter ----
+
+  get hasChunk(): boolean {
+    return (
+      !this.#isClosed && this.scheduler.hasReady && this.scheduler.window > 0 && this.#hasCapacity(WRITE_CHUNK_BYTES)
+    );
+  }
+
+  flush(): boolean {
+    const hasResponded = this.#hasResponded;
+    this.#hasResponded = false;
+    if (!this.#isClosed) this.#write(this.scheduler.nextBytes <= SHORT_BYTES_MAX ? WRITE_CHUNK_BYTES : 0);
+    return hasResponded;
+  }
+
+  sendChunk(isQuiet: boolean): void {
+    // After GOAWAY, the last write chunk has only LINGER_MS to be sent, so keep it small.
+    this.#write(isQuiet && !this.#isGoingAway ? this.#capacity.writeChunkBytesMax : WRITE_CHUNK_BYTES);
+  }
+
+  // ---- Towards the transport ----
+
+  /** Sends GOAWAY. The connection closes when its last stream ends. */
+  goAway(): void {
+    if (this.#isClosed || this.#isGoingAway) return;
+    this.#isGoingAway = true;
+    this.writer.goaway(this.#lastStreamId, ErrorCode.NoError, 'graceful_stop');
+    this.queued();
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+    this.#close();
+  }
+
+  // ---- TimedConnection ----
+
+  lastReceivedMs(): number {
+    return this.#readScheduler.nowMs;
+  }
+
+  /** Stream IDs only increase, so the highest ID works as a counter. */
+  get streamsSoFar(): number {
+    return this.#lastStreamId;
+  }
+
+  get openStreams(): number {
+    return this.#streams.size;
+  }
+
+  sendPing(): void {
+    this.writer.raw(FrameType.Ping, 0, Buffer.alloc(8));
+    this.queued();
+  }
+
+  // ---- StreamOwner ----
+
+  mayWrite(bytes: number): boolean {
+    this.#hasResponded = true;
+    return bytes <= this.scheduler.window && this.#hasCapacity(WRITE_CHUNK_BYTES);
+  }
+
+  written(): void {
+    this.#pings.onSend();
+    this.queued();
+  }
+
+  queued(): void {
+    this.#owner.writeScheduler.add(this);
+  }
+
+  get remote(): string {
+    return this.peer.address;
+  }
+
+  get connection(): unknown {
+    return this.peer.connection;
+  }
+
+  get admittedBytes(): number {
+    if (this.#heldBytes <= SMALL_RESPONSE_BYTES) return 0;
+    return this.#streams.all().reduce((sum, stream) => sum + (stream.admittedBytes ?? 0), 0);
+  }
+
+  get pendingBytes(): number {
+    return this.receiveWindow.pendingBytes;
+  }
+
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
+  get releasedBytes(): number {
+    return this.#releasedBytes;
+  }
+
+  memoryChanged(byBytes: number): void {
+    this.#heldBytes += byBytes;
+    if (byBytes < 0) this.#releasedBytes -= byBytes;
+    this.#owner.options.held.changed(byBytes);
+  }
+
+  evict(): void {
+    if (!this.#isClosed) this.#goAwayNow(ErrorCode.EnhanceYourCalm, 'too much memory held');
+  }
+
+  refused(limit: Limit, reason: string): void {
+    this.#owner.options.refusals.record(limit, { remote: this.remote, reason });
+  }
+
+  over(stream: ConnectionStream): void {
+    this.#streams.delete(stream.id);
+    if (stream.hasResponded) this.#guard.onResponded();
+    if (!stream.isRemoteClosed) this.#recentlyClosed.note(stream.id);
+    if (this.#isGoingAway && this.#streams.size === 0) this.queued();
+  }
+
+  // ---- FrameSink ----
+
+  frame(type: number, flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
+    if (this.#headerBlock !== undefined && type !== FrameType.Continuation)
+      throw protocolError('a frame within a header block');
+    if (!this.#hasSettings && type !== FrameType.Settings) throw protocolError('the first frame is not SETTINGS');
+    switch (type) {
+      case FrameType.Data:
+        return this.#onDataFrame(flags, streamId, buf, start, end);
+      case FrameType.Headers:
+        return this.#onHeaders(flags, streamId, buf, start, end);
+      case FrameType.Continuation:
+        return this.#onContinuation(flags, streamId, buf, start, end);
+      case FrameType.WindowUpdate:
+        return this.#onWindowUpdate(streamId, buf, start, end);
+      case FrameType.RstStream:
+        return this.#onRstStream(streamId, start, end);
+      case FrameType.Settings:
+        return this.#onSettings(flags, streamId, buf, start, end);
+      case FrameType.Ping:
+        return this.#onPing(flags, streamId, buf, start, end);
+      case FrameType.Priority:
+        return this.#onPriority(streamId, buf, start, end);
+      case FrameType.Goaway:
+        if (streamId !== 0) throw protocolError('GOAWAY on a stream');
+        if (end - start < 8) throw frameSizeError('GOAWAY', end - start);
+        return;
+      case FrameType.PushPromise:
+        throw protocolError('PUSH_PROMISE from a client');
+      default:
+        this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+    }
+  }
+
+  #onDataFrame(flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
+    if (streamId === 0) throw protocolError('DATA on stream 0');
+    const frameBytes = end - start;
+    const isEnd = (flags & Flag.EndStream) !== 0;
+    if (frameBytes === 0 && !isEnd) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+    this.receiveWindow.take(frameBytes);
+    // A client that is uploading a few requests has not stalled, although it releases nothing until they are complete.
+    if (this.#heldBytes <= CONNECTION_WINDOW_BYTES) this.#releasedBytes += frameBytes;
+
+    let from = start;
+    let to = end;
+    if ((flags & Flag.Padded) !== 0) {
+      from++;
+      to = end - paddingOf(buf, start, end);
+    }
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined || stream.isRemoteClosed) {
+      this.#onStrayFrame(streamId);
+    } else if (!stream.data(buf, from, to, frameBytes, isEnd)) {
+      this.#resetStream(streamId, ErrorCode.FlowControlError);
+    }
+  }
+
+  #onHeaders(flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
+    if (streamId % 2 === 0) throw protocolError(`HEADERS on stream ${streamId}`);
+    let from = start;
+    let to = end;
+    if ((flags & Flag.Padded) !== 0) {
+      from++;
+      to = end - paddingOf(buf, start, end);
+    }
+    let isSelfDependent = false;
+    if ((flags & Flag.Priority) !== 0) {
+      if (to - from < 5) throw frameSizeError('HEADERS', end - start);
+      isSelfDependent = dependencyAt(buf, from) === streamId;
+      from += 5;
+    }
+    const isEnd = (flags & Flag.EndStream) !== 0;
+    if ((flags & Flag.EndHeaders) === 0) {
+      this.#headerBlock = new HeaderBlock(streamId, isEnd);
+      this.#addToBlock(this.#headerBlock, buf.subarray(from, to));
+    } else {
+      this.#onHeaderBlock(streamId, isEnd, this.#decoder.decode(buf, from, to));
+    }
+    if (isSelfDependent) this.#resetStream(streamId, ErrorCode.ProtocolError);
+  }
+
+  #onContinuation(flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
+    const block = this.#headerBlock;
+    if (block === undefined || block.streamId !== streamId) throw protocolError('CONTINUATION out of place');
+    if (start === end) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+    this.#addToBlock(block, buf.subarray(start, end));
+    if ((flags & Flag.EndHeaders) === 0) return;
+    this.#headerBlock = undefined;
+    this.memoryChanged(-block.bytes);
+    // That is not progress: the stream keeps the decoded headers.
+    this.#releasedBytes -= block.bytes;
+    const joined = block.joined();
+    this.#onHeaderBlock(streamId, block.isEndOfStream, this.#decoder.decode(joined, 0, joined.length));
+  }
+
+  #addToBlock(block: HeaderBlock, part: Buffer): void {
+    block.add(part);
+    this.memoryChanged(part.length);
+  }
+
+  #onWindowUpdate(streamId: number, buf: Buffer, start: number, end: number): void {
+    if (end - start !== 4) throw frameSizeError('WINDOW_UPDATE', end - start);
+    const increment = buf.readUInt32BE(start) & 0x7fff_ffff;
+    if (streamId === 0) {
+      if (increment === 0) throw protocolError('WINDOW_UPDATE by 0');
+      this.scheduler.window += increment;
+      if (this.scheduler.window > WINDOW_MAX)
+        throw new ConnectionError(ErrorCode.FlowControlError, 'the window is too large');
+      if (this.scheduler.hasReady) this.queued();
+      return;
+    }
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) this.#checkNotIdle(streamId, 'WINDOW_UPDATE');
+    else if (increment === 0) this.#resetStream(streamId, ErrorCode.ProtocolError);
+    else if (!stream.growSendWindow(increment, WINDOW_MAX)) this.#resetStream(streamId, ErrorCode.FlowControlError);
+  }
+
+  #onRstStream(streamId: number, start: number, end: number): void {
+    if (end - start !== 4) throw frameSizeError('RST_STREAM', end - start);
+    this.#checkNotIdle(streamId, 'RST_STREAM');
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) return this.#guard.onLateReset(this.#readScheduler.nowMs);
+    if (!stream.hasResponded) this.#guard.onReset(this.#readScheduler.nowMs);
+    stream.reset();
+  }
+
+  #onSettings(flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
+    if (streamId !== 0) throw protocolError('SETTINGS on a stream');
+    if ((flags & Flag.Ack) !== 0) {
+      if (end !== start) throw frameSizeError('SETTINGS acknowledgement', end - start);
+      if (!this.#hasSettings) throw protocolError('SETTINGS acknowledged before any');
+      return;
+    }
+    this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+    if (!this.#hasSettings) this.#timers.handshakeDone();
+    this.#hasSettings = true;
+    const { headerTableBytes, windowDelta } = this.#settings.apply(buf, start, end);
+    if (headerTableBytes !== undefined) this.encoder.setTableSize(headerTableBytes);
+    if (windowDelta !== 0) {
+      for (const stream of this.#streams.all()) {
+        if (!stream.growSendWindow(windowDelta, WINDOW_MAX))
+          throw new ConnectionError(ErrorCode.FlowControlError, 'a window is too large');
+      }
+    }
+    this.writer.frame(FrameType.Settings, Flag.Ack, 0, 0);
+    this.queued();
+  }
+
+  #onPing(flags: number, streamId: number, buf: Buffer, start: number, end: number): void {
+    if (streamId !== 0) throw protocolError('PING on a stream');
+    if (end - start !== 8) throw frameSizeError('PING', end - start);
+    if ((flags & Flag.Ack) !== 0) return;
+    this.writer.raw(FrameType.Ping, Flag.Ack, buf.subarray(start, end));
+    this.queued();
+    if (this.#pings.isTooMany(this.#readScheduler.nowMs, this.#streams.size)) {
+      throw new ConnectionError(ErrorCode.EnhanceYourCalm, TOO_MANY_PINGS);
+    }
+    if (!this.#pings.wasEarned) this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+  }
+
+  #onPriority(streamId: number, buf: Buffer, start: number, end: number): void {
+    if (streamId === 0) throw protocolError('PRIORITY on stream 0');
+    this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+    if (end - start !== 5) this.#resetStream(streamId, ErrorCode.FrameSizeError);
+    else if (dependencyAt(buf, start) === streamId) this.#resetStream(streamId, ErrorCode.ProtocolError);
+  }
+
+  // ---- Streams ----
+
+  #onHeaderBlock(streamId: number, isEnd: boolean, headers: RequestHeaders): void {
+    const stream = this.#streams.get(streamId);
+    if (stream !== undefined) {
+      if (stream.isRemoteClosed) this.#resetStream(streamId, ErrorCode.StreamClosed);
+      else if (!isEnd || !headers.isValidTrailer) this.#resetStream(streamId, ErrorCode.ProtocolError);
+      else stream.endOfRequest();
+      return;
+    }
+    if (streamId <= this.#lastStreamId) {
+      if (this.#wasRecentlyClosed(streamId)) return;
+      throw new ConnectionError(ErrorCode.StreamClosed, `HEADERS on the closed stream ${streamId}`);
+    }
+    if (this.#isGoingAway) return;
+    this.#lastStreamId = streamId;
+    if (headers.isTooLarge) this.#refuse(streamId, isEnd, TOO_LARGE);
+    else if (headers.fault !== undefined) this.#resetStream(streamId, ErrorCode.ProtocolError);
+    else if (this.#streams.size >= this.#streamsMax) this.#refuseStream(streamId);
+    else if (headers.refusal === undefined) this.#openStream(streamId, isEnd, headers);
+    else if (!this.#isForHttp(headers)) this.#refuse(streamId, isEnd, headers.refusal);
+    else this.#openExchange(streamId, isEnd, headers);
+  }
+
+  #isForHttp(headers: RequestHeaders): boolean {
+    const { http } = this.#owner.options;
+    return http !== undefined && isPlainHttp(headers.path ?? '', headers.get('content-type'));
+  }
+
+  #openExchange(streamId: number, isEnd: boolean, headers: RequestHeaders): void {
+    const exchange = new HttpStream(this, streamId, headers, this.#settings.initialWindow);
+    this.#streams.add(exchange);
+    if (isEnd) exchange.endOfRequest();
+    this.#owner.options.http?.(exchange);
+  }
+
+  #openStream(streamId: number, isEnd: boolean, headers: RequestHeaders): void {
+    const stream = new H2Stream(this, streamId, headers, this.#settings.initialWindow);
+    this.#streams.add(stream);
+    stream.start(this.#owner.options.opener.open(headers.path ?? '', stream));
+    if (isEnd) stream.endOfRequest();
+  }
+
+  #refuseStream(streamId: number): void {
+    this.refused('streams', `${this.#streamsMax} streams are open`);
+    this.#resetStream(streamId, ErrorCode.RefusedStream);
+  }
+
+  #refuse(streamId: number, isEnd: boolean, refusal: Refusal): void {
+    if (refusal === TOO_LARGE) this.refused('headers', refusal.message);
+    const length = this.encoder.refusal(refusal);
+    this.writer.headers(streamId, Flag.EndHeaders | Flag.EndStream, this.encoder.block, length);
+    if (!isEnd) this.#resetStream(streamId, ErrorCode.NoError);
+    this.written();
+  }
+
+  #resetStream(streamId: number, code: ErrorCode): void {
+    this.writer.rstStream(streamId, code);
+    this.queued();
+    if (streamId > this.#lastStreamId) return;
+    this.#recentlyClosed.note(streamId);
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) return;
+    stream.reset();
+    this.#guard.onProvokedReset(this.#readScheduler.nowMs);
+  }
+
+  /** Handles DATA for a stream that is not open for receiving. */
+  #onStrayFrame(streamId: number): void {
+    this.#checkNotIdle(streamId, 'DATA');
+    if (this.#wasRecentlyClosed(streamId)) return;
+    this.#guard.onIdleFrame(this.#readScheduler.nowMs);
+    this.#resetStream(streamId, ErrorCode.StreamClosed);
+  }
+
+  #checkNotIdle(streamId: number, what: string): void {
+    if (streamId === 0) throw protocolError(`${what} on stream 0`);
+    if (streamId % 2 === 0 || streamId > this.#lastStreamId) {
+      // After GOAWAY, the client may have opened streams that the server ignored.
+      if (!this.#isGoingAway) throw protocolError(`${what} on the idle stream ${streamId}`);
+    }
+  }
+
+  #wasRecentlyClosed(streamId: number): boolean {
+    return streamId > this.#lastStreamId || this.#recentlyClosed.has(streamId);
+  }
+
+  // ---- The socket ----
+
+  #sendSettings(): void {
+    const settings: [number, number][] = [
+      [Setting.InitialWindowSize, STREAM_WINDOW_BYTES],
+      [Setting.MaxHeaderListSize, HEADER_LIST_BYTES_MAX],
+      [Setting.MaxConcurrentStreams, this.#streamsMax],
+    ];
+    this.writer.settings(settings);
+    this.writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - WINDOW_DEFAULT);
+    this.queued();
+  }
+
+  /** Flushes the collected frames, plus queued stream data until the socket holds `writeChunkBytes`. */
+  #write(writeChunkBytes: number): void {
+    const { scheduler, writer } = this;
+    if (scheduler.hasReady) {
+      // No 'drain' follows a small write, so the recorded socket backlog may be stale.
+      this.#updateSocketBacklog(0);
+      writer.prepareFor(Math.min(scheduler.nextBytes, writeChunkBytes - this.#capacity.bytes));
+      if (scheduler.pump(() => !writer.isComplete && this.#hasCapacity(writeChunkBytes)) > 0) this.#pings.onSend();
+    }
+    const { pendingBytes } = writer;
+    writer.flushTo(this.#socket);
+    this.#updateSocketBacklog(pendingBytes);
+    if (this.#capacity.bytes > SOCKET_BYTES_MAX) this.#resumeReading ??= this.#readScheduler.pause();
+    if (this.#isGoingAway && this.#streams.size === 0) this.#end();
+  }
+
+  #onDrain(): void {
+    this.#updateSocketBacklog(0);
+    if (this.#socket.writableLength === 0) this.writer.releaseInFlight();
+    if (this.scheduler.hasReady) this.queued();
+    const resume = this.#resumeReading;
+    this.#resumeReading = undefined;
+    resume?.();
+  }
+
+  #updateSocketBacklog(writtenBytes: number): void {
+    const change = this.#capacity.note(writtenBytes, this.#isClosed ? 0 : this.#socket.writableLength);
+    if (change !== 0) this.memoryChanged(change);
+  }
+
+  #hasCapacity(writeChunkBytes: number): boolean {
+    return this.#capacity.bytes + this.writer.pendingBytes < writeChunkBytes;
+  }
+
+  /** Sends GOAWAY with the error, then closes the connection. */
+  #fail(error: unknown): void {
+    if (error instanceof ConnectionError) {
+      this.refused(error.code === ErrorCode.EnhanceYourCalm ? 'flood' : 'protocol', error.message);
+      this.#goAwayNow(error.code, error.message);
+      return;
+    }
+    const stack = error instanceof Error ? error.stack : String(error);
+    this.#owner.options.logger.error('gRPC connection failed', { remote: this.remote, error: stack });
+    this.#goAwayNow(ErrorCode.InternalError, '');
+  }
+
+  #goAwayNow(code: ErrorCode, text: string): void {
+    this.writer.goaway(this.#lastStreamId, code, text);
+    this.writer.flushTo(this.#socket);
+    this.#end();
+  }
+
+  /**
+   * Half-closes the socket and keeps reading for up to LINGER_MS. Closing with unread input could make the kernel drop
+   * data that is still on its way to the client.
+   */
+  #end(): void {
+    this.#socket.end();
+    this.#socket.resume();
+    const cancel = this.#owner.options.clock.after(LINGER_MS, () => this.#socket.destroy());
+    this.#socket.on('close', cancel);
+    this.#close();
+  }
+
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#timers.stop();
+    this.writer.clear();
+    this.#updateSocketBacklog(0);
+    for (const stream of this.#streams.all()) stream.reset();
+    if (this.#headerBlock !== undefined) this.memoryChanged(-this.#headerBlock.bytes);
+    this.#headerBlock = undefined;
+    this.#owner.options.held.leave(this);
+    this.#owner.closed(this);
+  }
+}

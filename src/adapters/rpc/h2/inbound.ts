@@ -1,0 +1,140 @@
+/**
+ * Delivers a stream's input to its call in order: each complete message, then the half-close. Messages are queued while
+ * the call has paused reading or an earlier message is being decompressed.
+ */
+
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import type { CallReceiver } from '../transport.ts';
+import { decompress } from './decompress.ts';
+import { MessageAssembler } from './message-assembler.ts';
+import type { MessageSink } from './message-assembler.ts';
+
+interface QueuedMessage {
+  readonly bytes: Buffer;
+  readonly isCompressed: boolean;
+}
+
+/** Estimated memory overhead per queued message. */
+const QUEUED_OVERHEAD_BYTES = 128;
+
+export class Inbound implements MessageSink {
+  readonly #receiver: () => CallReceiver | undefined;
+  readonly #encoding: string | undefined;
+  readonly #bytesMax: number;
+  readonly #fail: (error: EtcdError) => void;
+  readonly #changed: () => void;
+  readonly #assembler: MessageAssembler;
+  readonly #queue: QueuedMessage[] = [];
+  #heldBytes = 0;
+  #isPaused = false;
+  #isDecompressing = false;
+  /** Set after a framing error. Further input is ignored, and the call ends as soon as its status can be sent. */
+  #isBroken = false;
+  /** The client has sent its last frame. */
+  #isEnded = false;
+  #isEndDelivered = false;
+
+  /**
+   * `receiver` returns undefined once the call has ended. `fail` ends the call. `changed` is called when heldBytes may
+   * have changed asynchronously.
+   */
+  constructor(
+    receiver: () => CallReceiver | undefined,
+    encoding: string | undefined,
+    bytesMax: number,
+    fail: (error: EtcdError) => void,
+    changed: () => void,
+  ) {
+    this.#receiver = receiver;
+    this.#encoding = encoding;
+    this.#bytesMax = bytesMax;
+    this.#fail = fail;
+    this.#changed = changed;
+    this.#assembler = new MessageAssembler(this, bytesMax);
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  /** Memory used by queued and partially received messages. */
+  get heldBytes(): number {
+    return this.#heldBytes + this.#assembler.heldBytes;
+  }
+
+  data(buf: Buffer, start: number, end: number): void {
+    if (!this.#isBroken) this.#isBroken = !this.#assembler.feed(buf, start, end);
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    if (this.#assembler.isWithinMessage) {
+      this.#fail(new EtcdError(Code.Internal, 'grpc: the request ended within a message'));
+    } else {
+      this.#release();
+    }
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#release();
+  }
+
+  assembled(bytes: Buffer, isCompressed: boolean): void {
+    if (this.#isPaused || this.#isDecompressing || this.#queue.length > 0) {
+      this.#queue.push({ bytes: ownCopy(bytes), isCompressed });
+      this.#heldBytes += bytes.length + QUEUED_OVERHEAD_BYTES;
+    } else {
+      this.#deliver(bytes, isCompressed);
+    }
+  }
+
+  assemblyFailed(error: EtcdError): void {
+    this.#fail(error);
+  }
+
+  #deliver(bytes: Buffer, isCompressed: boolean): void {
+    if (!isCompressed) {
+      this.#receiver()?.message(bytes);
+      return;
+    }
+    this.#isDecompressing = true;
+    this.#heldBytes += bytes.length;
+    decompress(bytes, this.#encoding, this.#bytesMax, (result) => {
+      this.#isDecompressing = false;
+      this.#heldBytes -= bytes.length;
+      if (result instanceof EtcdError) {
+        this.#fail(result);
+      } else {
+        this.#receiver()?.message(result);
+        this.#release();
+      }
+      this.#changed();
+    });
+  }
+
+  #release(): void {
+    while (!this.#isPaused && !this.#isDecompressing) {
+      const next = this.#queue.shift();
+      if (next === undefined) break;
+      this.#heldBytes -= next.bytes.length + QUEUED_OVERHEAD_BYTES;
+      this.#deliver(next.bytes, next.isCompressed);
+    }
+    const isDone = this.#isEnded && !this.#isPaused && !this.#isDecompressing && this.#queue.length === 0;
+    if (!isDone || this.#isEndDelivered) return;
+    this.#isEndDelivered = true;
+    this.#receiver()?.halfClosed();
+  }
+}
+
+/** Copies a view, which would otherwise pin its entire receive buffer. */
+function ownCopy(bytes: Buffer): Buffer {
+  if (bytes.length === bytes.buffer.byteLength) return bytes;
+  const copy = Buffer.allocUnsafeSlow(bytes.length);
+  bytes.copy(copy);
+  return copy;
+}

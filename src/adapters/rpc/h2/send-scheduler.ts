@@ -1,0 +1,60 @@
+/**
+ * Shares a connection's send window and socket capacity among the streams with queued data: round-robin, one frame
+ * each. A stream may write many frames at once if no other stream is waiting.
+ */
+
+import { Queue } from '#core/base/queue.ts';
+import { WINDOW_DEFAULT } from './protocol.ts';
+
+export interface QueuedSender {
+  /** Whether the sender is in the scheduler's queue. Only SendScheduler changes it. */
+  isScheduled: boolean;
+  /** Number of queued bytes. */
+  readonly backlogBytes: number;
+  /**
+   * Writes at most `windowBytes` of payload: one frame, or several if no other stream waits. Returns the bytes written.
+   */
+  writeSome(windowBytes: number): number;
+  /** Whether the sender has queued data and its stream window is open. */
+  canSend(): boolean;
+  /** Called at the end of a pump() that called writeSome(). */
+  afterSending(): void;
+}
+
+export class SendScheduler {
+  /** The connection's send window in bytes. */
+  window = WINDOW_DEFAULT;
+  readonly #ready = new Queue<QueuedSender>();
+  readonly #touched: QueuedSender[] = [];
+
+  get hasReady(): boolean {
+    return this.#ready.size > 0;
+  }
+
+  /** Backlog of the next stream in the queue. */
+  get nextBytes(): number {
+    return this.#ready.peek()?.backlogBytes ?? 0;
+  }
+
+  add(sender: QueuedSender): void {
+    if (sender.isScheduled || !sender.canSend()) return;
+    sender.isScheduled = true;
+    this.#ready.push(sender);
+  }
+
+  /** Writes until `hasCapacity` returns false, the window closes or no data is left. Returns the number of writes. */
+  pump(hasCapacity: () => boolean): number {
+    let writes = 0;
+    while (this.window > 0 && hasCapacity()) {
+      const sender = this.#ready.shift();
+      if (sender === undefined) break;
+      sender.isScheduled = false;
+      this.window -= sender.writeSome(this.window);
+      writes++;
+      this.#touched.push(sender);
+      this.add(sender);
+    }
+    for (const sender of this.#touched.splice(0)) sender.afterSending();
+    return writes;
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * Chooses how many bytes a connection writes to its socket at once (a write chunk). Large writes cost less per byte,
+ * but they delay everything behind them, including keepalive ping acknowledgements. So a client gets large writes only
+ * after it has shown that it reads fast.
+ */
+
+import type { Clock } from '#core/ports/clock.ts';
+
+/** The default write chunk. Once the socket holds this many bytes, streams keep their data queued. */
+export const WRITE_CHUNK_BYTES = 256 * 1024;
+/** Over TLS, a larger chunk gains nothing, and Node keeps a buffer of this size for the life of the connection. */
+export const LARGE_TLS_WRITE_CHUNK_BYTES = 512 * 1024;
+const LARGE_WRITE_CHUNK_BYTES = 1024 * 1024;
+/**
+ * A client counts as fast after reading this much without delay. Kernel socket buffers alone cannot absorb this much.
+ */
+const PROVEN_BYTES = 8 * 1024 * 1024;
+const DELAY_MS = 50;
+
+export class SocketCapacity {
+  readonly #clock: Clock;
+  readonly #largeBytes: number;
+  #bytes = 0;
+  /** Bytes written in full chunks since the last delay. */
+  #promptBytes = 0;
+  /** Time since which the socket has held a full chunk. Undefined while it holds less. */
+  #fullSinceMs: number | undefined;
+
+  constructor(clock: Clock, isTls: boolean) {
+    this.#clock = clock;
+    this.#largeBytes = isTls ? LARGE_TLS_WRITE_CHUNK_BYTES : LARGE_WRITE_CHUNK_BYTES;
+  }
+
+  /** Bytes buffered in the socket that the kernel has not accepted yet. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The largest write chunk that this client may get. */
+  get writeChunkBytesMax(): number {
+    return this.#promptBytes >= PROVEN_BYTES ? this.#largeBytes : WRITE_CHUNK_BYTES;
+  }
+
+  /**
+   * Records that `writtenBytes` were written and that the socket now holds `bytes`. Returns the change in the socket's
+   * backlog above WRITE_CHUNK_BYTES.
+   */
+  note(writtenBytes: number, bytes: number): number {
+    const change = Math.max(bytes, WRITE_CHUNK_BYTES) - Math.max(this.#bytes, WRITE_CHUNK_BYTES);
+    this.#bytes = bytes;
+    if (writtenBytes >= WRITE_CHUNK_BYTES) this.#promptBytes += writtenBytes;
+    if (bytes >= WRITE_CHUNK_BYTES) {
+      this.#fullSinceMs ??= this.#clock.monotonicMs();
+    } else if (this.#fullSinceMs !== undefined) {
+      if (this.#clock.monotonicMs() - this.#fullSinceMs > DELAY_MS) this.#promptBytes = 0;
+      this.#fullSinceMs = undefined;
+    }
+    return change;
+  }
+}

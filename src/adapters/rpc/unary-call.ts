@@ -1,0 +1,113 @@
+/** A unary call, from request to response. */
+
+import { EMPTY } from '#core/base/bytes.ts';
+import { Code, diskStalled, EtcdError, etcdError } from '#core/base/etcd-error.ts';
+import { goDuration } from '#core/base/go-duration.ts';
+import { admit } from './admission.ts';
+import { CallBase, SEND_BYTES_MAX } from './call-base.ts';
+import type { CallEnvironment } from './call-environment.ts';
+import { requestContent } from './request-content.ts';
+import type { MethodMetrics } from './rpc-metrics.ts';
+import type { UnaryMethod } from './service-registry.ts';
+import type { CallReceiver, TransportCall, UnaryResponse } from './transport.ts';
+
+const TIMED_OUT = etcdError('Timeout').message;
+
+export class UnaryCall extends CallBase implements CallReceiver {
+  readonly #method: UnaryMethod;
+  #request: Uint8Array | undefined;
+
+  constructor(env: CallEnvironment, method: UnaryMethod, metrics: MethodMetrics, transport: TransportCall) {
+    super(env, method, metrics, transport);
+    this.#method = method;
+  }
+
+  message(message: Uint8Array): void {
+    if (this.isOver) return;
+    if (this.#request !== undefined) {
+      this.failWith(new EtcdError(Code.Internal, 'cardinality violation: expected one request message, got more'));
+      return;
+    }
+    this.metrics.messageReceived(message.length);
+    this.#request = message;
+  }
+
+  halfClosed(): void {
+    if (this.isOver || this.expireIfDue()) return;
+    const request = this.#request;
+    if (request === undefined) {
+      this.failWith(new EtcdError(Code.Internal, 'cardinality violation: expected one request message, got none'));
+      return;
+    }
+    try {
+      this.env.checkRequest(request);
+      admit(this.env, this.#method, this.metadata, request, 'unary');
+      this.span?.request(request);
+      const response = this.#method.handler(this, request);
+      if (response instanceof Promise) this.#respondLater(response);
+      else this.#respond(response);
+    } catch (error) {
+      this.failWith(error);
+    }
+  }
+
+  reset(): void {
+    this.abandon();
+  }
+
+  drained(): void {}
+
+  get heldBytes(): number {
+    return this.isOver ? 0 : (this.#request?.length ?? 0);
+  }
+
+  /** Uses then(), because an async function would cost more than the rest of the call's dispatch. */
+  #respondLater(response: Promise<UnaryResponse>): void {
+    response.then(
+      (message) => this.#respondOrFail(message),
+      (error: unknown) => this.failWith(this.#isEndedByStall(error) ? diskStalled() : error),
+    );
+  }
+
+  /**
+   * A stall expires all pending requests. The lock and election services would report that timeout as Unknown, which
+   * clients do not retry. Other calls keep etcd's timeout error, which says that the write may have been applied.
+   */
+  #isEndedByStall(error: unknown): boolean {
+    const isUnknown = error instanceof EtcdError && error.code === Code.Unknown && error.message === TIMED_OUT;
+    return isUnknown && this.env.member.isUnavailable?.() === true;
+  }
+
+  #respondOrFail(response: UnaryResponse): void {
+    try {
+      this.#respond(response);
+    } catch (error) {
+      this.failWith(error);
+    }
+  }
+
+  #respond(response: UnaryResponse): void {
+    if (this.isOver) return;
+    if (response.length > SEND_BYTES_MAX) {
+      const text = `grpc: trying to send message larger than max (${response.length} vs. ${SEND_BYTES_MAX})`;
+      this.failWith(new EtcdError(Code.ResourceExhausted, text));
+      return;
+    }
+    this.metrics.messageSent(response.length);
+    if (response instanceof Uint8Array) this.span?.response(response);
+    const tookMs = this.finish(Code.OK);
+    this.transport.sendUnary(response);
+    if (tookMs > this.env.warnUnaryMs) this.#logSlow(tookMs, response.length);
+  }
+
+  #logSlow(tookMs: number, responseBytes: number): void {
+    this.env.slowCallLogger.warn('request stats', () => ({
+      'time spent': goDuration(tookMs),
+      remote: this.peer.address,
+      'response type': this.path,
+      'request size': this.#request?.length ?? 0,
+      'response size': responseBytes,
+      'request content': requestContent(this.path, this.#request ?? EMPTY),
+    }));
+  }
+}

@@ -1,0 +1,74 @@
+/** The temporary file of a snapshot. The state is pinned immediately, but the file is written only on demand. */
+import { must } from '#core/base/assert.ts';
+import type { File, FileSystem } from '#core/ports/file-system.ts';
+import type { Job } from '#core/ports/job.ts';
+import type { JobRunner } from '#server/job-runner.ts';
+
+/** Writes a database file; its result is the size. */
+export interface FileJob extends Job<number> {
+  /** The job is waiting for another thread. */
+  readonly isBlocked?: boolean;
+}
+
+export interface SnapshotCopyDeps {
+  readonly files: FileSystem;
+  readonly jobs: JobRunner;
+}
+
+export interface WrittenCopy {
+  readonly file: File;
+  readonly sizeBytes: number;
+}
+
+export class SnapshotCopy {
+  readonly #deps: SnapshotCopyDeps;
+  readonly #path: string;
+  /** Resolves to the file's size, or to undefined if the copy was closed before the file was requested. */
+  readonly #ended: Promise<number | undefined>;
+  #written: Promise<WrittenCopy> | undefined;
+  #file: File | undefined;
+  #isClosed = false;
+
+  /**
+   * `job` writes to `path`. It is registered with the job runner now, so that it releases its pin when the member
+   * stops.
+   */
+  constructor(deps: SnapshotCopyDeps, path: string, job: FileJob) {
+    this.#deps = deps;
+    this.#path = path;
+    const isWanted = (): boolean => this.#written !== undefined;
+    const waiting: Job<number | undefined> = {
+      step: (units) => !isWanted() || job.step(units),
+      result: () => (isWanted() ? job.result() : undefined),
+      close: () => job.close(),
+    };
+    this.#ended = deps.jobs.run(waiting, () => (isWanted() ? job.isBlocked === true : !this.#isClosed));
+    // An error matters only if the file is asked for, and then written() passes it on.
+    this.#ended.catch(() => {});
+  }
+
+  /** Resolves when the file is complete. Writing begins with the first call. */
+  written(): Promise<WrittenCopy> {
+    if (this.#isClosed) return Promise.reject(new Error('the snapshot is closed'));
+    return (this.#written ??= this.#write());
+  }
+
+  /** Removes the file. A thread that is writing it cannot be stopped, so removal waits for it. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const remove = (): void => {
+      this.#file?.close();
+      // If the removal fails, the next start removes the file.
+      this.#deps.files.removeAsync(this.#path, () => {});
+    };
+    if (this.#file === undefined) this.#written?.then(remove, remove);
+    else remove();
+  }
+
+  async #write(): Promise<WrittenCopy> {
+    const sizeBytes = must(await this.#ended, 'size of a snapshot that was asked for');
+    this.#file = this.#deps.files.open(this.#path, 'read');
+    return { file: this.#file, sizeBytes };
+  }
+}

@@ -1,0 +1,98 @@
+/** Reads all of one commit and checks it. The units of work are the bytes read. */
+import { closeSync, openSync } from 'node:fs';
+import { isReadFailure } from '#core/base/read-failure.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { DamagedDataError } from '#core/base/damage.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { TABLES, type BackendView } from '#core/mvcc/backend.ts';
+import { RowSum, checkIndexes } from '#core/mvcc/index-check.ts';
+import type { Work } from '#core/ports/job.ts';
+import type { Finding } from '#core/ports/verifier.ts';
+import { DatabaseError } from '../bbolt/database-error.ts';
+import { VersionRow } from '../bbolt/version-row.ts';
+import { readCheckedCommit } from '../lmdb/meta-pages.ts';
+import { auditCommit } from '../lmdb/page-audit.ts';
+import { PageView } from '../lmdb/reader/page-view.ts';
+import { pagesOfFile, type StoredPages } from '../lmdb/shared-pages.ts';
+import { BlockView } from './block-view.ts';
+import { INDEX_TABLES } from './commit-plan.ts';
+import { DatabaseView } from './database-view.ts';
+import { readJournal, readSums } from './journal.ts';
+
+/** Verifies a data file that is not open. */
+export function* verifyFile(path: string): Work<Finding | undefined> {
+  let fd: number | undefined;
+  try {
+    fd = openSync(path, 'r');
+    return yield* verifyPages(pagesOfFile(fd, readCheckedCommit(fd)));
+  } catch (error) {
+    return findingOf(error, false);
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
+
+/** Verifies a commit whose pages cannot change meanwhile. */
+export function* verifyPages(pages: StoredPages): Work<Finding | undefined> {
+  let file: PageView;
+  try {
+    file = new PageView(pages);
+  } catch (error) {
+    if (isReadFailure(error)) return findingOf(error, false);
+    return findingOf(new DamagedDataError(undefined, `its list of tables is invalid: ${messageOf(error)}`), false);
+  }
+  try {
+    const finding = yield* verifyTables(file);
+    if (finding !== undefined) return finding;
+    const [fault] = (yield* auditCommit(pages.fd, pages)).faults;
+    return fault === undefined ? undefined : findingOf(new DamagedDataError(undefined, fault), true);
+  } catch (error) {
+    return findingOf(error, true);
+  } finally {
+    file.close();
+  }
+}
+
+/** Verifies the blocks and the journal in `file`, and the indexes against the revisions. Does not close `file`. */
+export function* verifyTables(file: BackendView): Work<Finding | undefined> {
+  let areRevisionsSound = false;
+  try {
+    const versions = yield* verifySourceTables(new BlockView(file, readSums(file)));
+    areRevisionsSound = true;
+    yield* checkIndexes(new DatabaseView(file, readJournal(file)), versions);
+    return undefined;
+  } catch (error) {
+    return findingOf(error, areRevisionsSound);
+  }
+}
+
+function* verifySourceTables(blocks: BlockView): Work<RowSum> {
+  const versions = new RowSum();
+  const row = new VersionRow();
+  for (const table of TABLES.filter((each) => !INDEX_TABLES.has(each))) {
+    const cursor = blocks.cursor(table);
+    let readBytes = 0;
+    const take = (bytes: Uint8Array, start: number, end: number): void => {
+      readBytes = end - start;
+      if (table !== 'rev') return;
+      const value = bytes.subarray(start, end);
+      row.readRow(cursor.key, value);
+      versions.addVersion(value.subarray(row.keyStart, row.keyEnd), row, row.isTombstone);
+    };
+    for (let isRow = cursor.seek(EMPTY); isRow; isRow = cursor.next()) {
+      cursor.visitValue({ take });
+      yield readBytes;
+    }
+  }
+  return versions;
+}
+
+/** Rethrows an error that is neither damage nor a read failure. */
+export function findingOf(error: unknown, areRevisionsSound: boolean): Finding {
+  if (isReadFailure(error)) {
+    const fault = `the database is unreadable: ${messageOf(error)}`;
+    return { file: 'database', fault, isUnreadable: true, areRevisionsSound };
+  }
+  if (!(error instanceof DamagedDataError || error instanceof DatabaseError)) throw error;
+  return { file: 'database', fault: error.message, areRevisionsSound };
+}

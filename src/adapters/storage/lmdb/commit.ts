@@ -1,0 +1,108 @@
+/** Turns a batch into one durable transaction, without holding the event loop for long. */
+import { assert } from '#core/base/assert.ts';
+import type { Batch, Operations, Table } from '#core/mvcc/backend.ts';
+import type { Environment } from './environment.ts';
+import { LongKeyWriter, isLongKey, nextNodeId } from './long-keys.ts';
+import { WriteInstructions } from './native/write-instructions.ts';
+
+/** Slices are timed, because a batch may compute its operations as they are read. */
+const SLICE_MS = 0.35;
+/**
+ * A large request takes about 100 event-loop iterations, with one slice in each. If there is other work, a slice takes
+ * about a third of the time that this work took since the previous slice, but at least this fraction of a full slice.
+ */
+const SLICE_SHARE_MIN = 1 / 16;
+/** While a caller waits for the commit, slices grow with the other work up to this many full slices. */
+const SLICE_SHARE_MAX = 8;
+/** A shorter gap between two slices means that there was no other work. */
+const IDLE_ITERATION_MS = 0.02;
+/**
+ * Pause between the slices of a batch that no caller awaits. Without it, 100,000 rows would occupy a core for a while.
+ */
+const REST_MS = 1;
+
+/** Commits batches to one environment, one at a time. */
+export class Committer {
+  readonly #environment: Environment;
+  readonly #instructions = new WriteInstructions();
+  /** Set only while a batch with long keys is being prepared. */
+  #longKeys: LongKeyWriter | undefined;
+  /** undefined: not looked up yet. */
+  #nextNodeId: number | undefined;
+  /** When the last slice ended. */
+  #sliceEndMs = 0;
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+  }
+
+  /** Commits the batch atomically. The batch must not change until `done`. */
+  commit(batch: Batch, done: (error: Error | undefined) => void): void {
+    const ended = (error: Error | undefined): void => {
+      this.#instructions.reset();
+      done(error);
+    };
+    this.#sliceEndMs = performance.now();
+    this.#prepareSlices(batch, batch.operations(), (error) => {
+      this.#endLongKeys();
+      if (error === undefined) this.#environment.write(this.#instructions, ended);
+      else ended(error);
+    });
+  }
+
+  #prepareSlices(batch: Batch, operations: Operations, ready: (error: Error | undefined) => void): void {
+    const isAwaited = batch.isAwaited?.() ?? true;
+    let isOver: boolean;
+    try {
+      isOver = this.#prepareSlice(operations, isAwaited ? SLICE_SHARE_MAX : 1);
+    } catch (error) {
+      queueMicrotask(() => ready(error as Error));
+      return;
+    }
+    const resume = (): void => this.#prepareSlices(batch, operations, ready);
+    if (isOver) ready(undefined);
+    else if (isAwaited) setImmediate(resume);
+    else setTimeout(resume, REST_MS);
+  }
+
+  /** Returns true once all operations are prepared. */
+  #prepareSlice(operations: Operations, shareMax: number): boolean {
+    const startMs = performance.now();
+    const othersMs = startMs - this.#sliceEndMs;
+    const share = othersMs < IDLE_ITERATION_MS ? 1 : Math.min(shareMax, Math.max(SLICE_SHARE_MIN, othersMs));
+    while (operations.next()) {
+      this.#prepare(operations.table, operations.key, operations.value);
+      this.#sliceEndMs = performance.now();
+      if (this.#sliceEndMs - startMs >= share * SLICE_MS) return false;
+    }
+    return true;
+  }
+
+  #prepare(table: Table, key: Uint8Array, value: Uint8Array | undefined): void {
+    assert(key.length > 0, 'empty key', { table });
+    if (isLongKey(key)) {
+      const longKeys = this.#openLongKeys();
+      if (value === undefined) longKeys.delete(table, key);
+      else longKeys.put(table, key, value);
+      return;
+    }
+    const dbi = this.#environment.table(table).dbi;
+    if (value === undefined) this.#instructions.delete(dbi, key);
+    else this.#instructions.put(dbi, key, value);
+  }
+
+  #openLongKeys(): LongKeyWriter {
+    if (this.#longKeys === undefined) {
+      this.#nextNodeId ??= nextNodeId(this.#environment);
+      this.#longKeys = new LongKeyWriter(this.#environment, this.#instructions, this.#nextNodeId);
+    }
+    return this.#longKeys;
+  }
+
+  #endLongKeys(): void {
+    if (this.#longKeys === undefined) return;
+    this.#nextNodeId = this.#longKeys.nextNodeId;
+    this.#longKeys.close();
+    this.#longKeys = undefined;
+  }
+}

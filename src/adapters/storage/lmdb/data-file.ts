@@ -1,0 +1,217 @@
+/**
+ * Opens, creates and rewrites the data file. A file under the final name is always a complete database: a new one is
+ * written and synced under a temporary name, then renamed.
+ */
+import type { CopyCheck } from '#core/mvcc/backend.ts';
+import { asError } from '#core/base/thrown.ts';
+import {
+  chmodSync,
+  closeSync,
+  fstat,
+  fsync,
+  fsyncSync,
+  ftruncate,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
+import { dirname } from 'node:path';
+import { checkDataFile } from './file-header.ts';
+import { FILE_MODE, lockPath, withPath } from './open-check.ts';
+import { Environment } from './environment.ts';
+import type { EnvironmentOptions } from './environment.ts';
+import { warmUpEnds } from './warm-up.ts';
+
+export type DataFileOptions = EnvironmentOptions;
+
+const DIRECTORY_MODE = 0o700;
+
+function temporaryPath(path: string): string {
+  return `${path}.tmp`;
+}
+
+export function openDataFile(options: DataFileOptions): Environment {
+  const { path } = options;
+  mkdirSync(dirname(path), { recursive: true, mode: DIRECTORY_MODE });
+  removeTemporary(path);
+  // A failed stat must throw: an empty file would otherwise replace the database.
+  if (statSync(path, { throwIfNoEntry: false }) !== undefined) {
+    checkDataFile(path, 'write');
+    return new Environment(options);
+  }
+  const environment = new Environment({ ...options, path: temporaryPath(path) });
+  try {
+    environment.primeFreePages();
+    installTemporary(path);
+    syncDirectorySync(path);
+  } catch (error) {
+    environment.close();
+    throw withPath(error, path);
+  }
+  return environment;
+}
+
+/** The state of a rewrite in progress. */
+export interface Rewriting {
+  /** Commits to the original have resumed, so the copy is stale and must not replace it. */
+  isGivenUp: boolean;
+  /** The copy has replaced the original. */
+  isInstalled: boolean;
+  readonly check: CopyCheck | undefined;
+}
+
+/**
+ * Replaces the file with a copy that has no free pages. The old file stays readable through `environment` until that is
+ * passed to `retire`.
+ */
+export function rewriteDataFile(
+  environment: Environment,
+  options: DataFileOptions,
+  rewriting: Rewriting,
+  done: (error: Error | undefined, rewritten?: RewrittenFile) => void,
+): void {
+  const { path } = options;
+  const temporary = temporaryPath(path);
+  const fail = (error: unknown): void => {
+    removeTemporary(path);
+    const reason = asError(error);
+    done(new Error(`cannot rewrite ${path}: ${reason.message}`, { cause: reason }));
+  };
+  const outOfDate = (): Error | undefined =>
+    rewriting.isGivenUp ? new Error('the writes during the defragmentation exceeded the write buffer') : undefined;
+  environment.copyCompact(temporary, (copyError) => {
+    const error = copyError ?? outOfDate();
+    if (error !== undefined) return fail(error);
+    warmUpEnds(temporary, () => {
+      try {
+        primeCopy({ ...options, path: temporary });
+      } catch (error) {
+        return fail(error);
+      }
+      syncAndCheck(temporary, rewriting.check, (checkError) => {
+        const error = checkError ?? outOfDate();
+        if (error !== undefined) return fail(error);
+        let rewritten: RewrittenFile;
+        try {
+          rewritten = installCopy(options);
+          rewriting.isInstalled = true;
+        } catch (error) {
+          return fail(error);
+        }
+        // The new file is in effect even if this sync fails; the next commit would then fail as well.
+        syncFile(dirname(path), (error) => done(error, rewritten));
+      });
+    });
+  });
+}
+
+/** Replaces the file with the database at `from`, which must not be open. Otherwise like rewriteDataFile. */
+export function adoptDataFile(
+  from: string,
+  options: DataFileOptions,
+  done: (error: Error | undefined, rewritten?: RewrittenFile) => void,
+): void {
+  const { path } = options;
+  try {
+    checkDataFile(from, 'write');
+    removeTemporary(path);
+    renameSync(from, temporaryPath(path));
+    rmSync(lockPath(from), { force: true });
+    const adopted = installCopy(options);
+    syncFile(dirname(path), (error) => done(error, adopted));
+  } catch (error) {
+    const reason = asError(error);
+    queueMicrotask(() =>
+      done(new Error(`cannot put ${from} in the place of ${path}: ${reason.message}`, { cause: reason })),
+    );
+  }
+}
+
+export interface RewrittenFile {
+  readonly environment: Environment;
+  /** Closes the former environment and frees its file. It must have no readers left. */
+  retire(former: Environment): void;
+}
+
+/** Unsynced: the file is synced as a whole afterwards, off this thread. */
+function primeCopy(options: DataFileOptions): void {
+  const environment = new Environment({ ...options, noSync: true });
+  try {
+    environment.primeFreePages();
+  } finally {
+    environment.close();
+  }
+}
+
+function installCopy(options: DataFileOptions): RewrittenFile {
+  const temporary = temporaryPath(options.path);
+  chmodSync(temporary, FILE_MODE);
+  const formerFd = openSync(options.path, 'r+');
+  let environment: Environment | undefined;
+  try {
+    environment = new Environment({ ...options, path: temporary });
+    installTemporary(options.path);
+  } catch (error) {
+    environment?.close();
+    closeSync(formerFd);
+    throw error;
+  }
+  return { environment, retire: (former) => freeFile(formerFd, former) };
+}
+
+/**
+ * Closing the last descriptor of a deleted file, and unmapping it, take 20 ms per 100 MB. Truncating it does that work
+ * first, on a thread of libuv's pool. A file that is kept under another name must not be truncated.
+ */
+function freeFile(fd: number, environment: Environment): void {
+  const close = (): void => {
+    environment.close();
+    closeSync(fd);
+  };
+  fstat(fd, (error, stats) => (error === null && stats.nlink === 0 ? ftruncate(fd, 0, close) : close()));
+}
+
+/**
+ * Renames the temporary file; an environment that has it open keeps working. The lock file is renamed with it, because
+ * LMDB keeps the ID of the file's newest transaction there.
+ */
+function installTemporary(path: string): void {
+  const temporary = temporaryPath(path);
+  renameSync(lockPath(temporary), lockPath(path));
+  renameSync(temporary, path);
+}
+
+function removeTemporary(path: string): void {
+  const temporary = temporaryPath(path);
+  rmSync(temporary, { force: true });
+  rmSync(lockPath(temporary), { force: true });
+}
+
+function syncAndCheck(path: string, check: CopyCheck | undefined, done: (error: Error | undefined) => void): void {
+  syncFile(path, (error) => (error === undefined && check !== undefined ? check(path, done) : done(error)));
+}
+
+function syncFile(path: string, done: (error: Error | undefined) => void): void {
+  let fd: number;
+  try {
+    fd = openSync(path, 'r');
+  } catch (error) {
+    done(error as Error);
+    return;
+  }
+  fsync(fd, (error) => {
+    closeSync(fd);
+    done(error ?? undefined);
+  });
+}
+
+function syncDirectorySync(path: string): void {
+  const fd = openSync(dirname(path), 'r');
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
+}

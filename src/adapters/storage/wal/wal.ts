@@ -1,0 +1,422 @@
+import { assert } from '#core/base/assert.ts';
+import { encodeHardState, type EntryInit, type HardState } from '#core/gen/raftpb.ts';
+import { encodeSnapshot } from '#core/gen/walpb.ts';
+import type { AppendMode, DurableLog, EntryReader, LogDone, SnapshotMarkInit } from '#server/raft/durable-log.ts';
+import { EntryCursor } from './entry-cursor.ts';
+import { WalError, WalFailedError } from './errors.ts';
+import { RecordType, SEGMENT_BYTES, segmentName, type SegmentName } from './format.ts';
+import { RecordEncoder } from './record-encoder.ts';
+import { segmentOf } from './recovery.ts';
+import { isNoSpace } from '../disk-full.ts';
+import type { SegmentFile } from './segment-file.ts';
+import { SegmentMaker } from './segment-maker.ts';
+import { WAL_FILES_MAX, type WalOptions } from './wal-options.ts';
+
+/** etcd warns of a sync that takes this long. */
+const SLOW_SYNC_WARN_MS = 1000;
+
+/** Delay between attempts to write to a full disk. */
+const DISK_FULL_RETRY_MS = 500;
+
+/** The most files (2 GiB) kept for members that are receiving a snapshot and will need the entries after it. */
+export const HELD_FILES_MAX = 32;
+
+/** The state at the end of a log, which a writer needs in order to append. */
+export interface WalEnd {
+  readonly metadataBytes: Uint8Array;
+  readonly hardState: HardState;
+  readonly lastIndex: number;
+  /** Index of the newest mark that is on disk; undefined when none is known. */
+  readonly markIndex: number | undefined;
+  readonly crc: number;
+  readonly segments: readonly SegmentName[];
+}
+
+/** Bytes for one file. */
+interface Part {
+  /** Set when the bytes are the head and the first records of a new file. */
+  readonly begins: SegmentName | undefined;
+  readonly bytes: Uint8Array;
+}
+
+/** One group commit. It takes one sync per file that it touches, and its callbacks are called together. */
+interface Group {
+  readonly parts: readonly Part[];
+  readonly dones: readonly LogDone[];
+}
+
+/**
+ * The durable log, in etcd's WAL format, with group commit.
+ *
+ * Records are encoded as they are appended, while the previous group is being synced. When that sync ends, they are all
+ * written with one call. Only one group is in flight at a time. Its size has no limit here: the caller provides
+ * backpressure (Raft limits uncommitted entries and in-flight messages).
+ */
+export class Wal implements DurableLog {
+  readonly #options: WalOptions;
+  readonly #segmentBytes: number;
+  readonly #schedule: (run: () => void) => void;
+  readonly #maker: SegmentMaker;
+  readonly #encoder: RecordEncoder;
+  readonly #metadataBytes: Uint8Array;
+  /** Files on disk, oldest first; the last one is #file. */
+  readonly #segments: SegmentName[];
+  #file: SegmentFile;
+
+  /** The latest hard state, and whether it still has to be encoded. */
+  #hardState: HardState;
+  #isStatePending = false;
+  /** The hard state, entry index and file number that were encoded last. They may not be on disk yet. */
+  #encodedState: HardState;
+  #lastIndex: number;
+  #lastSeq: number;
+  /** Length of the newest file, including records that are encoded but not yet written. */
+  #position: number;
+
+  /** Completed parts of the next group. The bytes still in the encoder follow them. */
+  #parts: Part[] = [];
+  #encoderBegins: SegmentName | undefined;
+  #dones: LogDone[] = [];
+  /** No record of the next group is encoded yet. Each group begins with a crc record: see group-search.ts. */
+  #beginsGroup = true;
+
+  /** The index of the newest mark that is on disk. */
+  #markIndex: number | undefined;
+  /** Entries after this index are kept, in at most HELD_FILES_MAX files: see hold(). */
+  #heldIndex = Infinity;
+  /** A file is being removed. close() waits for that, so that the removal cannot race with the next open. */
+  #isReleasing = false;
+  /** Sequence number of the file that was prepared last, or that could not be. */
+  #preparedSeq = 0;
+  #busy = false;
+  #flushScheduled = false;
+  #failure: WalFailedError | undefined;
+  #closing: LogDone | undefined;
+  #closed = false;
+
+  /** For createWal and openWal: `file` is the last of `end.segments`. */
+  constructor(options: WalOptions, end: WalEnd, file: SegmentFile) {
+    this.#options = options;
+    this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES;
+    this.#schedule = options.schedule ?? queueMicrotask;
+    this.#maker = new SegmentMaker(options, this.#segmentBytes);
+    this.#encoder = new RecordEncoder(end.crc);
+    this.#metadataBytes = end.metadataBytes;
+    this.#segments = [...end.segments];
+    this.#file = file;
+    this.#hardState = end.hardState;
+    this.#encodedState = end.hardState;
+    this.#lastIndex = end.lastIndex;
+    this.#lastSeq = end.segments.at(-1)?.seq ?? 0;
+    this.#position = file.offset;
+    this.#markIndex = end.markIndex;
+    file.fillAhead();
+  }
+
+  append(hardState: HardState | undefined, entries: readonly EntryInit[], mode: AppendMode, done: LogDone): void {
+    if (!this.#accepts()) return this.#refuse(done);
+    this.#checkEntries(entries);
+    if (hardState !== undefined) {
+      this.#checkState(hardState);
+      this.#hardState = { ...hardState };
+      this.#isStatePending = true;
+    }
+    if (entries.length > 0 || mode === 'sync') this.#encode(entries);
+    this.#dones.push(done);
+    this.#scheduleFlush();
+  }
+
+  markSnapshot(mark: SnapshotMarkInit, done: LogDone): void {
+    if (!this.#accepts()) return this.#refuse(done);
+    // The hard state goes first, because a mark takes effect once the commit index has reached it.
+    this.#encode(NO_ENTRIES, true);
+    this.#record(RecordType.snapshot, encodeSnapshot(mark));
+    if (mark.index > this.#hardState.commit) this.#commitMark(mark);
+    this.#lastIndex = Math.max(this.#lastIndex, mark.index);
+    this.#dones.push((error) => {
+      if (error === undefined) this.#markIndex = Math.max(this.#markIndex ?? 0, mark.index);
+      done(error);
+    });
+    this.#scheduleFlush();
+  }
+
+  release(index: number): void {
+    const { filesMax = WAL_FILES_MAX } = this.#options;
+    if (this.#markIndex === undefined || filesMax === 0 || this.#isReleasing || !this.#accepts()) return;
+    const unneeded = segmentOf(this.#segments, Math.min(index, this.#markIndex));
+    const held = Math.max(segmentOf(this.#segments, this.#heldIndex), this.#segments.length - HELD_FILES_MAX);
+    if (Math.min(unneeded, held, this.#segments.length - filesMax) > 0) this.#removeOldest(index);
+  }
+
+  /** Removes the oldest file, then the next if it is still unneeded. In this order a crash cannot leave a gap. */
+  #removeOldest(releasedIndex: number): void {
+    const { fs, dir, logger } = this.#options;
+    const path = `${dir}/${(this.#segments[0] as SegmentName).name}`;
+    this.#isReleasing = true;
+    fs.removeAsync(path, (error) => {
+      this.#isReleasing = false;
+      if (error === undefined) {
+        this.#segments.shift();
+        logger.info('deleted a WAL file that is no longer needed', { path });
+        this.release(releasedIndex);
+        if (this.#isReleasing) return;
+      } else {
+        logger.warn('failed to delete a WAL file', { dir, error: String(error) });
+      }
+      fs.syncDirAsync(dir, (syncError) => {
+        if (syncError !== undefined) logger.warn('failed to sync the WAL directory', { dir, error: syncError.message });
+      });
+      this.#closeIfIdle();
+    });
+  }
+
+  hold(index: number | undefined): void {
+    this.#heldIndex = index ?? Infinity;
+  }
+
+  read(index: number): EntryReader {
+    return new EntryCursor(this.#options.fs, this.#options.dir, index);
+  }
+
+  close(done: LogDone): void {
+    if (this.#closing !== undefined || this.#closed) return this.#refuse(done);
+    if (this.#isStatePending && this.#failure === undefined) this.#encode(NO_ENTRIES);
+    this.#closing = done;
+    this.#scheduleFlush();
+  }
+
+  #accepts(): boolean {
+    return this.#failure === undefined && this.#closing === undefined && !this.#closed;
+  }
+
+  #refuse(done: LogDone): void {
+    this.#schedule(() => done(this.#failure ?? new WalError('the log is closed')));
+  }
+
+  /** Entries that recovery would reject must never reach a file. */
+  #checkEntries(entries: readonly EntryInit[]): void {
+    let last = this.#lastIndex;
+    for (const { index = 0 } of entries) {
+      assert(index > this.#encodedState.commit && index <= last + 1, 'entry does not fit on the log', {
+        index,
+        last,
+        commit: this.#encodedState.commit,
+      });
+      last = index;
+    }
+  }
+
+  #checkState({ term, commit }: HardState): void {
+    const before = this.#hardState;
+    assert(term >= before.term && commit >= before.commit, 'hard state goes back', {
+      term,
+      commit,
+      termBefore: before.term,
+      commitBefore: before.commit,
+    });
+  }
+
+  /** Encodes the entries, then the hard state if it changed. `isFollowed`: the caller adds another record. */
+  #encode(entries: readonly EntryInit[], isFollowed = false): void {
+    if (entries.length === 0 && !this.#isStatePending && !isFollowed) return;
+    if (this.#position >= this.#segmentBytes) this.#beginSegment();
+    const encoder = this.#encoder;
+    const before = encoder.length;
+    if (this.#beginsGroup) encoder.crcRecord();
+    this.#beginsGroup = false;
+    for (const entry of entries) encoder.entry(entry);
+    this.#position += encoder.length - before;
+    const last = entries.at(-1);
+    if (last?.index !== undefined) this.#lastIndex = last.index;
+    if (this.#isStatePending) this.#encodeState();
+  }
+
+  #record(type: number, data: Uint8Array): void {
+    const before = this.#encoder.length;
+    this.#encoder.record(type, data);
+    this.#position += this.#encoder.length - before;
+  }
+
+  /**
+   * Commits the mark of a leader's snapshot that is ahead of the log. The mark must take effect before later entries
+   * are written. Otherwise a crash in between would leave those entries after ones that the snapshot replaced.
+   */
+  #commitMark(mark: SnapshotMarkInit): void {
+    const { term, vote } = this.#hardState;
+    const newTerm = mark.term > term;
+    this.#hardState = { term: newTerm ? mark.term : term, vote: newTerm ? 0n : vote, commit: mark.index };
+    this.#encodeState();
+  }
+
+  #encodeState(): void {
+    this.#isStatePending = false;
+    this.#encodedState = this.#hardState;
+    this.#record(RecordType.state, encodeHardState(this.#hardState));
+  }
+
+  /** What is encoded from here on goes into a new file. */
+  #beginSegment(): void {
+    this.#endPart();
+    this.#lastSeq++;
+    this.#encoderBegins = segmentName(this.#lastSeq, this.#lastIndex + 1);
+    this.#encoder.crcRecord();
+    this.#encoder.record(RecordType.metadata, this.#metadataBytes);
+    // Do not use a pending hard state: its commit index may cover entries that are not encoded yet.
+    if (!isEmptyState(this.#encodedState)) this.#encoder.record(RecordType.state, encodeHardState(this.#encodedState));
+    this.#position = this.#encoder.length;
+  }
+
+  #endPart(): void {
+    if (this.#encoder.length === 0) return;
+    this.#parts.push({ begins: this.#encoderBegins, bytes: this.#encoder.take() });
+    this.#encoderBegins = undefined;
+  }
+
+  #scheduleFlush(): void {
+    if (this.#busy || this.#flushScheduled) return;
+    this.#flushScheduled = true;
+    this.#schedule(() => {
+      this.#flushScheduled = false;
+      if (!this.#busy) this.#flush();
+    });
+  }
+
+  #flush(): void {
+    const group = this.#takeGroup();
+    if (group.parts.length === 0) report(group);
+    else this.#write(group);
+    this.#closeIfIdle();
+  }
+
+  #takeGroup(): Group {
+    this.#endPart();
+    const group = { parts: this.#parts, dones: this.#dones };
+    this.#parts = [];
+    this.#beginsGroup = true;
+    this.#dones = [];
+    return group;
+  }
+
+  /** Writes the group off the main thread, file by file: a file is complete and on disk before the next one appears. */
+  #write(group: Group): void {
+    const { progress } = this.#options;
+    this.#busy = true;
+    let starting = true;
+    let next = 0;
+    const step = (error: Error | undefined): void => {
+      if (error !== undefined && this.#mayWaitForSpace(error)) {
+        next--;
+        progress?.end();
+        this.#waitForSpace(() => step(undefined));
+        return;
+      }
+      const part = group.parts[next++];
+      if (error === undefined && part !== undefined) this.#writePart(part, step);
+      else if (starting) this.#schedule(() => this.#ended(group, error));
+      else this.#ended(group, error);
+    };
+    step(undefined);
+    starting = false;
+  }
+
+  /** Retrying is safe: the part is written again over the failed attempt, none of which has been acknowledged. */
+  #mayWaitForSpace(error: Error): boolean {
+    return this.#options.onDiskFull !== undefined && this.#closing === undefined && isNoSpace(error);
+  }
+
+  #waitForSpace(again: () => void): void {
+    const { clock, dir, logger, onDiskFull } = this.#options;
+    logger.warn('no space left for the WAL; waiting for it', { dir });
+    onDiskFull?.();
+    clock.after(DISK_FULL_RETRY_MS, again);
+  }
+
+  #writePart(part: Part, done: (error: Error | undefined) => void): void {
+    const startMs = this.#options.clock.monotonicMs();
+    this.#options.progress?.begin();
+    const { begins, bytes } = part;
+    if (begins === undefined) {
+      this.#file.write(bytes, (error) => {
+        if (error === undefined) this.#wrote(bytes, startMs);
+        done(error);
+      });
+      return;
+    }
+    this.#maker.make(begins, bytes, (error, file) => {
+      if (file === undefined) return done(error);
+      const full = this.#file;
+      this.#file = file;
+      this.#segments.push(begins);
+      this.#wrote(bytes, startMs);
+      this.#options.logger.info('created a new WAL segment', { path: `${this.#options.dir}/${begins.name}` });
+      full.close(() => done(undefined));
+    });
+  }
+
+  #wrote(bytes: Uint8Array, startMs: number): void {
+    const tookMs = this.#options.clock.monotonicMs() - startMs;
+    this.#options.metrics?.fsyncSeconds.observe(tookMs / 1000);
+    this.#options.metrics?.writeSeconds.observe(tookMs / 1000);
+    this.#options.metrics?.writtenBytes.inc(bytes.length);
+    if (tookMs >= SLOW_SYNC_WARN_MS) this.#options.logger.warn('slow fdatasync', { took: `${tookMs.toFixed(0)}ms` });
+    this.#encoder.recycle(bytes);
+    this.#prepareNext();
+  }
+
+  #ended(group: Group, error: Error | undefined): void {
+    this.#busy = false;
+    this.#options.progress?.end();
+    // Start the next group first, so that the disk is busy while this group's callbacks run.
+    if (error === undefined && this.#hasPendingBytes()) this.#write(this.#takeGroup());
+    this.#report(group, error);
+    this.#closeIfIdle();
+  }
+
+  #hasPendingBytes(): boolean {
+    return this.#parts.length > 0 || this.#encoder.length > 0;
+  }
+
+  #report(group: Group, error: Error | undefined): void {
+    if (error === undefined) {
+      report(group);
+      if (this.#dones.length > 0) this.#scheduleFlush();
+      return;
+    }
+    this.#failure = new WalFailedError(`failed to write the WAL in ${this.#options.dir}: ${error.message}`, {
+      cause: error,
+    });
+    this.#options.logger.error('failed to write the WAL', { dir: this.#options.dir, error: error.message });
+    const waiting = this.#takeGroup();
+    for (const done of [...group.dones, ...waiting.dones]) done(this.#failure);
+  }
+
+  /** Half-way through a file, the next one is created in the background. */
+  #prepareNext(): void {
+    const next = (this.#segments.at(-1)?.seq ?? 0) + 1;
+    if (this.#file.offset < this.#segmentBytes / 2 || this.#preparedSeq === next) return;
+    this.#preparedSeq = next;
+    const { dir, logger } = this.#options;
+    this.#maker.prepare(next, (error) => {
+      // Not fatal: creation is retried when the file is needed.
+      if (error !== undefined) logger.warn('failed to prepare a WAL file', { dir, error: String(error) });
+    });
+  }
+
+  #closeIfIdle(): void {
+    const done = this.#closing;
+    if (done === undefined || this.#busy || this.#isReleasing || this.#dones.length > 0 || this.#flushScheduled) return;
+    this.#closing = undefined;
+    this.#closed = true;
+    this.#file.close(() => this.#maker.close(() => done(this.#failure)));
+  }
+}
+
+const NO_ENTRIES: readonly EntryInit[] = [];
+
+function isEmptyState(state: HardState): boolean {
+  return state.term === 0 && state.vote === 0n && state.commit === 0;
+}
+
+function report(group: Group): void {
+  for (const done of group.dones) done();
+}

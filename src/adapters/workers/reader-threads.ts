@@ -1,0 +1,242 @@
+/**
+ * A pool of threads that read the database. A thread reads a commit's pages directly from the file; newer writes are
+ * sent along with the request. The main thread keeps a view open so that the pages are not overwritten, and forwards
+ * the results.
+ */
+import { availableParallelism } from 'node:os';
+import { BlockPool } from '#core/base/block-pool.ts';
+import { BLOCK_BYTES } from '#core/base/framed-block.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import type { StoredBackend } from '#core/mvcc/backend.ts';
+import type { RangeTask } from '#core/mvcc/range-task.ts';
+import type { PackedLayer } from '#core/mvcc/packed-layer.ts';
+import { memoryLimitBytes } from '../platform/memory-limit.ts';
+import { WorkerClient } from '../platform/worker-client.ts';
+import { workerUrl } from '../platform/worker-url.ts';
+import type { Logger } from '#core/ports/logger.ts';
+import type { WorkerRead } from '#server/api/large-reads.ts';
+import { LimitedLogger } from '#server/limited-logger.ts';
+import {
+  LONG_RANGE_KEYS,
+  type WorkerResponse,
+  type WorkerTask,
+  type PinnedBackend,
+  type Readers,
+} from '#server/state/readers.ts';
+import { Database } from '../storage/database/database.ts';
+import { LmdbBackend } from '../storage/lmdb/backend.ts';
+import type { SharedPages } from '../storage/lmdb/shared-pages.ts';
+import type { EncodedHistory, HistoryQuery } from '#core/watch/encoded-history.ts';
+import { ChunkedRead, RangeRead, type ReadCall, type ReadOptions } from './chunked-read.ts';
+import {
+  SPARE_BLOCKS_MAX,
+  type ReadChunk,
+  type ReaderApi,
+  type ReadRequest,
+  type ReadResults,
+} from './reader-messages.ts';
+import { tidyTimer } from './tidy-timer.ts';
+
+/** More threads do not help, because the main thread has to send everything that they read. */
+const THREADS_MAX = 8;
+/** A busy thread uses about 40 MB. With little memory there are fewer threads, or none. */
+const MEMORY_PER_THREAD = 256 * 1024 ** 2;
+/** Readers are optional. Under an address-space limit they leave room for the threads that logins and backups need. */
+const HEADROOM_BYTES = 256 * 1024 ** 2;
+/** The blocks of sent responses are pooled for reuse, up to this size and this share of the memory limit. */
+const POOL_BYTES_MAX = 64 * 1024 ** 2;
+const POOL_SHARE_MAX = 1 / 32;
+
+/** Returns undefined if reader threads are disabled or the machine is too small for them. */
+export function openReaderThreads(
+  backend: StoredBackend,
+  threads: number | undefined,
+  logger: Logger,
+): Readers | undefined {
+  const fitting = Math.floor(memoryLimitBytes() / MEMORY_PER_THREAD);
+  const count = threads ?? Math.min(availableParallelism() - 1, fitting, THREADS_MAX);
+  const file = backend instanceof Database ? backend.file : undefined;
+  return count > 0 && file instanceof LmdbBackend ? new ReaderThreads(file, count, logger) : undefined;
+}
+
+/** Where the pages come from. */
+export interface PagesSource {
+  sharePages(): SharedPages | undefined;
+}
+
+interface Thread {
+  readonly worker: WorkerClient<ReaderApi>;
+  /** Number of blocks received from the thread for which it has not yet been sent a spare buffer. */
+  owed: number;
+}
+
+export class ReaderThreads implements Readers {
+  readonly keysMin = LONG_RANGE_KEYS;
+  readonly #source: PagesSource;
+  readonly #threadsMax: number;
+  readonly #logger: LimitedLogger;
+  readonly #threads = new Set<Thread>();
+  /**
+   * Spare buffers are pooled here, not in the workers. V8 runs a full collection of this thread's heap whenever its
+   * array buffers grow by about 16 MB from their lowest level, which would otherwise happen for nearly every large
+   * response.
+   */
+  readonly #pool = new BlockPool(
+    Math.floor(Math.min(POOL_BYTES_MAX, memoryLimitBytes() * POOL_SHARE_MAX) / BLOCK_BYTES),
+  );
+  readonly #tidyLater = tidyTimer(() => {
+    this.#pool.dropUnused();
+    return this.#pool.size > 0;
+  });
+  #isStopped = false;
+
+  /** Threads start on demand, when all existing ones are busy. */
+  constructor(source: PagesSource, threadsMax: number, logger: Logger) {
+    this.#source = source;
+    this.#threadsMax = threadsMax;
+    this.#logger = new LimitedLogger(logger);
+  }
+
+  prepare(): void {
+    if (this.#threads.size === 0 && !this.#isStopped) this.#start();
+  }
+
+  /** Returns undefined while the first thread is starting, because that takes longer than most ranges. */
+  begin(range: RangeTask): WorkerRead<WorkerResponse> | undefined {
+    const ready = this.#ready();
+    if (ready === undefined) return undefined;
+    const { thread, shared } = ready;
+    const chunks = new ChunkedRead((options) => this.#read(thread, shared, { kind: 'range', range }, options));
+    return new RangeRead(chunks, this.#reuse);
+  }
+
+  readHistory(query: HistoryQuery): Promise<EncodedHistory> | undefined {
+    const ready = this.#ready();
+    if (ready === undefined) return undefined;
+    const { result } = this.#read(ready.thread, ready.shared, { kind: 'history', query });
+    return result.then(({ segments: [fields, facts], nextRev }) => ({
+      fields,
+      facts: new Float64Array(facts.buffer),
+      nextRev,
+    }));
+  }
+
+  readonly #reuse = (buffer: ArrayBuffer): void => {
+    this.#pool.give(buffer);
+    this.#tidyLater();
+  };
+
+  /** Closes `shared` once the thread has stopped reading its pages, which may be well after an abort. */
+  #read<R extends ReadRequest>(
+    thread: Thread,
+    shared: SharedPages,
+    request: R,
+    { signal, onChunk }: ReadOptions = {},
+  ): ReadCall<ReadResults[R['kind']]> {
+    const countBlocks = (chunk: ReadChunk): ReadChunk => {
+      const blocks = chunk.segments.filter(({ buffer }) => buffer.byteLength === BLOCK_BYTES);
+      thread.owed = Math.min(thread.owed + blocks.length, SPARE_BLOCKS_MAX);
+      return chunk;
+    };
+    const spare = this.#takeSpare(thread);
+    const call = thread.worker.call(
+      { ...request, pages: shared.pages, spare },
+      { transfer: spare, signal, onProgress: (chunk) => onChunk?.(countBlocks(chunk)) },
+    );
+    return {
+      result: call.result.finally(shared.close).then(countBlocks) as Promise<ReadResults[R['kind']]>,
+      addCredit: () => {
+        const buffers = this.#takeSpare(thread);
+        call.send(buffers, buffers);
+      },
+    };
+  }
+
+  #takeSpare(thread: Thread): ArrayBuffer[] {
+    const spare = this.#pool.takeSpare(thread.owed);
+    thread.owed -= spare.length;
+    return spare;
+  }
+
+  #ready(): { readonly thread: Thread; readonly shared: SharedPages } | undefined {
+    const thread = this.#leastBusy();
+    const shared = thread?.worker.isReady === true ? this.#share() : undefined;
+    return thread && shared && { thread, shared };
+  }
+
+  /**
+   * Returns undefined if `get` fails, for example for lack of file descriptors or threads. The main thread then reads.
+   */
+  #orNone<T>(get: () => T): T | undefined {
+    try {
+      return get();
+    } catch (error) {
+      this.#logger.warn('no thread can read the database now; the main thread does', { error: messageOf(error) });
+      return undefined;
+    }
+  }
+
+  #share(): SharedPages | undefined {
+    return this.#orNone(() => this.#source.sharePages());
+  }
+
+  hold(): PinnedBackend | undefined {
+    // Without a thread the caller has to do the work itself, and must learn that before it hands the work over.
+    this.prepare();
+    const shared = this.#isStopped || this.#threads.size === 0 ? undefined : this.#share();
+    if (shared === undefined) return undefined;
+    let isOpen = true;
+    const release = (): void => {
+      if (isOpen) shared.close();
+      isOpen = false;
+    };
+    const pinned: SharedPages = { pages: shared.pages, close: release };
+    const run = async (layers: readonly PackedLayer[], task: WorkerTask): Promise<unknown> => {
+      const thread = this.#leastBusy();
+      if (thread === undefined) throw new Error('no reader thread is available');
+      return (await this.#read(thread, pinned, { kind: 'task', task, layers }).result).value;
+    };
+    const snapshot: PinnedBackend['snapshot'] = (layers, order) => {
+      const thread = this.#leastBusy();
+      return (
+        thread && new ChunkedRead((options) => this.#read(thread, pinned, { kind: 'snapshot', order, layers }, options))
+      );
+    };
+    return { run: run as PinnedBackend['run'], snapshot, release };
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all([...this.#threads].map(async ({ worker }) => worker.terminate()));
+  }
+
+  /** Returns the least busy thread, preferring those that are ready. Returns undefined if none can be started. */
+  #leastBusy(): Thread | undefined {
+    if (this.#isStopped) return undefined;
+    const threads = [...this.#threads];
+    const ready = threads.filter(({ worker }) => worker.isReady);
+    const [first, ...others] = ready.length > 0 ? ready : threads;
+    if (first === undefined) return this.#start();
+    const leastBusy = others.reduce(
+      (best, thread) => (thread.worker.pendingCalls < best.worker.pendingCalls ? thread : best),
+      first,
+    );
+    // Start another thread for later requests.
+    const isStarting = ready.length < threads.length;
+    if (leastBusy.worker.pendingCalls > 0 && !isStarting && threads.length < this.#threadsMax) this.#start();
+    return leastBusy;
+  }
+
+  #start(): Thread | undefined {
+    const url = workerUrl(import.meta.url, './reader-worker.ts');
+    return this.#orNone(() => {
+      const onExit = (): void => void this.#threads.delete(thread);
+      const thread: Thread = {
+        worker: new WorkerClient(url, { name: 'reader', headroomBytes: HEADROOM_BYTES, onExit }),
+        owed: 0,
+      };
+      this.#threads.add(thread);
+      return thread;
+    });
+  }
+}

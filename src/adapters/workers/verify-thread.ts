@@ -1,0 +1,60 @@
+/** Verifies the database on a worker thread. Each check starts its own thread, because checks are rare. */
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { WorkerClient } from '../platform/worker-client.ts';
+import { workerUrl } from '../platform/worker-url.ts';
+import { runWithPauses } from '#core/ports/job.ts';
+import type { Finding, VerifyOptions } from '#core/ports/verifier.ts';
+import type { Verifier } from '#server/integrity/verifier.ts';
+import { Database } from '../storage/database/database.ts';
+import { findingOf, verifyFile } from '../storage/database/verify.ts';
+import { LmdbBackend } from '../storage/lmdb/backend.ts';
+import { restoreMetaPage } from '../storage/lmdb/meta-pages.ts';
+import type { SharedPages, StoredPages } from '../storage/lmdb/shared-pages.ts';
+
+export interface VerifyTask extends VerifyOptions {
+  /** A commit of the open database, or the path of a closed one. */
+  readonly pages: StoredPages | string;
+}
+
+export interface VerifyApi {
+  readonly request: VerifyTask;
+  readonly result: Finding | undefined;
+}
+
+/** Between two event-loop iterations, in which probes are answered. */
+const STEP_BYTES = 4 * 1024 ** 2;
+/** A scrub is optional. Under an address-space limit it leaves space for the threads that logins and backups need. */
+const HEADROOM_BYTES = 256 * 1024 ** 2;
+
+export const threadVerifier: Verifier = {
+  restoreMetaPage,
+  verifyFile: (path) => runWithPauses(verifyFile(path), STEP_BYTES, nextIteration),
+  begin: (backend, options) => {
+    const file = backend instanceof Database ? backend.file : undefined;
+    if (!(file instanceof LmdbBackend)) throw new Error('the database is not stored in LMDB');
+    let shared: SharedPages | undefined;
+    try {
+      file.checkMetaPages();
+      shared = file.sharePages();
+    } catch (error) {
+      return { result: Promise.resolve(findingOf(error, false)), cancel: () => {} };
+    }
+    if (shared === undefined) return undefined;
+    const abort = new AbortController();
+    return {
+      result: verifyInThread({ ...options, pages: shared.pages }, abort.signal).finally(shared.close),
+      cancel: () => abort.abort(new Error('the verification was cancelled')),
+    };
+  },
+};
+
+/** Checks a closed database without delaying the requests of a running member. */
+export function verifyFileInThread(path: string): Promise<Finding | undefined> {
+  return verifyInThread({ pages: path }, new AbortController().signal);
+}
+
+async function verifyInThread(task: VerifyTask, signal: AbortSignal): Promise<Finding | undefined> {
+  const url = workerUrl(import.meta.url, './verify-worker.ts');
+  const thread = new WorkerClient<VerifyApi>(url, { name: 'scrub', headroomBytes: HEADROOM_BYTES });
+  return await thread.callOnce(task, { signal });
+}

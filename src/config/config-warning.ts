@@ -1,7 +1,0 @@
-import type { LogFields } from '../ports/logger.ts';
-
-/** A warning collected before the logger exists, and logged later with logger.warn(message, fields). */
-export interface ConfigWarning {
-  readonly message: string;
-  readonly fields: LogFields;
-}

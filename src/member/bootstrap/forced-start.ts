@@ -1,0 +1,79 @@
+/**
+ * The step `force` of a start. The flag invalidates the other members' data, so it is refused while any of them
+ * responds. It takes effect only once: left in a manifest, it would otherwise remove every member that joined since.
+ *
+ * Invariant: the member regains its vote only after the WAL has removed all other members. Otherwise a crash, followed
+ * by a start without the flag, would let it vote in its old cluster without the log that it has lost.
+ */
+import { promisify } from 'node:util';
+import type { Member } from '#core/membership/member.ts';
+import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import { membersIn } from '#server/raft/members-in-log.ts';
+import { ALL } from './directory/markers.ts';
+import { forceNewCluster } from '#server/raft/forced-cluster.ts';
+import type { LogDeps, OpenedLog } from './open-log.ts';
+
+/** Requests to a member before it is considered gone. */
+const ATTEMPTS = 3;
+
+/** Appends the changes that remove all other members. `members` are those that the database lists. */
+export async function forceLog(deps: LogDeps, opened: OpenedLog, members: readonly Member[]): Promise<OpenedLog> {
+  const { directory, config, applied, network } = deps;
+  const { memberId: self, log } = opened;
+  // A member that is only bootstrapping, or has received nothing since it joined, has no cluster to leave.
+  const isBlank = applied.index === 0 && opened.entries.length === 0 && opened.hardState.term === 0;
+  if (isBlank || opened.isBootstrap === true) return opened;
+  // This may include removed members, which no longer respond.
+  await refuseRunning(
+    network,
+    [...members, ...membersIn(opened.entries)].filter(({ id }) => id !== self),
+  );
+  const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
+  const { index: appliedIndex, confState } = applied;
+  const { entries, changes, hardState } = forceNewCluster({ ...opened, self, peerURLs, appliedIndex, confState });
+  directory.keepHistory();
+  await promisify(log.append.bind(log))(hardState, changes, 'sync');
+  directory.remove('rejoining');
+  directory.remove('compared');
+  return { ...opened, hardState, entries };
+}
+
+async function refuseRunning(network: PeerNetwork, others: readonly Member[]): Promise<void> {
+  const running = (await Promise.all(others.map((other) => findRunning(network, other)))).find(
+    (other) => other !== undefined,
+  );
+  if (running === undefined) return;
+  const { name, id, peerURLs } = running;
+  throw new Error(
+    `--force-new-cluster: member ${name || id.toString(16)} at ${peerURLs.join()} still runs: ` +
+      `stop all other members first, or start without the flag`,
+  );
+}
+
+/** Creates or removes the marker. Call after each successful start. */
+export function noteForced({ directory, config, options: { logger } }: LogDeps): void {
+  if (!config.forceNewCluster) return directory.remove('forced');
+  if (directory.read('forced') === true) {
+    return logger.warn('--force-new-cluster was carried out by an earlier start, and does nothing now: leave it out');
+  }
+  // Before the marker, so that a crash in between repeats both.
+  directory.write('superseded', ALL);
+  directory.write('forced', true);
+}
+
+/**
+ * Returns `other` if it is still running. The response must list it, because another cluster may use its URLs by now.
+ * The request is retried, because a busy member may miss one and all of its data is at stake.
+ */
+async function findRunning(network: PeerNetwork, other: Member): Promise<Member | undefined> {
+  const calls = network.calls(undefined);
+  try {
+    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+      const known = await calls.members(other.peerURLs).catch(() => undefined);
+      if (known !== undefined) return known.members.some(({ id }) => id === other.id) ? other : undefined;
+    }
+    return undefined;
+  } finally {
+    calls.close();
+  }
+}

@@ -1,0 +1,284 @@
+/** The client-facing side of a member: its gRPC services and HTTP endpoints. */
+import type { LookupFunction } from 'node:net';
+import { AssertionError } from '#core/base/assert.ts';
+import { diskStalled } from '#core/base/etcd-error.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
+import { ETCD_COMPAT_VERSION } from '#adapters/config/version.ts';
+import { clientEndpoints } from '#adapters/http/endpoints.ts';
+import { movedTo, type HttpHandler } from '#adapters/http/http-message.ts';
+import { overHttp2 } from '#adapters/http/http2-server.ts';
+import type { Routes } from '#adapters/http/routes.ts';
+import { storageVersionOf } from '#core/membership/versions.ts';
+import type { EtcdMetrics } from '#adapters/observability/etcd-metrics.ts';
+import { GrpcMetrics } from '#adapters/observability/grpc-metrics.ts';
+import type { RootLogger } from '#adapters/observability/logger.ts';
+import type { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import type { TlsEndpoint } from '#adapters/platform/tls/tls-endpoint.ts';
+import type { Clock } from '#core/ports/clock.ts';
+import { Dispatcher } from '#adapters/rpc/dispatcher.ts';
+import { checkFields } from '#adapters/rpc/message-size.ts';
+import type { RpcTracer } from '#adapters/rpc/rpc-tracer.ts';
+import { ServiceRegistry } from '#adapters/rpc/service-registry.ts';
+import { registerAuth } from '#adapters/rpc/services/auth-service.ts';
+import { registerCluster } from '#adapters/rpc/services/cluster-service.ts';
+import { registerElection, registerLock } from '#adapters/rpc/services/concurrency-services.ts';
+import { HealthStatus } from '#adapters/rpc/services/health-service.ts';
+import { registerKv } from '#adapters/rpc/services/kv-service.ts';
+import { registerLease } from '#adapters/rpc/services/lease-service.ts';
+import { registerMaintenance } from '#adapters/rpc/services/maintenance-service.ts';
+import { registerUsage } from '#adapters/rpc/services/usage-service.ts';
+import { registerWatch } from '#adapters/rpc/services/watch-service.ts';
+import type { RpcTransport } from '#adapters/rpc/transport-options.ts';
+import { ElectionApi } from '#server/api/election-api.ts';
+import type { MemoryBudget } from '#server/callers/memory-budget.ts';
+import type { Refusals } from '#server/callers/refusals.ts';
+import { KeyQueue } from '#server/api/key-queue.ts';
+import { KvApi } from '#server/api/kv-api.ts';
+import { LockApi } from '#server/api/lock-api.ts';
+import { MaintenanceApi } from '#server/api/maintenance-api.ts';
+import { QuotaMonitor } from '#server/background/quota-monitor.ts';
+import { copyCheck } from '#server/integrity/copy-check.ts';
+import { verifyFileInThread } from '#adapters/workers/verify-thread.ts';
+import { PrefixQuotas } from '#server/usage/prefix-quotas.ts';
+import { UsageMonitor } from '#server/usage/usage-monitor.ts';
+import { collectUsageMetrics } from '../wiring/metrics/usage-metrics.ts';
+import type { ListBackup } from '../wiring/backup-overview.ts';
+import { addDebugEndpoints } from './debug-endpoints.ts';
+import type { RunningDashboard } from './dashboard.ts';
+import { ServerHealth } from './health.ts';
+import { HttpOnlyServer } from './http-only-server.ts';
+import { LazyGateway } from './json-gateway.ts';
+import { ReadDurations } from '../wiring/metrics/request-durations.ts';
+import type { ClientSinks } from './listeners.ts';
+import type { LocalMember } from '../wiring/local-member.ts';
+import { addLogLevel } from './log-level.ts';
+import type { TransportClass } from './transport-class.ts';
+import type { Monitoring } from './monitoring.ts';
+
+export interface FrontEndDeps {
+  readonly config: ServerConfig;
+  readonly member: LocalMember;
+  /** Has served probes since the process started. The front end attaches this member to it. */
+  readonly monitoring: Monitoring;
+  readonly clock: Clock;
+  readonly logger: RootLogger;
+  readonly registry: MetricRegistry;
+  readonly metrics: EtcdMetrics;
+  readonly transport: TransportClass;
+  readonly held: MemoryBudget;
+  readonly refusals: Refusals;
+  /** If absent, calls are not traced. */
+  readonly tracer?: RpcTracer | undefined;
+  /** Client TLS, for this member's client URLs and for connections to those of other members. */
+  readonly tls: TlsEndpoint | undefined;
+  readonly lookup: LookupFunction;
+  /** Lists this member's backup for the dashboard. Undefined if backups are off. */
+  readonly listBackup?: ListBackup | undefined;
+  readonly onFatal: (what: string, error: Error) => void;
+}
+
+export class FrontEnd {
+  /** To be started once the member has started. */
+  readonly usage: UsageMonitor;
+  readonly #health = new HealthStatus();
+  readonly #member: LocalMember;
+  #isStopping = false;
+  #isDefragmenting = false;
+  readonly #dispatcher: Dispatcher;
+  /** Holds the clients that wait for a lock or to be elected. */
+  readonly #queue: KeyQueue;
+  readonly #space: QuotaMonitor;
+  readonly #transport: RpcTransport;
+  readonly #http: HttpOnlyServer;
+  readonly #gateway: LazyGateway | undefined;
+  #dashboard: Promise<RunningDashboard> | undefined;
+
+  constructor(deps: FrontEndDeps) {
+    const { member, monitoring, metrics, config, held } = deps;
+    this.#member = member;
+    this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
+    const quotas = makeQuotas(deps, this.usage);
+    const kv = new KvApi({ ...member.server, quotas }, member.compactor, held, new ReadDurations(metrics));
+    const source = new ServerHealth(member.server, kv);
+    this.#queue = new KeyQueue({
+      core: member.core,
+      logger: member.server.logger,
+      kv,
+      leases: member.leaseApi,
+      hub: member.hub,
+    });
+    const maintenance = new MaintenanceApi(
+      member.server,
+      member.flusher,
+      { ...metrics.mvcc, ...metrics.disk },
+      (isUnderWay) => {
+        this.#isDefragmenting = isUnderWay && config.featureGates.StopGRPCServiceOnDefrag;
+        this.#updateHealth();
+      },
+    );
+    const check = copyCheck({ verifyFile: verifyFileInThread });
+    const rewrite = config.autoDefrag ? (): Promise<void> => maintenance.rewriteDatabase(check) : undefined;
+    this.#space = new QuotaMonitor(member.server, { liftsAlarm: config.autoDisarm, rewrite });
+    this.#space.start();
+    const services = registerServices(deps, kv, this.#queue, maintenance);
+    registerUsage(services, this.usage);
+    this.#health.register(services);
+    this.#dispatcher = makeDispatcher(deps, services, source);
+    member.server.disk.onChange(() => this.#onDiskHealthChange());
+    const version = {
+      serverVersion: ETCD_COMPAT_VERSION,
+      clusterVersion: () => member.server.cluster.version,
+      storageVersion: () => storageVersionOf(member.server.cluster.version),
+    };
+    const dashboard = config.enableUi ? this.#makeDashboard(deps, kv, maintenance) : undefined;
+    const gateway = config.httpAccess.gateway
+      ? new LazyGateway(this.#dispatcher, { held, access: config.httpAccess, callsMax: config.maxConcurrentStreams })
+      : undefined;
+    this.#gateway = gateway;
+    const client = clientEndpoints({ ...monitoring.endpoints, version, access: config.httpAccess }, (routes) => {
+      addDebugEndpoints(routes, member, config.enablePprof);
+      addLogLevel(routes, deps);
+      dashboard?.(routes, config.httpAccess.gateway);
+      if (gateway === undefined) return;
+      routes.prefix('/v3/', (request) => gateway.handle(request));
+      routes.exact('/v3', (request) => movedTo('/v3/', request));
+    });
+    this.#http = new HttpOnlyServer(client, {
+      ...deps,
+      maxConcurrentStreams: config.maxConcurrentStreams,
+      webSockets: gateway,
+    });
+    this.#transport = makeTransport(
+      deps,
+      this.#dispatcher,
+      config.listenClientHttpUrls.length > 0 ? undefined : client,
+    );
+    monitoring.follow(source, (routes) => dashboard?.(routes, false));
+  }
+
+  get sinks(): ClientSinks {
+    return { clients: { http2: this.#transport, http1: this.#http.http1 }, http: this.#http };
+  }
+
+  #onDiskHealthChange(): void {
+    this.#updateHealth();
+    if (!this.#member.core.isUnavailable) return;
+    this.#dispatcher.endStalledStreams();
+    this.#queue.interruptAll(diskStalled());
+  }
+
+  #updateHealth(): void {
+    this.#health.setServing(!this.#isStopping && !this.#isDefragmenting && !this.#member.core.isUnavailable);
+  }
+
+  /** Like the gateway, the dashboard is loaded on its first request. */
+  #makeDashboard(
+    deps: FrontEndDeps,
+    kv: KvApi,
+    maintenance: MaintenanceApi,
+  ): (routes: Routes, gateway: boolean) => void {
+    const { member, clock, lookup, tls, listBackup } = deps;
+    const load = async (): Promise<RunningDashboard> => {
+      const { openDashboard } = await import('./dashboard.ts');
+      return openDashboard({
+        server: member.server,
+        kv,
+        maintenance,
+        usage: this.usage,
+        clock,
+        lookup,
+        tls: tls && (() => tls.dialOptions()),
+        listBackup,
+      });
+    };
+    return (routes, gateway) => {
+      const handler: HttpHandler = async (request) =>
+        (await (this.#dashboard ??= load())).dashboard.handle(request, gateway);
+      routes.exact('/ui', handler).prefix('/ui/', handler);
+    };
+  }
+
+  /** Ends every call and connection within `graceMs`. */
+  async stop(graceMs: number): Promise<void> {
+    this.#isStopping = true;
+    this.#updateHealth();
+    this.#dispatcher.stop();
+    this.#queue.stop();
+    this.#gateway?.stop();
+    this.#space.stop();
+    this.usage.stop();
+    void this.#dashboard?.then(({ close }) => close(), ignore);
+    await Promise.all([this.#transport.stop(graceMs), this.#http.stop(graceMs)]);
+  }
+}
+
+function ignore(): void {}
+
+/** Also registers the metrics of usage and quotas. Returns undefined if no quota is set. */
+function makeQuotas({ config, member, registry }: FrontEndDeps, usage: UsageMonitor): PrefixQuotas | undefined {
+  const { prefixes, resourceType } = config.prefixQuotas;
+  const quotas = prefixes.length > 0 || resourceType !== undefined ? new PrefixQuotas(member.server, usage) : undefined;
+  const hasNarrowerAccess = config.listenMetricsUrls.length > 0 || config.clientTls?.requiresCertificate === true;
+  const areKeysProtected = (): boolean => hasNarrowerAccess || member.server.auth.enabled;
+  collectUsageMetrics(registry, { usage, quotas, areKeysProtected });
+  return quotas;
+}
+
+function makeDispatcher(deps: FrontEndDeps, services: ServiceRegistry, source: ServerHealth): Dispatcher {
+  const { config, clock, logger, registry, onFatal } = deps;
+  return new Dispatcher({
+    registry: services,
+    clock,
+    logger: logger.child('grpc'),
+    metrics: new GrpcMetrics(registry, config.extensiveMetrics),
+    tracer: deps.tracer,
+    refusals: deps.refusals,
+    member: source,
+    maxRequestBytes: config.maxRequestBytes,
+    electionTimeoutMs: config.electionMs,
+    warnUnaryMs: config.warningUnaryRequestMs,
+    checkRequest: (request) => checkFields(request, config.maxTxnOps),
+    onPanic: (error) => {
+      // A failed assertion is fatal, because the state may be corrupt. Any other handler error fails only its call.
+      if (error instanceof AssertionError) onFatal('internal error', error);
+    },
+  });
+}
+
+/** `http` serves plain HTTP on the gRPC connections. It is undefined if HTTP has its own URLs. */
+function makeTransport(deps: FrontEndDeps, opener: Dispatcher, http: HttpHandler | undefined): RpcTransport {
+  const { config, clock, logger, held, transport: Transport } = deps;
+  return new Transport({
+    opener,
+    http: http && overHttp2(http, logger.child('http')),
+    held,
+    refusals: deps.refusals,
+    clock,
+    logger: logger.child('grpc'),
+    maxConcurrentStreams: config.maxConcurrentStreams,
+    keepaliveMinTimeMs: config.grpcKeepalive.minTimeMs,
+    keepaliveIntervalMs: config.grpcKeepalive.intervalMs,
+    keepaliveTimeoutMs: config.grpcKeepalive.timeoutMs,
+  });
+}
+
+function registerServices(
+  deps: FrontEndDeps,
+  kv: KvApi,
+  queue: KeyQueue,
+  maintenance: MaintenanceApi,
+): ServiceRegistry {
+  const { member, metrics } = deps;
+  const { core, server } = member;
+  const services = new ServiceRegistry();
+  registerKv(services, server, kv);
+  const { serverStreamFailures } = metrics.network;
+  registerWatch(services, server, member.hub, () => serverStreamFailures.with('receive', 'watch').inc());
+  registerAuth(services, core, member.authApi);
+  registerLease(services, core, member.leaseApi, () => serverStreamFailures.with('receive', 'lease-keepalive').inc());
+  registerCluster(services, member.clusterApi);
+  registerMaintenance(services, server, maintenance, member.snapshots);
+  registerLock(services, new LockApi(core, kv, queue));
+  registerElection(services, new ElectionApi(queue, member.hub));
+  return services;
+}

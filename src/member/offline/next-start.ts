@@ -1,0 +1,61 @@
+/** What a start with default flags would do in a stopped member's directory. It follows the server's own plan. */
+import { join } from 'node:path';
+import { isDamage } from '#core/base/damage.ts';
+import { messageOf } from '#core/base/thrown.ts';
+import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
+import { beginsAtFirstEntry, lostDatabase } from '../bootstrap/lost-database.ts';
+import {
+  hasLostDatabase,
+  planStart,
+  type Action,
+  type StartConfig,
+  type StartState,
+  type StartStep,
+} from '../bootstrap/start-plan.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { lockIdle } from './idle-directory.ts';
+import { appliedIndexOf } from './verify-directory.ts';
+
+export interface NextStart {
+  /** The first step that is not routine. `unknown`: the directory is in use, or cannot be read. */
+  readonly step: StartStep['kind'] | 'unknown';
+  readonly detail?: string | undefined;
+}
+
+/** Changes nothing. The files are not verified, so a start may still find damage. */
+export function nextStart(dataDir: string, walDir = ''): NextStart {
+  const directory = new DataDirectory(new NodeFileSystem(), { dataDir, walDir });
+  try {
+    const hasMember = directory.files.exists(directory.memberDir);
+    const idle = hasMember ? lockIdle({ dataDir, walDir }, 'a start would wait') : undefined;
+    try {
+      return forecast(directory);
+    } finally {
+      idle?.release();
+    }
+  } catch (error) {
+    return { step: isDamage(error) ? 'repair' : 'unknown', detail: messageOf(error) };
+  }
+}
+
+/** Passes over the routine steps by assuming their effect. */
+function forecast(directory: DataDirectory): NextStart {
+  const { files, dataDir, databaseDir, walDir } = directory;
+  const config: StartConfig = { dataDir, walDir, forceNewCluster: false, initialClusterState: 'new' };
+  let state: StartState = { ...directory.inspect(), hasDatabaseDir: true, done: new Set(), appliedIndex: undefined };
+  const { database, markers } = state;
+  for (;;) {
+    const step = planStart(state, config);
+    if (step.kind === 'refuse') return { step: 'refuse', detail: step.reason };
+    if (step.kind === 'check') state = { ...state, done: new Set<Action>(['check']) };
+    else if (step.kind === 'discard-snapshot') state = { ...state, snapshot: undefined };
+    else if (step.kind === 'open-database') {
+      if (hasLostDatabase(state) && !beginsAtFirstEntry(files, walDir))
+        return { step: 'refuse', detail: lostDatabase(config) };
+      state = { ...state, appliedIndex: database === undefined ? 0 : appliedIndexOf(join(databaseDir, database)) };
+    } else {
+      const rejoining = markers.rejoining && 'the member has not caught up since it started without its log';
+      return { step: step.kind, detail: markers.repairs?.pending?.fault ?? rejoining };
+    }
+  }
+}

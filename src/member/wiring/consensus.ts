@@ -1,0 +1,132 @@
+/** Step 1 of building a member: Raft over the recovered log, the peer transport and the membership. */
+import { SeededRandom } from '#core/base/random.ts';
+import type { Raft } from '#core/raft/raft.ts';
+import { NONE } from '#core/raft/types.ts';
+import { LeaderlessLog } from '#server/background/leaderless-log.ts';
+import { ApplyLoop } from '#server/state/apply-loop.ts';
+import { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
+import { LogBarrier } from '#server/raft/log-barrier.ts';
+import { LogCompactor } from '#server/raft/log-compactor.ts';
+import { NO_PEERS } from '#server/peers/no-peers.ts';
+import type { PeerCalls, PeerTransport } from '#server/peers/peer-transport.ts';
+import { Proposals } from '#server/raft/proposals.ts';
+import { RaftNode } from '#server/raft/raft-node.ts';
+import { RequestIds } from '#server/raft/request-ids.ts';
+import type { AppliedState } from '#server/state/applied-state.ts';
+import { LACKING } from '../bootstrap/compared-data.ts';
+import type { MemberDeps } from './member-deps.ts';
+import { logMemoryBytes, type MemberState } from '../bootstrap/member-state.ts';
+import { Membership } from '#server/raft/membership.ts';
+import { logCompactorOptions, newRaft, requestMs } from './raft-settings.ts';
+import { RejoiningWatch } from './rejoining-watch.ts';
+
+export interface Consensus {
+  readonly transport: PeerTransport;
+  readonly calls: PeerCalls;
+  readonly requestIds: RequestIds;
+  readonly raft: Raft;
+  readonly proposals: Proposals;
+  readonly node: RaftNode;
+  readonly applyLoop: ApplyLoop;
+  readonly membership: Membership;
+  readonly logBarrier: LogBarrier;
+  readonly slowDisk: SlowDiskDetector;
+  readonly logCompactor: LogCompactor;
+  readonly rejoining: RejoiningWatch;
+  readonly leaderless: LeaderlessLog;
+}
+
+/** Builds the components without starting them. */
+export function makeConsensus(deps: MemberDeps, state: MemberState): Consensus {
+  const { config, clock, logger, platform, onFatal, largeWrites, network = NO_PEERS } = deps;
+  const { memberId, clusterId, log, applied } = state;
+  const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
+  const transport = network.transport({ id: memberId, clusterId, peerURLs });
+  const calls = network.calls(clusterId);
+  const requestIds = new RequestIds(memberId, clock.wallMs());
+  const raft = newRaft(config, state, newRandom(deps, state), logger, (term) => rejoining.recordRollback(term));
+  const shared = { raft, transport, clock, logger: logger.child('raft') };
+  const rejoining = new RejoiningWatch(
+    { ...shared, directory: state.directory, cluster: state.cluster, contacts: state.contacts, calls },
+    state.rejoining,
+  );
+  const leaderless = new LeaderlessLog({ ...shared, electionMs: config.electionMs });
+  if (state.markers.compared === 'lacking') {
+    raft.neverLead();
+    logger.error(LACKING, { member: memberId.toString(16) });
+  }
+  const onLogError = (error: Error): void => onFatal('failed to write the log', error);
+  const proposals = new Proposals(requestMs(config));
+  const logBarrier = new LogBarrier({ raft, clock, timeoutMs: requestMs(config) });
+  const slowDisk = new SlowDiskDetector({ raft, clock, logger: logger.child('disk') });
+  const node = new RaftNode({
+    raft,
+    log,
+    clock,
+    proposals,
+    requestIds,
+    tickMs: config.heartbeatMs,
+    readTimeoutMs: requestMs(config),
+    onLogError,
+    onLogProgress: () => {
+      logBarrier.check();
+      slowDisk.observe();
+    },
+    waitingBytesMax: logMemoryBytes(platform),
+    windowBytes: platform.writeWindowBytes,
+    memoryBytes: platform.memoryBytes,
+  });
+  const applyLoop = new ApplyLoop({ clock, proposals, slices: largeWrites }, applied.index, applied.term);
+  const membership = makeMembership(deps, state, transport, node);
+  const options = logCompactorOptions(config, logMemoryBytes(platform));
+  const logCompactor = new LogCompactor(options, { raft, log, logger, onLogError }, applied.index);
+  return {
+    transport,
+    calls,
+    requestIds,
+    raft,
+    proposals,
+    node,
+    applyLoop,
+    membership,
+    logBarrier,
+    slowDisk,
+    logCompactor,
+    rejoining,
+    leaderless,
+  };
+}
+
+/** The seed includes the member ID, so that members that start at the same time get different random timeouts. */
+export function newRandom({ clock }: MemberDeps, { memberId }: MemberState): SeededRandom {
+  return new SeededRandom(Number(memberId & 0xffff_ffffn) ^ Math.floor(clock.wallMs()));
+}
+
+/** The current applied state, as a database commit or a snapshot must record it. */
+export function appliedNow({ applyLoop, membership }: Consensus): AppliedState {
+  const { appliedIndex, appliedTerm } = applyLoop;
+  return { index: appliedIndex, term: appliedTerm, confState: membership.confState };
+}
+
+function makeMembership(
+  { config, clock, logger, onRemoved }: MemberDeps,
+  { memberId, cluster, applied, contacts }: MemberState,
+  transport: PeerTransport,
+  node: RaftNode,
+): Membership {
+  return new Membership({
+    memberId,
+    cluster,
+    learnersMax: config.learnersMax,
+    transport,
+    clock,
+    logger: logger.child('membership'),
+    applyToRaft: (change) => node.applyConfChange(change),
+    isLeader: () => node.isLeader,
+    knowsLeader: () => node.leader !== NONE,
+    leaveMs: 10 * config.electionMs,
+    onRemoved: onRemoved ?? (() => {}),
+    initial: applied.confState,
+    contacts,
+  });
+}

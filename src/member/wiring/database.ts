@@ -1,0 +1,132 @@
+/** Step 3 of building a member: the flusher, the compactor and database snapshots. */
+import { assert } from '#core/base/assert.ts';
+import { storedStorageVersion } from '#core/membership/versions.ts';
+import { Compactor } from '#server/state/compactor.ts';
+import { streamSnapshot } from '#server/state/worker-snapshot.ts';
+import { WorkerJob } from '#server/state/worker-job.ts';
+import { Flusher } from '#server/state/flusher.ts';
+import { handOver } from '#server/api/leadership.ts';
+import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
+import { appliedRows, stampApplied } from '#server/state/applied-state.ts';
+import { appliedNow } from './consensus.ts';
+import type { Integrity, IntegrityDeps } from './integrity.ts';
+import type { MemberDeps } from './member-deps.ts';
+import { compactionMetrics } from './metrics/metrics.ts';
+import type { Services } from './services.ts';
+
+/** WAL writes queue behind a commit on a disk with limited IOPS, so commits are small (ADR 5). */
+const FLUSH_BYTES = 512 * 1024;
+/** At this size, applying waits for the running flush. The buffer exceeds FLUSH_BYTES only while a flush is slow. */
+export const PENDING_BYTES_MAX = 96 * 1024 ** 2;
+
+/** A compaction's hash reads the entire database. Above this size it is computed only if members compare it. */
+const HASHED_BYTES_MAX = 64 * 1024 ** 2;
+
+export interface Database {
+  readonly flusher: Flusher;
+  readonly compactor: Compactor;
+  readonly snapshots: DatabaseSnapshots;
+}
+
+export function makeDatabase(made: IntegrityDeps, integrity: Integrity): Database {
+  const { deps, state, consensus, services } = made;
+  const { config, clock, logger, metrics, platform } = deps;
+  const { store, buffer, cluster } = state;
+  const { jobs } = services;
+  const flusher = makeFlusher(made, integrity);
+  return {
+    flusher,
+    compactor: new Compactor({
+      jobs,
+      logger: logger.child('compactor'),
+      nextJob: () =>
+        store.compactionJob(
+          config.featureGates.CompactHashCheck || state.backend.sizeInUseBytes() <= HASHED_BYTES_MAX,
+          (scan, onResult) => services.server.storage?.scanCompaction(scan)?.then(onResult) !== undefined,
+        ),
+      flusher,
+      pendingBytes: () => buffer.bytes,
+      isShortOfSpace: () => services.volumes?.isNearlyFull === true,
+      writes: () => store.totals.puts + store.totals.deletes,
+      monotonicMs: () => clock.monotonicMs(),
+      metrics: compactionMetrics(metrics, clock),
+      pauses: config.compactionPauses,
+    }),
+    snapshots: new DatabaseSnapshots({
+      files: platform.files,
+      dir: state.databaseDir,
+      buffer,
+      jobs,
+      clock,
+      threads: {
+        write: (local, path, meta) => new WorkerJob(services.server, { kind: 'snapshot', path, meta }, local),
+        stream: (order) => streamSnapshot(services.server, order),
+        databaseBytes: () => state.backend.sizeBytes(),
+      },
+      meta: () => appliedRows(appliedNow(consensus), cluster.version),
+      version: () => storedStorageVersion(cluster.version) ?? '',
+      seconds: metrics.disk.backendSnapshotDuration,
+    }),
+  };
+}
+
+function makeFlusher({ deps, state, consensus, services }: IntegrityDeps, integrity: Integrity): Flusher {
+  const { config, clock, metrics, onFatal } = deps;
+  const { backend, buffer, cluster, store } = state;
+  const { applyLoop, logCompactor } = consensus;
+  const { volumes, server } = services;
+  const { readers } = server;
+  /** The applied state of the running flush. */
+  let flushing = state.applied;
+  return new Flusher(
+    { intervalMs: config.backendBatchIntervalMs, flushBytes: FLUSH_BYTES, pendingBytesMax: PENDING_BYTES_MAX },
+    {
+      backend,
+      buffer,
+      clock,
+      log: consensus.logBarrier,
+      stamp: () => {
+        flushing = appliedNow(consensus);
+        stampApplied(buffer, flushing, cluster.version);
+        return { appliedIndex: flushing.index };
+      },
+      onFlushed: (index) => {
+        assert(flushing.index === index, 'a flush of another index', { index, stamped: flushing.index });
+        logCompactor.flushed(index, flushing.confState);
+        if (readers !== undefined && store.keyCount > readers.keysMin) readers.prepare();
+        integrity.savePeers();
+        applyLoop.resume();
+      },
+      hasRoom: () => volumes?.hasSpaceToCommit() !== false,
+      onNoSpace: (error, lastedMs) => onNoSpaceChange(deps, services, error, lastedMs),
+      onError: (error) => onFatal('failed to write the database', error),
+      metrics: metrics.disk,
+      progress: services.commitProgress,
+    },
+  );
+}
+
+/**
+ * Handles FlusherDeps.onNoSpace. With `error`, commits have been failing for `lastedMs`. Without, they succeed again.
+ */
+function onNoSpaceChange(
+  deps: MemberDeps,
+  { volumes, server }: Services,
+  error: Error | undefined,
+  lastedMs: number,
+): void {
+  const logger = deps.logger.child('backend');
+  const after = `${Math.round(lastedMs / 1000)}s`;
+  if (volumes !== undefined) volumes.isRefused = error !== undefined;
+  if (error === undefined) {
+    logger.info('the disk takes the database again', { after });
+    return;
+  }
+  if (lastedMs > 0) {
+    logger.error('the disk still does not take the database; it is full or broken', { error: error.message, after });
+    return;
+  }
+  logger.warn('cannot write the database; retrying until the disk has space', { error: error.message });
+  // This disk is full, so a member with free space should lead.
+  void handOver(server);
+}

@@ -1,0 +1,38 @@
+/** Publishes this member's name and client URLs through the log. From then on, the member counts as started. */
+import { composed } from '#core/apply/proposal.ts';
+import { EtcdError } from '#core/base/etcd-error.ts';
+import type { ServerConfig } from '#adapters/config/server-config.ts';
+import type { Server } from '#server/core.ts';
+
+const RETRY_MS = 100;
+
+export type PublishDeps = Pick<Server, 'clock' | 'cluster' | 'core' | 'logger' | 'memberId'>;
+
+/**
+ * Resolves once the attributes are applied. Retries without limit, because a slow leader or disk is no reason to give
+ * up.
+ */
+export async function publish(server: PublishDeps, config: ServerConfig): Promise<void> {
+  const { clock, logger } = server;
+  for (;;) {
+    try {
+      return await publishOnce(server, config);
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.reason === 'Stopped') throw error;
+      logger.warn('failed to publish this member, will try again', { error: error.message });
+      await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve));
+    }
+  }
+}
+
+async function publishOnce(server: PublishDeps, { name, advertiseClientUrls }: ServerConfig): Promise<void> {
+  const { core, cluster, memberId } = server;
+  // The local membership may be stale until this read completes.
+  await core.linearizable();
+  core.noteEarlierAlarms();
+  const clientUrls = advertiseClientUrls.map(({ text }) => text);
+  const self = cluster.member(memberId);
+  if (self?.name === name && self.clientURLs.join() === clientUrls.join()) return;
+  const attributes = { memberID: memberId, memberAttributes: { name, clientUrls } };
+  await core.proposeInternal(composed({ clusterMemberAttrSet: attributes }));
+}

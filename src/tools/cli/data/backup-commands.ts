@@ -1,0 +1,200 @@
+/** `quorate backups` and `quorate restore`, for the continuous backup written with --backup-to. */
+import type { CommandModule, Options } from 'yargs';
+import type { Generation } from '#adapters/backup/catalog.ts';
+import { keyId, readBackupKey, type BackupKey } from '#adapters/backup/key.ts';
+import type { ObjectStore } from '#adapters/backup/object-store.ts';
+import { openObjectStore } from '#adapters/backup/open-store.ts';
+import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { shadowingText, type Shadowing } from '#adapters/backup/shadowing.ts';
+import type { Target } from '#adapters/backup/target.ts';
+import { COMMANDS } from '#adapters/config/commands.ts';
+import type { DirectoryAccess } from '#core/ports/directory-access.ts';
+import type { Output } from '../subcommands.ts';
+import { BadArguments, guarded, newMember, NEW_MEMBER_OPTIONS, text, type Args } from './command-parts.ts';
+import { parseTimeMs } from './parse-time.ts';
+import type { BackedUpState, RestoreBackupOptions, Restored } from '#member/restore/restore-backup.ts';
+import { exitOnSignal } from '../temporary-files.ts';
+
+export const KEY_OPTION: Options = {
+  type: 'string',
+  default: '',
+  describe: 'the file with the key; repeat it for generations with different keys, with "none" for unencrypted ones',
+};
+export const GENERATION_OPTION: Options = {
+  type: 'string',
+  default: '',
+  describe: 'a generation listed by quorate backups; by default, the one with the newest state',
+};
+export const URL_ARGUMENT = {
+  type: 'string',
+  demandOption: true,
+  describe: 'the backup URL, as in --backup-to',
+} as const;
+/** As in --restore-key-files. */
+const NO_KEY = 'none';
+
+export function backupCommands(
+  output: Output,
+  access: () => Promise<DirectoryAccess>,
+  ended: (exitCode: number) => void,
+): CommandModule[] {
+  return [listing(output, ended), restoring(output, access, ended)];
+}
+
+function listing(output: Output, ended: (exitCode: number) => void): CommandModule {
+  return {
+    command: 'backups <url>',
+    describe: COMMANDS.backups.description,
+    builder: (yargs) =>
+      yargs
+        .positional('url', URL_ARGUMENT)
+        .options({
+          'key-file': KEY_OPTION,
+          check: { type: 'boolean', default: false, describe: 'read every object and report damage' },
+          'write-out': { alias: 'w', choices: ['table', 'json'], default: 'table', describe: 'the output format' },
+        })
+        .strict(),
+    handler: async (args) => {
+      let isIntact = true;
+      const exitCode = await guarded(output, () =>
+        withStore(text(args, 'url'), async (store) => {
+          const { backupsText, listBackups } = await import('./list-backups.ts');
+          const check = args['check'] === true;
+          const [key, ...otherKeys] = keysOf(args);
+          const warn = (problem: string): void => output.error(`Warning: ${problem}`);
+          const lines = await listBackups({ store, key, otherKeys, check, warn });
+          if (lines.length === 0) await checkEmpty(store, text(args, 'url'), check);
+          isIntact = !check || lines.every(({ state }) => state === 'ok');
+          return backupsText(lines, text(args, 'write-out') === 'json' ? 'json' : 'table');
+        }),
+      );
+      ended(isIntact ? exitCode : 1);
+    },
+  };
+}
+
+/** An empty result is a success only for a location that exists, and only if the caller did not ask to verify a backup. */
+async function checkEmpty(store: ObjectStore, url: string, check: boolean): Promise<void> {
+  if (check || (await store.exists?.({ signal: new AbortController().signal })) === false) {
+    throw new Error(`no backup found at ${redactUrl(url)}: check the URL, and that its volume is mounted`);
+  }
+}
+
+const RESTORE_OPTIONS: Record<string, Options> = {
+  from: URL_ARGUMENT,
+  'key-file': KEY_OPTION,
+  'at-revision': { type: 'number', describe: 'the state at this revision' },
+  'at-time': { type: 'string', describe: 'the state at a time, as 2026-12-17T17:45:00Z' },
+  generation: GENERATION_OPTION,
+  exact: {
+    type: 'boolean',
+    default: false,
+    describe: 'do not raise the revision: to compare data only, since clients would not notice what is missing',
+  },
+  ...NEW_MEMBER_OPTIONS,
+};
+
+function restoring(
+  output: Output,
+  access: () => Promise<DirectoryAccess>,
+  ended: (exitCode: number) => void,
+): CommandModule {
+  return {
+    command: 'restore',
+    describe: COMMANDS.restore.description,
+    builder: (yargs) => yargs.options(RESTORE_OPTIONS).strict(),
+    handler: async (args) => {
+      ended(
+        await guarded(output, async () => {
+          const target = targetOf(args, 'at');
+          const member = newMember(args);
+          return withStore(text(args, 'from'), async (store) => {
+            const { restoreBackup } = await import('#member/restore/restore-backup.ts');
+            const exact = args['exact'] === true;
+            const keys = keyOptions(keysOf(args));
+            exitOnSignal();
+            const options = { ...member, ...keys, store, target, exact, onShadowing: askForGeneration };
+            const restored = await restoreBackup({ ...options, access: await access() });
+            for (const warning of restored.warnings) output.error(`Warning: ${warning}`);
+            if (target.timeMs !== undefined && target.timeMs > Date.now()) {
+              const time = new Date(target.timeMs).toISOString();
+              output.error(`Warning: --at-time ${time} is in the future: check the date and the time zone`);
+            }
+            return restoredText(restored, member.dataDir);
+          });
+        }),
+      );
+    },
+  };
+}
+
+function askForGeneration(shadowing: Shadowing): never {
+  const { newest, shadowed } = shadowing;
+  throw new Error(
+    `${shadowingText(shadowing)}: choose --generation=${shadowed.generation.text} for the earlier data, ` +
+      `or --generation=${newest.generation.text} for the newest state`,
+  );
+}
+
+/** Also names the alternative generations, in case the operator meant one of them. */
+function restoredText({ others, ...taken }: Restored, dataDir: string): string {
+  const textOf = ({ revision, timeMs }: BackedUpState): string => `${revision} of ${new Date(timeMs).toISOString()}`;
+  return [
+    `Revision ${textOf(taken)} (${taken.generation}) restored to ${dataDir}`,
+    ...others.map((other) => `Another generation has revision ${textOf(other)}: --generation=${other.generation}`),
+  ].join('\n');
+}
+
+export async function withStore<T>(url: string, body: (store: ObjectStore) => Promise<T>): Promise<T> {
+  const store = await openObjectStore(url);
+  try {
+    return await body(store);
+  } finally {
+    await store.close();
+  }
+}
+
+/** undefined stands for no encryption. It is not implied beside a key, because an unencrypted generation can be forged. */
+export function keysOf(args: Args): (BackupKey | undefined)[] {
+  const files = [args['key-file']].flat().map(String);
+  return files.map((file) => (file === '' || file === NO_KEY ? undefined : readBackupKey(file)));
+}
+
+export function keyOptions(keys: readonly (BackupKey | undefined)[]): Pick<RestoreBackupOptions, 'key' | 'keyFor'> {
+  if (keys.length === 1) return { key: keys[0] };
+  const keyFor = ({ name, text: generation }: Generation): BackupKey | undefined => {
+    const at = keys.findIndex((key) => keyId(key) === name.key);
+    if (at !== -1) return keys[at];
+    throw new Error(
+      name.key === 'plain'
+        ? `${generation} is not encrypted: if you trust it, add --key-file=${NO_KEY}`
+        : `${generation} is encrypted with another key: add its --key-file`,
+    );
+  };
+  return { key: undefined, keyFor };
+}
+
+/** An option without a value is an error. It usually comes from an unset shell variable, and must not select the newest state. */
+export function targetOf(args: Args, preposition: 'at' | 'to'): Target {
+  const generation = text(args, 'generation');
+  const [revision, time] = [`${preposition}-revision`, `${preposition}-time`];
+  if (revision in args && time in args) throw new BadArguments(`only one of --${revision} and --${time} can be set`);
+  if (time in args) return { generation, timeMs: timeMsOf(args, time) };
+  return revision in args ? { generation, revision: revisionOf(args, revision) } : { generation };
+}
+
+export function revisionOf(args: Args, name: string): number {
+  const revision = args[name];
+  if (typeof revision === 'number' && Number.isSafeInteger(revision) && revision > 0) return revision;
+  throw new BadArguments(`invalid argument for --${name}: a whole number above 0`);
+}
+
+function timeMsOf(args: Args, name: string): number {
+  const time = text(args, name);
+  const timeMs = parseTimeMs(time);
+  if (timeMs !== undefined) return timeMs;
+  throw new BadArguments(
+    `invalid argument ${JSON.stringify(time)} for --${name}: expected a valid date and time with its zone, ` +
+      'such as 2026-12-17T17:45:00Z or "2026-12-17 23:15:00 +0530"',
+  );
+}

@@ -1,0 +1,70 @@
+/** `inspect --backup`: compares a stopped member's data with a backup. It reads only the listing, so it needs no key. */
+import { latestChain, newestChain, type Generation } from '#adapters/backup/catalog.ts';
+import { compareWithBackup, type Comparison } from '#adapters/backup/lineage.ts';
+import type { Mark } from '#adapters/backup/names.ts';
+import { redactUrl } from '#adapters/backup/redact-url.ts';
+import { findShadowing, shadowingText, stateText, type Shadowing } from '#adapters/backup/shadowing.ts';
+import { DataDirectory } from '#member/bootstrap/directory/data-directory.ts';
+import { ALL } from '#member/bootstrap/directory/markers.ts';
+import { lockIdle } from '#member/offline/idle-directory.ts';
+import type { DirectoryPaths, DirectorySummary } from '#core/ports/directory-access.ts';
+import { listWithin } from '#member/restore/list-within.ts';
+import { hasMark } from '#member/restore/local-history.ts';
+import { EntryCursor } from '#adapters/storage/wal/entry-cursor.ts';
+import { listSegments } from '#adapters/storage/wal/recovery.ts';
+
+const LIST_TIMEOUT_MS = 60_000;
+
+export interface InspectedBackup extends Comparison {
+  /** Without credentials. */
+  readonly url: string;
+  readonly shadowing: Shadowing | undefined;
+}
+
+type Survivor = DirectoryPaths & DirectorySummary;
+
+/** Rejects if the backup has nothing to restore: a wrong URL must not make a directory look like the newest state. */
+export async function compareBackup(location: string, survivor: Survivor | undefined): Promise<InspectedBackup> {
+  const url = redactUrl(location);
+  const generations = await listWithin(location, LIST_TIMEOUT_MS);
+  const chain = latestChain(generations.flatMap((generation) => newestChain(generation) ?? []));
+  if (chain === undefined) throw new Error(`no backup found at ${url}: check the URL, and that its volume is mounted`);
+  const comparison = survivor && (await compareDirectory(generations, survivor));
+  return { url, newer: 'unknown', chain, ...comparison, shadowing: findShadowing(generations) };
+}
+
+async function compareDirectory(
+  generations: readonly Generation[],
+  survivor: Survivor,
+): Promise<Comparison | undefined> {
+  const { files, walDir, release } = lockIdle(survivor, 'stop the member first');
+  try {
+    const { index: lastIndex, revision, clusterId } = survivor;
+    const log = { read: (index: number): EntryCursor => new EntryCursor(files, walDir, index) };
+    const local = {
+      clusterId: BigInt(`0x${clusterId}`),
+      firstIndex: listSegments(files, walDir)[0]?.index ?? 0,
+      lastIndex,
+      revision,
+      revisionMax: revision,
+      isEmpty: revision <= 1,
+      hasMark: (mark: Mark): Promise<boolean | undefined> => hasMark(log, mark),
+    };
+    // ALL stays on a member that has never led, so it says nothing about today's generations.
+    const superseded = new DataDirectory(files, survivor).read('superseded') ?? ALL;
+    return await compareWithBackup(generations, local, superseded === ALL ? {} : superseded);
+  } finally {
+    release();
+  }
+}
+
+export function backupLines({ url, chain, shadowing }: InspectedBackup): string[] {
+  const state = `backup at ${url}: ${stateText(chain.end)} in generation ${chain.generation.text}`;
+  return shadowing === undefined ? [state] : [state, `warning: ${shadowingText(shadowing)}`];
+}
+
+export function backupJson({ url, newer, chain: { generation, end }, shadowing }: InspectedBackup): object {
+  const { term, index, revision, timeMs } = end;
+  const state = { generation: generation.text, term, index, revision, time: new Date(timeMs).toISOString() };
+  return { url, newer, ...state, shadowedGeneration: shadowing?.shadowed.generation.text };
+}

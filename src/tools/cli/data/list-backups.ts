@@ -1,0 +1,155 @@
+/** `quorate backups`: lists a backup's restore points, and optionally verifies its objects. */
+import { messageOf } from '#core/base/thrown.ts';
+import { chainFrom, lastRestorePoint, newestChain, type Chain, type Generation } from '#adapters/backup/catalog.ts';
+import { JUMP_TOLERANCE_MS } from '#adapters/backup/clock-records.ts';
+import { keyId, type BackupKey } from '#adapters/backup/key.ts';
+import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
+import { LIST_ATTEMPTS, chainEntries, listBackup, readObject, type BackupSource } from '#adapters/backup/read-chain.ts';
+import { timelineOf } from '#adapters/backup/timeline.ts';
+import { humanSize } from '#core/base/human-size.ts';
+import { textTable } from '../write-out.ts';
+
+/** A snapshot, and the range of restore points that the log after it provides. */
+export interface BackupLine {
+  readonly generation: string;
+  readonly from: string;
+  readonly to: string;
+  readonly fromRevision: number;
+  readonly toRevision: number;
+  readonly objects: number;
+  readonly bytes: number;
+  /** `ok` if verified, `not read` without --check, and otherwise the problem. */
+  readonly state: string;
+  /** Jumps of the writer's clock from this snapshot up to the next one. Omitted if there are none. */
+  readonly clockJumps?: readonly ClockJump[];
+}
+
+export interface ClockJump {
+  readonly revision: number;
+  readonly from: string;
+  readonly to: string;
+}
+
+export interface ListBackupsOptions {
+  readonly store: ObjectStore;
+  readonly key: BackupKey | undefined;
+  /** Encryption keys of other generations. An undefined element allows unencrypted generations to be checked. */
+  readonly otherKeys?: readonly (BackupKey | undefined)[];
+  /** Called for each generation whose newest objects cannot be restored. No line shows these objects. */
+  readonly warn?: (problem: string) => void;
+  /** Read every object that a restore may need. */
+  readonly check: boolean;
+}
+
+/** Returns one line per snapshot, oldest first. */
+export async function listBackups(options: ListBackupsOptions): Promise<BackupLine[]> {
+  const { store, key, otherKeys = [], check, warn } = options;
+  const source: BackupSource = { store, key, signal: new AbortController().signal };
+  const generations = await listBackup(source);
+  for (const problem of generations.flatMap(unreachableEnd)) warn?.(problem);
+  const chains = generations.flatMap(chainsOf);
+  if (!check) return chains.map((chain) => ({ ...lineOf(chain), state: 'not read' }));
+  const lines: BackupLine[] = [];
+  for (const chain of chains) {
+    const keys = [key, ...otherKeys].filter((each) => keyId(each) === chain.generation.name.key);
+    const line =
+      keys.length === 0
+        ? { ...lineOf(chain), state: 'another key' }
+        : await checked({ ...source, key: keys[0] }, chain);
+    if (line !== undefined) lines.push(line);
+  }
+  return lines;
+}
+
+/**
+ * Reads the whole chain. The writer of a live backup may merge objects meanwhile, so a missing object causes a new
+ * listing. Returns undefined if the snapshot has expired meanwhile.
+ */
+async function checked(source: BackupSource, listed: Chain): Promise<BackupLine | undefined> {
+  let chain = listed;
+  for (let attempt = 1; ; attempt++) {
+    const state = await stateOf(source, chain);
+    if (!(state instanceof ObjectMissing) || attempt === LIST_ATTEMPTS)
+      return { ...lineOf(chain), state: typeof state === 'string' ? state : state.message };
+    const { name } = chain.snapshot;
+    const again = (await listBackup(source)).flatMap(chainsOf).find(({ snapshot }) => snapshot.name === name);
+    if (again === undefined) return undefined;
+    chain = again;
+  }
+}
+
+async function stateOf(source: BackupSource, chain: Chain): Promise<string | ObjectMissing> {
+  try {
+    for await (const _chunk of readObject(source, chain.snapshot.name));
+    for await (const _entries of chainEntries(source, chain));
+    return 'ok';
+  } catch (error) {
+    if (error instanceof ObjectMissing) return error;
+    return messageOf(error);
+  }
+}
+
+function unreachableEnd(generation: Generation): string[] {
+  const [last, chain] = [lastRestorePoint(generation), newestChain(generation)];
+  if (last === undefined || last.index === chain?.end.index) return [];
+  const problem = chain === undefined ? 'no snapshot' : `a gap after revision ${chain.end.revision}`;
+  return [`generation ${generation.text} has log objects up to revision ${last.revision}, but ${problem}`];
+}
+
+/** One chain per snapshot, ending at the next snapshot or at a gap. */
+function chainsOf(generation: Generation): Chain[] {
+  return generation.snapshots.map((snapshot, i) => {
+    const next = generation.snapshots[i + 1]?.end.index ?? Infinity;
+    const chain = chainFrom(generation, snapshot);
+    const logs = chain.logs.filter(({ first }) => first <= next);
+    return { ...chain, logs, end: logs.at(-1)?.end ?? snapshot.end };
+  });
+}
+
+function lineOf({ generation, snapshot, logs, end }: Chain): Omit<BackupLine, 'state'> {
+  const clockJumps = clockJumpsAfter(generation, snapshot);
+  return {
+    generation: generation.text,
+    from: new Date(snapshot.end.timeMs).toISOString(),
+    to: new Date(end.timeMs).toISOString(),
+    fromRevision: snapshot.end.revision,
+    toRevision: end.revision,
+    objects: 1 + logs.length,
+    bytes: logs.reduce((sum, { bytes }) => sum + bytes, snapshot.bytes),
+    ...(clockJumps.length > 0 && { clockJumps }),
+  };
+}
+
+function clockJumpsAfter(generation: Generation, snapshot: Chain['snapshot']): ClockJump[] {
+  const { snapshots } = generation;
+  return timelineOf(generation).segments.flatMap(({ jumpMs = 0, fromMs, stamps: [first] }) => {
+    if (first === undefined || Math.abs(jumpMs) <= JUMP_TOLERANCE_MS) return [];
+    if ((snapshots.findLast(({ end }) => end.index <= first.index) ?? snapshots[0]) !== snapshot) return [];
+    return {
+      revision: first.revision,
+      from: new Date(fromMs - jumpMs).toISOString(),
+      to: new Date(fromMs).toISOString(),
+    };
+  });
+}
+
+export async function backupsText(lines: readonly BackupLine[], format: 'json' | 'table'): Promise<string> {
+  if (format === 'json') return JSON.stringify(lines);
+  if (lines.length === 0) return 'no snapshot found: nothing can be restored';
+  const head = ['GENERATION', 'FROM', 'TO', 'REVISIONS', 'OBJECTS', 'SIZE', 'STATE'];
+  const rows = lines.map((line) => [
+    line.generation,
+    line.from,
+    line.to,
+    `${line.fromRevision} to ${line.toRevision}`,
+    String(line.objects),
+    humanSize(line.bytes),
+    line.state,
+  ]);
+  const notes = lines.flatMap(({ generation, clockJumps = [] }) =>
+    clockJumps.map(
+      ({ revision, from, to }) => `${generation}: the clock jumped from ${from} to ${to} at revision ${revision}`,
+    ),
+  );
+  return [await textTable(head, rows), ...notes].join('\n');
+}

@@ -1,0 +1,58 @@
+/** `quorate doctor`: logs in, gathers the facts, and runs the checks. */
+import { EtcdError, isEtcdError } from '#core/base/etcd-error.ts';
+import { safeText } from '#core/base/key-text.ts';
+import { CHECK_NAMES, runChecks, type CheckName, type Report } from '../../doctor/checks.ts';
+import { CALL_TIMEOUT_MS } from '../client/channel.ts';
+import { withConnection } from '../client/connection.ts';
+import { connectionSettings } from '../client/options.ts';
+import { BadArguments, warnOfNoEffect, type Args } from '../data/command-parts.ts';
+import type { Output } from '../output.ts';
+import { gatherFacts } from './gather.ts';
+import type { Session } from './prober.ts';
+
+/** Shorter than that of other commands, because a hanging member is a finding. */
+const COMMAND_TIMEOUT = '5s';
+
+export async function doctor(given: Args, output: Output): Promise<Report> {
+  const skipped = skippedChecks(given);
+  if (skipped.includes('data')) warnOfNoEffect(given, output, ['deep'], 'with --skip=data');
+  const isDeep = given['deep'] === true && !skipped.includes('data');
+  const { commandTimeoutMs } = connectionSettings(given);
+  const args = commandTimeoutMs > 0 ? given : { ...given, 'command-timeout': COMMAND_TIMEOUT };
+  const facts = await gatherFacts({
+    settings: connectionSettings(args),
+    session: await logIn(args, output),
+    metricsUrls: listOf(args, 'metrics-urls'),
+    skipped,
+    hashTimeoutMs: isDeep ? commandTimeoutMs || CALL_TIMEOUT_MS : undefined,
+  });
+  return runChecks(facts, skipped);
+}
+
+/** A login needs a quorum, and the examination goes on without one. */
+async function logIn(args: Args, output: Output): Promise<Session | undefined> {
+  try {
+    return await withConnection(args, output, ({ metadata, route }) =>
+      Promise.resolve({ metadata, isTls: route.isTls }),
+    );
+  } catch (error) {
+    if (!(error instanceof EtcdError)) throw error;
+    const { message } = error;
+    if (isEtcdError(error, 'AuthFailed')) throw error;
+    if (connectionSettings(args).user !== '')
+      output.error(`Warning: cannot log in: ${safeText(message.replaceAll('\n', '; '))}`);
+    return undefined;
+  }
+}
+
+function skippedChecks(args: Args): CheckName[] {
+  const names = listOf(args, 'skip');
+  const invalid = names.find((name) => !CHECK_NAMES.includes(name as CheckName));
+  if (invalid === undefined) return CHECK_NAMES.filter((name) => names.includes(name));
+  throw new BadArguments(`invalid argument ${JSON.stringify(invalid)} for --skip: one of ${CHECK_NAMES.join(', ')}`);
+}
+
+function listOf(args: Args, name: string): string[] {
+  const lists = [args[name] ?? []].flat().map(String);
+  return lists.flatMap((list) => list.split(',').map((item) => item.trim())).filter((item) => item !== '');
+}

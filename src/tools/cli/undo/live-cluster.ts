@@ -1,0 +1,125 @@
+/** A running quorate or etcd cluster, as undo and the drill use it. All calls but `usage` are etcd's. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Code, EtcdError } from '#core/base/etcd-error.ts';
+import { decodeKeyValue, type KeyValue } from '#core/gen/mvccpb.ts';
+import {
+  CompareResult,
+  CompareTarget,
+  decodeAlarmResponse,
+  decodeHashKVResponse,
+  decodeMemberListResponse,
+  decodeRangeResponse,
+  decodeStatusResponse,
+  decodeTxnResponse,
+  encodeHashKVRequest,
+  encodeRangeRequest,
+  encodeTxnRequest,
+  type HashKVResponse,
+  type StatusResponse,
+} from '#core/gen/rpc.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import type { UsageReport } from '#core/ports/usage-report.ts';
+import { decodeJsonMessage, encodeJsonMessage, USAGE_REPORT_PATH } from '#adapters/rpc/services/usage-service.ts';
+import {
+  ifPermitted,
+  type Change,
+  type ChangeQuery,
+  type Cluster,
+  type KeyRange,
+  type RevisionSpan,
+  type Write,
+} from '../../undo/history.ts';
+import type { Connection } from '../client/connection.ts';
+import { watchHistory } from './watch-history.ts';
+
+/** Enough for an election. */
+const ATTEMPTS = 5;
+const RETRY_MS = 1000;
+/** These releases respond to a progress request before the watcher has caught up, which would cut the history short. */
+const EARLY_PROGRESS = /^3\.(?:[0-3]\.\d+|4\.(?:[12]?\d|30)|5\.(?:\d|1[0-2]))(?!\d)/;
+
+export class LiveCluster implements Cluster {
+  readonly #connection: Connection;
+  readonly #readableKey: Uint8Array;
+
+  /** `readableKey`: any key that the user may read. It need not exist. */
+  constructor(connection: Connection, readableKey: Uint8Array) {
+    this.#connection = connection;
+    this.#readableKey = readableKey;
+  }
+
+  async currentRevision(): Promise<number> {
+    const request = encodeRangeRequest({ key: this.#readableKey, countOnly: true });
+    return decodeRangeResponse(await this.#call('KV/Range', request)).header?.revision ?? 0;
+  }
+
+  async status(): Promise<StatusResponse> {
+    return decodeStatusResponse(await this.#call('Maintenance/Status', EMPTY));
+  }
+
+  async memberIds(): Promise<bigint[]> {
+    return decodeMemberListResponse(await this.#call('Cluster/MemberList', EMPTY)).members.map(({ ID }) => ID);
+  }
+
+  async hashKv(revision: number): Promise<HashKVResponse> {
+    return decodeHashKVResponse(await this.#call('Maintenance/HashKV', encodeHashKVRequest({ revision })));
+  }
+
+  /** The types of the active alarms. */
+  async alarms(): Promise<number[]> {
+    return decodeAlarmResponse(await this.#call('Maintenance/Alarm', EMPTY)).alarms.map(({ alarm }) => alarm);
+  }
+
+  /** Only the totals and the quotas. */
+  async usage(prefix: string): Promise<UsageReport> {
+    const query = encodeJsonMessage({ prefix, prefixes: 0, children: 0, keys: 0 });
+    return decodeJsonMessage(await this.#connection.call(USAGE_REPORT_PATH, query)) as UsageReport;
+  }
+
+  async read(range: KeyRange, revision: number, limit: number): Promise<KeyValue[]> {
+    const response = await this.#call('KV/Range', encodeRangeRequest({ ...range, revision, limit }));
+    return decodeRangeResponse(response).kvs.map((kv) => decodeKeyValue(kv));
+  }
+
+  isAtHand(): boolean {
+    return true;
+  }
+
+  async changes(query: ChangeQuery, visit: (change: Change) => void): Promise<RevisionSpan> {
+    // Only later releases of etcd 3.5 reserve the status for root.
+    const { version = '' } = (await ifPermitted(this.status())) ?? {};
+    if (EARLY_PROGRESS.test(version)) {
+      throw new Error(
+        `etcd ${version} does not report reliably where its history ends: searching it needs 3.5.13 or later`,
+      );
+    }
+    return watchHistory(this.#connection, query, await this.currentRevision(), visit);
+  }
+
+  async commit(writes: readonly Write[]): Promise<boolean> {
+    const request = encodeTxnRequest({
+      compare: writes.map(({ key, guard }) => ({
+        key,
+        target: CompareTarget.MOD,
+        result: CompareResult.EQUAL,
+        modRevision: guard,
+      })),
+      success: writes.map(({ key, value }) =>
+        value === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value } },
+      ),
+    });
+    return decodeTxnResponse(await this.#call('KV/Txn', request)).succeeded;
+  }
+
+  /** Every call may be repeated: the guards of a committed txn fail the second time. */
+  async #call(method: string, request: Uint8Array): Promise<Uint8Array> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#connection.call(`/etcdserverpb.${method}`, request);
+      } catch (error) {
+        if (!(error instanceof EtcdError && error.code === Code.Unavailable) || attempt === ATTEMPTS) throw error;
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+}

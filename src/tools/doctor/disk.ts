@@ -1,0 +1,101 @@
+/** Judges a disk by its recent WAL syncs: a slow disk makes so few that it takes days to show in the totals. */
+import { humanSize } from '#core/base/human-size.ts';
+import { buckets, total, type Metrics } from '#core/base/metrics-text.ts';
+import { metric, type ClusterFacts, type MemberFacts, type Scrape } from './facts.ts';
+import { eachScrape, failure, note, ok, unknown, warning, type Finding, type Findings } from './finding.ts';
+
+const SYNCS = 'etcd_disk_wal_fsync_duration_seconds';
+/** A bound of the histogram's buckets. */
+const SLOW_SYNC_SECONDS = 0.256;
+const SLOW = `took over ${1000 * SLOW_SYNC_SECONDS} ms`;
+/** A few slow syncs would dominate the p99 of a member that has just started. */
+const SLOW_SYNCS_MIN = 5;
+const RECENT_SLOW_SYNCS_MIN = 3;
+/** Less time than this in slow syncs may be a single pause. */
+const SLOW_SECONDS_MIN = 1.2;
+const LOW_SPACE_BYTES = 1_000_000_000;
+const LOW_SPACE_SHARE = 0.2;
+const CHECK_VOLUME = 'check its volume, its IOPS limit, and what else writes to it';
+
+interface Syncs {
+  readonly all: number;
+  readonly slow: number;
+  readonly seconds: number;
+}
+
+function syncsIn(metrics: Metrics): Syncs | undefined {
+  const counts = buckets(metrics, SYNCS);
+  const [all, fast] = [counts.get(Infinity), counts.get(SLOW_SYNC_SECONDS)];
+  if (all === undefined || fast === undefined) return undefined;
+  return { all, slow: all - fast, seconds: total(metrics, `${SYNCS}_sum`) ?? 0 };
+}
+
+function watchedSyncs({ metrics, watch }: Scrape): Syncs {
+  const [first, last] = [watch && syncsIn(watch.first), syncsIn(metrics)];
+  if (first === undefined || last === undefined) return { all: 0, slow: 0, seconds: 0 };
+  return { all: last.all - first.all, slow: last.slow - first.slow, seconds: last.seconds - first.seconds };
+}
+
+function areSlow({ all, slow, seconds }: Syncs): boolean {
+  return slow > 0 && 2 * slow >= all && seconds >= SLOW_SECONDS_MIN;
+}
+
+/** Whether watching the member for longer could change the finding. */
+export function isDiskUndecided(scrape: Scrape): boolean {
+  const syncs = watchedSyncs(scrape);
+  if (syncs.all === 0) return metric(scrape, 'etcd_server_proposals_pending') > 0;
+  return 2 * syncs.slow >= syncs.all && !areSlow(syncs);
+}
+
+/** Whether writes waited throughout the watch, and neither a sync nor a commit completed. */
+function isStuck(scrape: Scrape): boolean {
+  const { metrics, watch } = scrape;
+  if (watch === undefined || watchedSyncs(scrape).all > 0) return false;
+  const committed = 'etcd_server_proposals_committed_total';
+  const isPending = (each: Metrics): boolean => (total(each, 'etcd_server_proposals_pending') ?? 0) > 0;
+  return isPending(watch.first) && isPending(metrics) && total(watch.first, committed) === total(metrics, committed);
+}
+
+export function isStalled(scrape: Scrape): boolean {
+  return metric(scrape, 'quorate_disk_stalled') > 0;
+}
+
+export function checkDisk(facts: ClusterFacts): Findings {
+  return eachScrape(facts, (scrape, member) => [syncFinding(scrape, member), ...spaceFindings(scrape)]);
+}
+
+function syncFinding(scrape: Scrape, { ports }: MemberFacts): Finding {
+  if (isStalled(scrape))
+    return failure('its disk completes no writes', 'see "A disk is stalled" in docs/operations.md');
+  if (metric(scrape, 'quorate_disk_slower_than_peers') > 0)
+    return warning('syncs much slower than its peers', CHECK_VOLUME);
+  const ever = syncsIn(scrape.metrics);
+  if (ever === undefined) return unknown('exports no durations of WAL syncs', 'upgrade it');
+  const watched = watchedSyncs(scrape);
+  const during = `${watched.slow} of ${watched.all} WAL syncs during the examination ${SLOW}`;
+  if (areSlow(watched)) return warning(during, CHECK_VOLUME);
+  const recent = (speed: string): number =>
+    total(scrape.metrics, 'quorate_disk_recent_syncs', (labels) => labels['speed'] === speed) ?? 0;
+  const [slow, fast] = [recent('slow'), recent('fast')];
+  const lately = `${slow} of ${slow + fast} WAL syncs in the last minute ${SLOW}`;
+  if (slow >= Math.max(RECENT_SLOW_SYNCS_MIN, fast)) return warning(lately, CHECK_VOLUME);
+  if (ever.slow >= Math.max(SLOW_SYNCS_MIN, ever.all / 100))
+    return warning(`${ever.slow} of ${ever.all} WAL syncs since its start ${SLOW}`, CHECK_VOLUME);
+  // Without a quorum, writes wait for another reason.
+  if (isStuck(scrape) && ports.some(({ readError }) => readError === undefined))
+    return warning('writes are waiting, but no WAL sync completed during the examination', CHECK_VOLUME);
+  if (watched.slow > 0) return note(during, 'run doctor again');
+  if (watched.all > 0) return ok('WAL syncs are not slow');
+  if (slow > 0) return note(lately, 'run doctor again while clients write');
+  return fast > 0 && !isDiskUndecided(scrape)
+    ? ok('WAL syncs of the last minute were not slow')
+    : note('no WAL sync was observed', 'run doctor again while clients write');
+}
+
+function spaceFindings(scrape: Scrape): Finding[] {
+  const [free, size] = [metric(scrape, 'quorate_volume_free_bytes'), metric(scrape, 'quorate_volume_size_bytes')];
+  if (!(free < Math.min(LOW_SPACE_BYTES, LOW_SPACE_SHARE * size))) return [];
+  return [
+    warning(`its volume has only ${humanSize(free)} of ${humanSize(size)} free`, 'free space, or grow the volume'),
+  ];
+}

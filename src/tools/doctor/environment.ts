@@ -1,0 +1,61 @@
+/** Checks that the members' versions and clocks fit together. */
+import { humanDuration } from '#core/base/human-duration.ts';
+import { minorOf } from '#core/membership/versions.ts';
+import { isQuorate, known, Missing, type ClusterFacts, type MemberFacts, type Observed } from './facts.ts';
+import { eachMember, note, ok, warning, type Finding, type Findings, ADD_METRICS } from './finding.ts';
+
+/** Earlier releases of each series apply some writes that quorate rejects (docs/migrate-from-etcd.md). */
+const OLDEST_PEERS = ['3.5.36', '3.6.14', '3.7.1'];
+const CLOCK_OFFSET_MS_MAX = 5000;
+const QUORATE = 'quorate ';
+/** These releases do not export their version. */
+const EARLY_QUORATE = `${QUORATE}0.3.0 or earlier`;
+
+export function checkVersions(facts: ClusterFacts): Findings {
+  const all = new Set(facts.members.flatMap((member) => known(versionOf(member)) ?? []));
+  const etcds = [...all].filter((version) => !version.startsWith(QUORATE));
+  const newest = Math.max(...etcds.map(minorOf));
+  const judge = (version: string): Finding => {
+    if (version === EARLY_QUORATE) return note(version, 'run `quorate --version` on its machine');
+    const isEtcd = etcds.includes(version);
+    const name = isEtcd ? `etcd ${version}` : version;
+    const needed = isEtcd ? neededUpgrade(version) : undefined;
+    if (isEtcd && newest - minorOf(version) > 1) {
+      return warning(`${name} is more than one minor version behind another etcd member`, 'upgrade it');
+    }
+    if (needed !== undefined && all.size > etcds.length) {
+      return warning(`${name} applies some writes that quorate rejects`, `upgrade it to ${needed}, or replace it`);
+    }
+    if (needed !== undefined) return note(name, `upgrade to ${needed} or later before a quorate member joins`);
+    return all.size > 1 ? note(`${name}, in a supported mix of versions`) : ok(name);
+  };
+  return eachMember(facts, versionOf, judge, ADD_METRICS);
+}
+
+function versionOf({ scrape, state }: MemberFacts): Observed<string> {
+  if (scrape instanceof Missing) return scrape;
+  const release = scrape.metrics.get('quorate_build_info')?.[0]?.labels['version'];
+  if (isQuorate(scrape)) return release === undefined ? EARLY_QUORATE : QUORATE + release;
+  return state instanceof Missing ? state : state.version;
+}
+
+function neededUpgrade(version: string): string | undefined {
+  const patchOf = (text: string): number => parseInt(text.split('.')[2] ?? '0', 10);
+  const oldest = OLDEST_PEERS.find((each) => minorOf(each) >= minorOf(version));
+  if (oldest === undefined) return undefined;
+  return minorOf(version) < minorOf(oldest) || patchOf(version) < patchOf(oldest) ? oldest : undefined;
+}
+
+export function checkClocks(facts: ClusterFacts): Findings {
+  const judge = (offsetMs: number): Finding => {
+    if (Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX)
+      return ok(`within ${humanDuration(CLOCK_OFFSET_MS_MAX)} of this machine`);
+    return warning(
+      `${humanDuration(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead of' : 'behind'} this machine`,
+      'check NTP on both machines: certificates and restores to a point in time depend on it',
+    );
+  };
+  const offsetOf = ({ scrape }: MemberFacts): Observed<number> =>
+    scrape instanceof Missing ? scrape : scrape.clockOffsetMs;
+  return eachMember(facts, offsetOf, judge, ADD_METRICS);
+}

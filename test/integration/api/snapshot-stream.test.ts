@@ -1,0 +1,186 @@
+/** Snapshots that a thread makes as they are taken: the same bytes as those of a file, however the two take turns. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { fromBinaryString } from '#core/base/bytes.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { ReaderThreads } from '#adapters/workers/reader-threads.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { JobRunner } from '#server/job-runner.ts';
+import { streamSnapshot } from '#server/state/worker-snapshot.ts';
+import { WorkerJob, type WorkerJobDeps } from '#server/state/worker-job.ts';
+import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
+import { SnapshotFileJob } from '#adapters/storage/bbolt/snapshot-file-job.ts';
+import type { Database } from '#adapters/storage/database/database.ts';
+import { lmdbOf, openSmallDatabase } from '../../support/databases.ts';
+import { defragment } from '../../conformance/backend/support.ts';
+import { StoreRig } from '../../model/mvcc-rig.ts';
+
+const VALUE_BYTES = [0, 100, 1000, 4040, 9000];
+const META = new Map([['consistent_index', new Uint8Array(8)]]);
+const files = new NodeFileSystem();
+
+/** Seconds pass in a hundredth of their time, and a test may let more of them pass. */
+class QuickClock extends NodeClock {
+  passedMs = 0;
+
+  override monotonicMs(): number {
+    return super.monotonicMs() + this.passedMs;
+  }
+
+  override after(delayMs: number, run: () => void): () => void {
+    return super.after(delayMs >= 1000 ? delayMs / 100 : delayMs, run);
+  }
+}
+
+let dir = '';
+let rig: StoreRig<Database>;
+let threads: ReaderThreads;
+let clock: QuickClock;
+let jobs: JobRunner;
+let snapshots: DatabaseSnapshots;
+let errors: string[];
+let random: SeededRandom;
+
+beforeEach(async () => {
+  dir = mkdtempSync(join(tmpdir(), 'quorate-stream-'));
+  rig = new StoreRig(openSmallDatabase(join(dir, 'data.mdb'), 300_000));
+  threads = new ReaderThreads(lmdbOf(rig.backend), 1, silentLogger);
+  clock = new QuickClock();
+  jobs = new JobRunner(clock, () => false);
+  errors = [];
+  random = new SeededRandom(3);
+  const logger = { ...silentLogger, error: (message: string) => errors.push(message) };
+  const parts = { jobs, logger, readers: threads, store: rig.store } as unknown as WorkerJobDeps;
+  snapshots = new DatabaseSnapshots({
+    files,
+    dir,
+    jobs,
+    clock,
+    buffer: rig.buffer,
+    meta: () => META,
+    version: () => '3.6.0',
+    threads: {
+      write: (local, path, meta) => new WorkerJob(parts, { kind: 'snapshot', path, meta }, local),
+      stream: (order) => streamSnapshot(parts, order),
+      databaseBytes: () => rig.backend.sizeBytes(),
+    },
+  });
+  write(5000);
+  await rig.flushed();
+});
+
+afterEach(async () => {
+  // Whatever a test has done, no state stays held and no file stays behind.
+  await expect
+    .poll(() => [lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length, copies()])
+    .toEqual([1, 0, []]);
+  await threads.stop();
+  await rig.flushed();
+  rig.close();
+  rmSync(dir, { recursive: true });
+});
+
+function write(count: number, valueBytes?: number): void {
+  const txn = rig.store.begin();
+  for (let i = 0; i < count; i++) {
+    const length = valueBytes ?? VALUE_BYTES[random.below(VALUE_BYTES.length)];
+    txn.put(fromBinaryString(`/${random.below(4000)}`), new Uint8Array(length as number).fill(random.below(256)), 0n);
+  }
+  txn.end();
+}
+
+function copies(): string[] {
+  return readdirSync(dir).filter((name) => name.endsWith('.snapshot.tmp'));
+}
+
+async function wantedNow(): Promise<Buffer> {
+  const path = join(dir, 'wanted.db');
+  await jobs.run(new SnapshotFileJob(files, path, rig.buffer.pin(), META));
+  return readFileSync(path);
+}
+
+/** Takes a snapshot and compares it; `meanwhile` runs after its third piece. Returns whether there was a file for it. */
+async function take(meanwhile: () => Promise<unknown>, pieceBytes = 32 * 1024): Promise<boolean> {
+  const wanted = await wantedNow();
+  const opening = snapshots.open(pieceBytes);
+  write(10);
+  const snapshot = await opening;
+  const pieces: Uint8Array[] = [];
+  let hadFile = false;
+  for await (const piece of snapshot.pieces()) {
+    if (pieces.push(piece) === 3) await meanwhile();
+    hadFile ||= copies().length > 0;
+  }
+  await expect.poll(() => lmdbOf(rig.backend).openViews()).toBe(1);
+  snapshot.close();
+  expect(snapshot.sizeBytes).toBe(wanted.length);
+  expect(Buffer.concat(pieces).equals(wanted)).toBe(true);
+  expect(new Set(pieces.slice(0, -1).map(({ buffer }) => buffer.byteLength))).toEqual(new Set([pieceBytes]));
+  return hadFile;
+}
+
+test('a snapshot needs no file, whatever is written, compacted and defragmented meanwhile', async () => {
+  for (const pieceBytes of [32 * 1024, 256 * 1024]) {
+    write(300);
+    write(2, 1_400_000);
+    rig.beginFlush();
+    const hadFile = await take(async () => {
+      write(300);
+      rig.store.compact(rig.store.currentRev);
+      await rig.flushed();
+      await defragment(rig.backend);
+      rig.buffer.refreshBase();
+    }, pieceBytes);
+    expect(hadFile).toBe(false);
+  }
+  expect(errors).toEqual([]);
+}, 60_000);
+
+const COSTS = {
+  'the database grows': async () => {
+    write(40, 1024 ** 2);
+    await rig.flushed();
+  },
+  'minutes pass': () => {
+    clock.passedMs += 6 * 60_000;
+  },
+};
+
+test.for(Object.entries(COSTS))('a client that waits while %s holds no state, and gets the rest', async ([, cost]) => {
+  const hadFile = await take(async () => {
+    await cost();
+    await expect.poll(() => lmdbOf(rig.backend).openViews(), { timeout: 10_000 }).toBe(1);
+  });
+  expect([hadFile, errors]).toEqual([true, []]);
+});
+
+test('where the thread ends, the rest comes from a file', async () => {
+  expect(await take(() => threads.stop())).toBe(true);
+  expect(errors[0]).toMatch('a thread did not make a snapshot to its end');
+});
+
+test('a snapshot that is closed early gives no wrong end', async () => {
+  const snapshot = await snapshots.open();
+  const pieces = snapshot.pieces()[Symbol.asyncIterator]();
+  await pieces.next();
+  snapshot.close();
+  const rest = async (): Promise<void> => {
+    while ((await pieces.next()).done !== true);
+  };
+  await expect(rest()).rejects.toThrow('the snapshot is closed');
+});
+
+test.for([0, 5, 400])('a member that stops after %i ms lets go of all, though nobody closes', async (ms) => {
+  write(3000);
+  const opening = snapshots.open().catch(() => undefined);
+  await new Promise((resolve) => setTimeout(resolve, ms));
+  jobs.stop();
+  await threads.stop();
+  expect([lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length]).toEqual([1, 0]);
+  (await opening)?.close();
+  expect(errors).toEqual([]);
+});

@@ -1,0 +1,77 @@
+/** A member whose disk was replaced comes back under its old id: it helps nobody to forget what it had acknowledged. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, test } from 'vitest';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
+import { text } from '../../support/values.ts';
+
+const HAS_ETCD = etcdBinDir() !== undefined;
+if (!HAS_ETCD) console.info(`some tests are skipped: ${NO_ETCD}`);
+const EXISTING = ['--initial-cluster-state=existing'];
+
+let cluster: TestCluster | undefined;
+
+withBundleForFile();
+
+afterEach(async () => {
+  await cluster?.stop();
+  cluster = undefined;
+});
+
+async function empty({ server }: ClusterMember): Promise<void> {
+  await server.kill();
+  rmSync(join(server.dataDir, 'member'), { recursive: true });
+}
+
+async function valueOn({ client }: ClusterMember, serializable: boolean): Promise<string | undefined> {
+  const { kvs } = await client.range({ key: 'k', serializable }, { timeoutMs: 2000 });
+  return kvs[0] && text(kvs[0].value);
+}
+
+describe('an emptied member', () => {
+  test.each([
+    ['of three', ['quorate', 'quorate', 'quorate']],
+    ['of two', ['quorate', 'quorate']],
+    ...(HAS_ETCD ? ([['beside etcd members', ['quorate', 'etcd', 'etcd']]] as const) : []),
+  ] as const)('%s gets everything again, and votes then', async (_, kinds) => {
+    cluster = await TestCluster.start(kinds);
+    const [member, other] = cluster.members as [ClusterMember, ClusterMember];
+    await other.client.put({ key: 'k', value: 'first' });
+    await empty(member);
+    await member.server.restart(EXISTING);
+    await until('the value on the emptied member', async () => (await valueOn(member, true)) === 'first');
+    // Its vote is needed again when another one is missing.
+    const others = cluster.members.filter((one) => one !== member && one !== other);
+    for (const { server } of others.slice(0, 1)) await server.kill();
+    await until('a write with its help', async () => {
+      await member.client.put({ key: 'k', value: 'second' }, { timeoutMs: 2000 });
+      return true;
+    });
+    expect(await valueOn(other, false)).toBe('second');
+  });
+
+  test('does not elect one that lacks what both it and a third one had acknowledged', async () => {
+    cluster = await TestCluster.start(['quorate', 'quorate', 'quorate']);
+    const [behind, ahead, lost] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await behind.client.put({ key: 'k', value: 'first' });
+    await behind.server.kill();
+    await until('the second write', async () => {
+      await ahead.client.put({ key: 'k', value: 'second' }, { timeoutMs: 2000 });
+      return true;
+    });
+    await ahead.server.kill();
+    await empty(lost);
+    // Neither serves before there is a quorum that has the write.
+    const starts = [behind.server.restart(), until('a start', () => lost.server.restart(EXISTING).then(() => true))];
+    await expect(valueOn(behind, false)).rejects.toThrow();
+    await ahead.server.restart();
+    await Promise.all(starts);
+    // Clients that found nobody wait a little before they try again.
+    for (const member of cluster.members) {
+      await expect.poll(() => valueOn(member, false).catch(String), { timeout: 20_000 }).toBe('second');
+    }
+  });
+});

@@ -1,0 +1,83 @@
+/** Two of three members are lost: the third one goes on as a cluster of its own, and grows again. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
+import { text } from '../../support/values.ts';
+
+/** Two members of which one has just started may still have to elect a leader. */
+const LEADER = { timeout: 20_000 };
+
+describe('--force-new-cluster', () => {
+  let cluster: TestCluster;
+  let survivor: ClusterMember;
+  let lost: ClusterMember[];
+
+  withBundleForFile();
+
+  beforeAll(async () => {
+    cluster = await TestCluster.start(['quorate', 'quorate', 'quorate']);
+    survivor = await cluster.leader();
+    lost = cluster.members.filter((member) => member !== survivor);
+  });
+
+  afterAll(() => cluster?.stop());
+
+  const valueOf = async (key: string, { client } = survivor): Promise<string[]> =>
+    (await client.range({ key })).kvs.map(({ value }) => text(value));
+
+  test('is refused while another member answers', async () => {
+    const { client, server } = survivor;
+    for (let i = 0; i < 50; i++) await client.put({ key: 'kept', value: `${i}` });
+    await lost[0]?.server.kill();
+    await server.kill();
+    await expect(server.restart(['--force-new-cluster'])).rejects.toThrow(
+      `--force-new-cluster: member ${lost[1]?.name} at ${lost[1]?.peerUrl} still runs`,
+    );
+    await lost[1]?.server.kill();
+  });
+
+  test('keeps what this member has', async () => {
+    const { client, server, id } = survivor;
+    await server.restart(['--force-new-cluster']);
+    expect(await valueOf('kept')).toEqual(['49']);
+    const { members } = await client.memberList({ linearizable: true });
+    expect(members.map(({ ID, name }) => [ID, name])).toEqual([[id, survivor.name]]);
+    await client.put({ key: 'kept', value: 'and changed' });
+  });
+
+  test('the lost ones cannot come back as they were', async () => {
+    const [first] = lost as [ClusterMember, ClusterMember];
+    // The others would elect one of them, should both come back at once: an operator must not let them.
+    await expect(first.server.restart()).rejects.toThrow('permanently removed from the cluster');
+  });
+
+  test('new members join', async () => {
+    for (const member of lost) {
+      await rm(join(member.server.dataDir, 'member'), { recursive: true });
+      await cluster.drop(member);
+    }
+    const peerUrl = await cluster.newPeerUrl();
+    await survivor.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
+    const joined = await cluster.join('quorate', peerUrl);
+    expect(await valueOf('kept', joined)).toEqual(['and changed']);
+    await joined.client.put({ key: 'by the newcomer', value: 'x' });
+    expect(new Set(await cluster.hashes()).size).toBe(1);
+  });
+
+  test('the flag does nothing when it is left for the next starts, until there was one without it', async () => {
+    const { server, client } = survivor;
+    const memberCount = async (): Promise<number> => (await client.memberList({ linearizable: true })).members.length;
+    await server.kill();
+    await server.restart(['--force-new-cluster']);
+    await expect.poll(memberCount, LEADER).toBe(2);
+    expect(server.logTail()).toContain('--force-new-cluster was carried out by an earlier start');
+    await server.kill();
+    await server.restart();
+    await server.kill();
+    await expect(server.restart(['--force-new-cluster'])).rejects.toThrow('still runs');
+    await server.restart();
+    await expect.poll(memberCount, LEADER).toBe(2);
+  });
+});

@@ -1,0 +1,105 @@
+/** `snapshot save --data-dir` and `inspect`: all that a directory holds, of whoever wrote it, and the directory stays as it was. */
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
+import { RawClient } from '../../support/raw-client.ts';
+import { etcdBinDir, NO_ETCD, startEtcd } from '../../support/real-etcd.ts';
+import { readEverything, writeRichData } from '../../support/rich-data.ts';
+import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+
+const available = etcdBinDir() !== undefined;
+if (!available) console.warn(`skipped for etcd's directories: ${NO_ETCD}`);
+
+let dir: string;
+
+withBundleForFile();
+beforeAll(() => {
+  dir = mkdtempSync(join(tmpdir(), 'offline-directory-'));
+});
+afterAll(() => rmSync(dir, { recursive: true, force: true }));
+
+type Everything = Awaited<ReturnType<typeof readEverything>>;
+
+async function everythingOf(server: ServerProcess): Promise<Everything> {
+  const client = new RawClient(server.endpoint);
+  return readEverything(client).finally(() => client.close());
+}
+
+function contentsOf(dataDir: string): string[] {
+  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
+  return files
+    .map((file) => join(file.parentPath, file.name))
+    .map((path) => `${path} ${createHash('sha256').update(readFileSync(path)).digest('hex')}`)
+    .sort();
+}
+
+test.each([['quorate', startQuorate], ...(available ? [['etcd', startEtcd] as const] : [])] as const)(
+  'of a killed %s',
+  async (kind, start) => {
+    const dataDir = join(dir, kind);
+    const server = await start({ dataDir });
+    const client = new RawClient(server.endpoint);
+    await writeRichData(client);
+    client.close();
+    const before = await everythingOf(server);
+    const file = join(dir, `${kind}.db`);
+
+    const refused = await runQuorate('snapshot', 'save', '--data-dir', dataDir, file);
+    expect([refused.exitCode, refused.error]).toEqual([
+      1,
+      expect.stringMatching(/^Error: data directory .* is in use by another process/),
+    ]);
+    server.signal('SIGKILL');
+    await server.exited();
+
+    const bytes = contentsOf(dataDir);
+    await quorateOutput('snapshot', 'save', '--data-dir', dataDir, file);
+    expect(JSON.parse(await quorateOutput('inspect', dataDir, '-w', 'json'))).toMatchObject({
+      directories: [{ directory: dataDir, revision: Number(before.revision) }],
+      newest: [dataDir],
+    });
+    const partial = await runQuorate('inspect', dataDir, join(dir, 'none'));
+    expect([partial.exitCode, partial.out]).toEqual([
+      1,
+      expect.stringContaining('cannot tell which is newest: 1 of 2'),
+    ]);
+    expect(JSON.parse((await runQuorate('inspect', dataDir, join(dir, 'none'), '-w', 'json')).out)).toMatchObject({
+      newest: [],
+    });
+    expect(contentsOf(dataDir)).toEqual(bytes);
+    expect(readdirSync(dir).sort()).toEqual(
+      readdirSync(dir)
+        .filter((name) => !/\.(work|part)$/.test(name))
+        .sort(),
+    );
+
+    const restored = join(dir, `${kind} restored`);
+    await quorateOutput('snapshot', 'restore', file, '--data-dir', restored, '--initial-cluster-token', kind);
+    const again = await startQuorate({ dataDir: restored, readyTimeoutMs: 60_000 });
+    const { alarms, ...found } = await everythingOf(again);
+    // An alarm is one of a member, and the members are new.
+    expect(alarms).toHaveLength(before.alarms.length);
+    expect({ ...found, alarms: before.alarms }).toEqual(before);
+    await again.stop();
+  },
+);
+
+test('what is no data directory, or a damaged one, is named in one line', async () => {
+  const { exitCode, error } = await runQuorate(
+    'snapshot',
+    'save',
+    '--data-dir',
+    join(dir, 'none'),
+    join(dir, 'none.db'),
+  );
+  expect([exitCode, error]).toEqual([1, `Error: ${join(dir, 'none')} is no data directory: it has no folder member`]);
+  const inspected = await runQuorate('inspect', join(dir, 'none'));
+  expect([inspected.exitCode, inspected.out]).toEqual([1, expect.stringContaining('no directory could be read')]);
+});

@@ -1,0 +1,47 @@
+/** The kubeadm image has etcdutl beside quorate's data directory. Its commands must fail on that directory, and leave it intact. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { contentsOf } from '../../support/directory-contents.ts';
+import { etcdctl } from '../../support/etcdctl.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
+import { RawClient } from '../../support/raw-client.ts';
+import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
+
+const available = etcdBinDir() !== undefined;
+if (!available) console.warn(`skipped: ${NO_ETCD}`);
+
+describe.skipIf(!available)("etcdutl on a stopped member's data directory", () => {
+  let dir = '';
+  let dataDir = '';
+
+  beforeAll(async () => {
+    dir = mkdtempSync(join(tmpdir(), 'etcdutl-'));
+    dataDir = join(dir, 'data');
+    const server = await startQuorate({ dataDir });
+    const client = new RawClient(server.endpoint);
+    await client.put({ key: 'key', value: 'value' });
+    client.close();
+    server.signal('SIGTERM');
+    await server.exited();
+  });
+
+  afterAll(() => rmSync(dir, { recursive: true }));
+
+  test.for([
+    'defrag --data-dir data',
+    'snapshot status data/member/snap/db',
+    'snapshot restore data/member/snap/db --skip-hash-check --data-dir data-restored',
+    'hashkv data/member/snap/db',
+    'migrate --data-dir data --target-version 3.6 --force',
+  ])('%s fails and changes nothing', async (command, { skip }) => {
+    const before = contentsOf(dataDir);
+    const args = command.split(' ').map((word) => word.replace(/^data/, dataDir));
+    const { code, stderr } = await etcdctl('', args, { tool: 'etcdutl' });
+    skip(stderr.includes('unknown command'), 'needs etcdutl 3.6 or newer');
+    expect(code).toBeGreaterThan(0);
+    expect(stderr).toMatch(/version mismatch|failed to open database/);
+    expect(contentsOf(dataDir)).toEqual(before);
+  });
+});

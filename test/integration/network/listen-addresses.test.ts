@@ -1,0 +1,76 @@
+/** Where the sockets are that URLs name: as with etcd, 0.0.0.0 is every address, and localhost that of IPv4. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { connect } from 'node:net';
+import { afterEach, describe, expect, test } from 'vitest';
+import { freePort } from '../../support/free-port.ts';
+import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+
+let running: ServerProcess | undefined;
+afterEach(async () => running?.stop());
+
+function answers(host: string, port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port });
+    socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
+    socket.once('close', () => {}).setTimeout(5000, () => resolve(false));
+    socket.unref();
+  });
+}
+
+const hasIpv6 = spawnSync('ip', ['-6', 'addr', 'show', 'dev', 'lo']).stdout?.toString().includes('::1') === true;
+if (!hasIpv6) console.info('skipped: addresses of IPv6: this machine has none');
+
+describe.skipIf(!hasIpv6)('0.0.0.0', () => {
+  test('is every address, for clients, members and metrics', async () => {
+    const [clients, peers, metrics] = [await freePort(), await freePort(), await freePort()];
+    running = await startQuorate({
+      flags: [
+        `--listen-client-urls=http://127.0.0.1:${await freePort()},http://0.0.0.0:${clients}`,
+        `--listen-peer-urls=http://0.0.0.0:${peers}`,
+        `--listen-metrics-urls=http://0.0.0.0:${metrics}`,
+      ],
+    });
+    for (const port of [clients, peers, metrics]) {
+      expect([port, await answers('127.0.0.1', port), await answers('::1', port)]).toEqual([port, true, true]);
+    }
+  });
+
+  test('leaves an address of IPv6 to the URL that names it', async () => {
+    const port = await freePort();
+    running = await startQuorate({
+      flags: [`--listen-client-urls=http://0.0.0.0:${port},http://[::1]:${port}`],
+    });
+    expect([await answers('127.0.0.1', port), await answers('::1', port)]).toEqual([true, true]);
+  });
+});
+
+test('health is told while clients hold all connections that there may be', async () => {
+  const { kind, file, args } = quorateCommand();
+  const metrics = await freePort();
+  running = await startQuorate(
+    { flags: [`--listen-metrics-urls=http://127.0.0.1:${metrics}`] },
+    { kind, file: 'sh', args: ['-c', 'ulimit -n 640; exec "$0" "$@"', file, ...args] },
+  );
+  const { port } = new URL(running.clientUrl);
+  const silent = Array.from({ length: 300 }, () =>
+    connect({ host: '127.0.0.1', port: Number(port) }).on('error', () => {}),
+  );
+  try {
+    await expect
+      .poll(() => silent.filter(({ destroyed, connecting }) => destroyed || connecting).length)
+      .toBeGreaterThan(150);
+    for (let i = 0; i < 5; i++) {
+      expect((await fetch(`http://127.0.0.1:${metrics}/livez`)).status).toBe(200);
+    }
+  } finally {
+    for (const socket of silent) socket.destroy();
+  }
+});
+
+test('a command that begins with the program, as for an image without an entrypoint, is understood', () => {
+  const { file, args } = quorateCommand();
+  for (const program of ['etcd', '/usr/local/bin/etcd', 'quorate']) {
+    expect(execFileSync(file, [...args, program, '--version']).toString()).toContain('etcd Version');
+  }
+});

@@ -1,0 +1,112 @@
+/**
+ * A machine with several addresses: its members' certificates name the one that they advertise, so they are refused unless they
+ * dial from it. Two members with an address each, in a network of their own.
+ */
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { CertificateFolder } from '../../support/certificates.ts';
+import { quorateCommand } from '../../support/quorate-process.ts';
+import { etcdBinDir, etcdIsAtLeast, etcdToolPath, NO_ETCD } from '../../support/real-etcd.ts';
+import type { Command } from '../../support/server-process.ts';
+
+const HOSTS = ['10.99.0.1', '10.99.0.2'];
+/** Members ask for 10.99.0.1 from an address that no certificate names, unless they choose their own. */
+const NETWORK = `ip link set lo up
+ip address add 10.99.0.9/24 dev lo
+ip address add 10.99.0.1/32 dev lo && ip address add 10.99.0.2/32 dev lo
+ip route replace local 10.99.0.1 dev lo table local src 10.99.0.9
+ip route replace local 10.99.0.2 dev lo table local src 10.99.0.9
+`;
+
+const canUnshare = canMakeNetworks();
+if (!canUnshare) console.info('skipped: members with several addresses: needs root, unshare and ip');
+
+const folder = new CertificateFolder();
+let dir: string;
+let running: ChildProcess | undefined;
+const flags: string[][] = [];
+
+withBundleForFile();
+beforeAll(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'quorate-addresses-'));
+  const authority = await folder.authority('ours');
+  const peerUrl = (host: string): string => `https://${host}:2380`;
+  for (const [i, host] of HOSTS.entries()) {
+    const { certFile, keyFile } = await authority.issue(`m${i}`, { hosts: [host] });
+    flags.push([
+      `--name=m${i}`,
+      `--data-dir=${join(dir, `m${i}`)}`,
+      `--listen-client-urls=http://${host}:2379`,
+      `--advertise-client-urls=http://${host}:2379`,
+      `--listen-peer-urls=${peerUrl(host)}`,
+      `--initial-advertise-peer-urls=${peerUrl(host)}`,
+      `--initial-cluster=${HOSTS.map((other, n) => `m${n}=${peerUrl(other)}`).join(',')}`,
+      `--peer-cert-file=${certFile}`,
+      `--peer-key-file=${keyFile}`,
+      `--peer-trusted-ca-file=${authority.caFile}`,
+      '--peer-client-cert-auth',
+    ]);
+  }
+});
+afterEach(async () => {
+  const { pid } = running ?? {};
+  if (pid !== undefined) process.kill(-pid, 'SIGKILL');
+  running = undefined;
+  await rm(join(dir, 'm0'), { recursive: true, force: true });
+  await rm(join(dir, 'm1'), { recursive: true, force: true });
+});
+afterAll(async () => {
+  folder.remove();
+  await rm(dir, { recursive: true, force: true });
+});
+
+/** Resolves with the lines that tell how it went: both serve, or one was refused by the other. */
+function outcome({ file, args }: Command, gate: boolean): Promise<string> {
+  const quote = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
+  const start = (own: readonly string[]): string =>
+    [file, ...args, ...own, `--feature-gates=SetMemberLocalAddr=${gate}`].map(quote).join(' ');
+  const script = `set -e\n${NETWORK}${flags.map((own) => `${start(own)} 2>&1 &`).join('\n')}\nwait`;
+  const child = spawn('unshare', ['-n', 'sh', '-c', script], { detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
+  running = child;
+  return new Promise((resolve, reject) => {
+    let log = '';
+    child.stdout.on('data', (chunk: Buffer) => {
+      log += chunk.toString();
+      if (log.includes('rejected connection on peer endpoint')) resolve('refused');
+      if (log.match(/ready to serve client requests/g)?.length === HOSTS.length) resolve('served');
+    });
+    child.on('exit', () => reject(new Error(`the members ended: ${log.slice(-2000)}`)));
+  });
+}
+
+const kinds: [string, () => Command][] = [['quorate', quorateCommand]];
+if (etcdBinDir() === undefined || !etcdIsAtLeast('3.6')) {
+  console.info(
+    `skipped: etcd with several addresses: ${etcdBinDir() === undefined ? NO_ETCD : 'etcd 3.6 has the gate'}`,
+  );
+} else {
+  kinds.push(['etcd', () => ({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] })]);
+}
+
+describe.skipIf(!canUnshare).each(kinds)('members of %s with several addresses', (_kind, command) => {
+  test('reach each other from the address that they advertise', async () => {
+    expect(await outcome(command(), true)).toBe('served');
+  });
+
+  test('are refused without the feature gate', async () => {
+    expect(await outcome(command(), false)).toBe('refused');
+  });
+});
+
+function canMakeNetworks(): boolean {
+  try {
+    execFileSync('unshare', ['-n', 'ip', 'link', 'set', 'lo', 'up'], { stdio: 'ignore' });
+    return true;
+  } catch {
+    return false;
+  }
+}

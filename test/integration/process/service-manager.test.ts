@@ -1,0 +1,84 @@
+/** A unit with Type=notify: systemd waits until the server says that it serves. */
+import { EventEmitter } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { quorateCommand } from '../../support/quorate-process.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
+
+const { DgramSocketWrap } = createRequire(import.meta.url)('node-unix-socket-linux-x64-gnu');
+
+let dir = '';
+let manager: InstanceType<typeof DgramSocketWrap>;
+let server: ServerProcess | undefined;
+const told: string[] = [];
+
+beforeAll(() => {
+  dir = mkdtempSync(join(tmpdir(), 'notify-'));
+  const events = new EventEmitter();
+  events.emit = events.emit.bind(events);
+  events.on('_data', (message: Buffer) => told.push(message.toString()));
+  manager = new DgramSocketWrap(events);
+  manager.init(manager);
+  manager.startRecv();
+  manager.bind(join(dir, 'notify'));
+});
+afterAll(() => {
+  manager.close();
+  rmSync(dir, { recursive: true });
+});
+afterEach(async () => {
+  await server?.stop();
+  told.length = 0;
+});
+
+async function start(address: string): Promise<ServerProcess> {
+  server = await ServerProcess.start(quorateCommand(), { env: { NOTIFY_SOCKET: address } });
+  return server;
+}
+
+test('it is told at each start', { timeout: 60_000 }, async () => {
+  const running = await start(join(dir, 'notify'));
+  await expect.poll(() => told, { timeout: 10_000 }).toEqual(['READY=1']);
+  await running.kill();
+  await running.restart();
+  await expect.poll(() => told, { timeout: 10_000 }).toEqual(['READY=1', 'READY=1']);
+});
+
+test('the socket may be named from the working directory', { timeout: 60_000 }, async () => {
+  await start(relative(process.cwd(), join(dir, 'notify')));
+  await expect.poll(() => told, { timeout: 10_000 }).toEqual(['READY=1']);
+});
+
+test.each(['/nowhere/notify', '@quorate-nobody'])(
+  'a server that cannot tell %s serves all the same',
+  { timeout: 60_000 },
+  async (address) => {
+    const running = await start(address);
+    await expect.poll(() => running.logTail(), { timeout: 15_000 }).toContain('cannot tell the service manager');
+    expect(running.running).toBe(true);
+  },
+);
+
+test('a member that was removed while it was down ends its start before it exits', { timeout: 120_000 }, async () => {
+  const command = quorateCommand();
+  const quorate = {
+    ...command,
+    file: 'env',
+    args: [`NOTIFY_SOCKET=${join(dir, 'notify')}`, command.file, ...command.args],
+  };
+  const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--strict-reconfig-check=false'], {
+    quorate,
+  });
+  onTestFinished(() => cluster.stop());
+  await expect.poll(() => told, { timeout: 10_000 }).toHaveLength(3);
+  const [removed] = (await cluster.followers()) as [ClusterMember];
+  await removed.server.kill();
+  await (await cluster.leader()).client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: removed.id });
+  await expect(removed.server.restart()).rejects.toThrow('permanently removed');
+  expect(await removed.server.exited()).toBe(0);
+  await expect.poll(() => told, { timeout: 10_000 }).toHaveLength(4);
+});

@@ -1,0 +1,186 @@
+/**
+ * Directories move between the previous release and this version without conversion, also during a rejoin or a repair.
+ * QUORATE_PREVIOUS names that release's command. Without it, the release is built from the git history.
+ */
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { databasePath } from '../../support/file-damage.ts';
+import { quorateCommand, startQuorate } from '../../support/quorate-process.ts';
+import { RawClient } from '../../support/raw-client.ts';
+import { PREVIOUS, releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
+import { quorateOutput } from '../../support/run-subcommand.ts';
+import type { Command } from '../../support/server-process.ts';
+import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
+import { BackupPlace } from '../backup/backup-place.ts';
+
+vi.setConfig({ testTimeout: 180_000 });
+
+const SOON = { timeout: 30_000 };
+const THREE = ['quorate', 'quorate', 'quorate'] as const;
+const given = process.env['QUORATE_PREVIOUS'];
+const missing = given === undefined ? await releaseMissing(PREVIOUS) : undefined;
+const olderMissing = await releaseMissing('0.2.0');
+for (const reason of [missing, olderMissing]) if (reason !== undefined) console.warn(`skipped: ${reason}`);
+
+withBundleForFile();
+
+let writers = 0;
+
+/** Runs `body` under writes. Afterwards all members must have the same data, with every acknowledged write. */
+async function underWrites(cluster: TestCluster, body: (more: () => Promise<void>) => Promise<void>): Promise<void> {
+  const writer = new Writer(`load-${writers++}/`, () => cluster.members.map(({ client }) => client)).start();
+  const more = async (): Promise<void> => {
+    const wanted = writer.acknowledged.length + 20;
+    await expect.poll(() => writer.acknowledged.length, SOON).toBeGreaterThan(wanted);
+  };
+  try {
+    await more();
+    await body(more);
+    await more();
+  } finally {
+    await writer.stop();
+  }
+  for (const { client } of cluster.members) await expect.poll(() => writer.missing(client), SOON).toEqual([]);
+  expect(new Set(await cluster.hashes()).size).toBe(1);
+}
+
+interface Loss {
+  readonly cause: (dataDir: string) => void;
+  /** Whether the member has recorded its recovery, and not completed it. */
+  readonly isRecovering: (dataDir: string) => boolean;
+}
+
+const isRejoining = (dataDir: string): boolean => existsSync(join(dataDir, 'member/rejoining'));
+const walFiles = (dataDir: string): string[] => {
+  const dir = join(dataDir, 'member/wal');
+  const names = existsSync(dir) ? readdirSync(dir) : [];
+  return names.filter((name) => name.endsWith('.wal')).map((name) => join(dir, name));
+};
+
+const LOSSES = {
+  disk: {
+    cause: (dataDir) => rmSync(join(dataDir, 'member'), { recursive: true }),
+    isRecovering: (dataDir) => isRejoining(dataDir) && walFiles(dataDir).length > 0,
+  },
+  database: {
+    cause: (dataDir) => truncateSync(databasePath(dataDir), 10_000),
+    isRecovering: (dataDir) => {
+      const path = join(dataDir, 'member/repairs');
+      return existsSync(path) && readFileSync(path, 'utf8').includes('"replacing"');
+    },
+  },
+  WAL: { cause: (dataDir) => walFiles(dataDir).forEach((path) => truncateSync(path, 100)), isRecovering: isRejoining },
+} satisfies Record<string, Loss>;
+
+/** `first` begins a follower's recovery, which cannot end while its sources are down. `second` must complete it. */
+function expectRecovery(cluster: TestCluster, loss: Loss, first: Command, second: Command): Promise<void> {
+  return underWrites(cluster, async () => {
+    const leader = await cluster.leader();
+    const [{ server }, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
+    // A join needs one peer that lists the members.
+    const down = loss === LOSSES.disk ? [leader.server] : [leader.server, other.server];
+    await Promise.all([server, ...down].map((each) => each.kill()));
+    loss.cause(server.dataDir);
+    const joining = {
+      ...first,
+      file: 'sh',
+      args: ['-c', 'exec "$@" --initial-cluster-state=existing', 'sh', first.file, ...first.args],
+    };
+    // It is killed before it is ready.
+    const begun = server.replaceWith(joining).catch(() => {});
+    await expect.poll(() => loss.isRecovering(server.dataDir), SOON).toBe(true);
+    await server.kill();
+    await begun;
+    expect(loss.isRecovering(server.dataDir)).toBe(true);
+    await Promise.all([server.replaceWith(second), ...down.map((each) => each.restart())]);
+    await expect.poll(() => loss.isRecovering(server.dataDir), SOON).toBe(false);
+  });
+}
+
+describe.skipIf(missing !== undefined)('three members of the previous release', () => {
+  let previous: Command;
+  let cluster: TestCluster;
+  let backup: BackupPlace;
+
+  // The cluster is a restored one, so that no WAL can rebuild a database.
+  beforeAll(async () => {
+    previous = given === undefined ? await releasedQuorate(PREVIOUS) : { kind: 'quorate', file: given, args: [] };
+    backup = await BackupPlace.make();
+    const source = await startQuorate({ flags: [`--backup-to=${backup.url}`, '--backup-interval=100ms'] }, previous);
+    const client = new RawClient(source.endpoint);
+    for (const key of ['a', 'b']) await backup.untilHolds((await client.put({ key, value: key })).header.revision);
+    client.close();
+    await source.stop();
+    cluster = await TestCluster.start(THREE, [], {
+      quorate: previous,
+      readyTimeoutMs: SOON.timeout,
+      prepare: ({ name, peerUrl }, initial) =>
+        backup.restore(`--name=${name}`, `--initial-cluster=${initial}`, `--initial-advertise-peer-urls=${peerUrl}`),
+    });
+  });
+  afterAll(async () => {
+    await cluster?.stop();
+    await backup?.remove();
+  });
+
+  test("serve that release's backup, as restored by this version", async () => {
+    for (const { client } of cluster.members)
+      expect((await client.range({ key: 'a', range_end: 'c' })).kvs).toHaveLength(2);
+  });
+
+  test('are upgraded and rolled back one by one under writes, on the same files', async () => {
+    const inodes = (): number[] => cluster.members.map(({ server }) => statSync(databasePath(server.dataDir)).ino);
+    const before = inodes();
+    await underWrites(cluster, async (more) => {
+      for (const command of [quorateCommand(), previous]) {
+        for (const [at, { server }] of cluster.members.entries()) {
+          if (at === 0) await server.kill();
+          await server.replaceWith(command, () => quorateOutput('verify', server.dataDir));
+          await more();
+          expect(server.logTail(1000)).not.toMatch(/upgrading the database|converting bbolt|found damaged data/);
+        }
+      }
+    });
+    expect(inodes()).toEqual(before);
+  });
+
+  test.each(['disk', 'database', 'WAL'] as const)('one is upgraded while it recovers its %s', (lost) =>
+    expectRecovery(cluster, LOSSES[lost], previous, quorateCommand()),
+  );
+
+  test.each(['disk', 'database'] as const)('one is rolled back while it recovers its %s', (lost) =>
+    expectRecovery(cluster, LOSSES[lost], quorateCommand(), previous),
+  );
+
+  // This version replaces a WAL only while its peers offer theirs. So they run, but elect no leader to end the repair.
+  test('one is rolled back while it recovers its WAL', () =>
+    underWrites(cluster, async () => {
+      const [{ server }] = (await cluster.followers()) as [ClusterMember];
+      const all = cluster.members.map((member) => member.server);
+      const peers = all.filter((each) => each !== server);
+      await Promise.all(all.map((each) => each.kill()));
+      LOSSES.WAL.cause(server.dataDir);
+      const leaderless = ['--election-timeout=50000', '--initial-election-tick-advance=false'];
+      // All are killed before they are ready.
+      const begun = Promise.allSettled([
+        server.replaceWith(quorateCommand()),
+        ...peers.map((each) => each.restart(leaderless)),
+      ]);
+      const isReplaced = (): boolean => walFiles(server.dataDir).some((path) => statSync(path).size > 100);
+      await expect.poll(() => isRejoining(server.dataDir) && isReplaced(), SOON).toBe(true);
+      await Promise.all(all.map((each) => each.kill()));
+      await begun;
+      expect(isRejoining(server.dataDir)).toBe(true);
+      await Promise.all([server.replaceWith(previous), ...peers.map((each) => each.restart())]);
+      await expect.poll(() => isRejoining(server.dataDir), SOON).toBe(false);
+    }));
+});
+
+test.skipIf(olderMissing !== undefined)('a member of 0.2.0 is upgraded while it rejoins', async () => {
+  const quorate = await releasedQuorate('0.2.0');
+  const cluster = await TestCluster.start(THREE, [], { quorate, readyTimeoutMs: SOON.timeout });
+  onTestFinished(() => cluster.stop());
+  await expectRecovery(cluster, LOSSES.disk, quorate, quorateCommand());
+});

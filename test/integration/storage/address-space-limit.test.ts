@@ -1,0 +1,56 @@
+/** Under `ulimit -v`, V8 and LMDB abort the process when a reservation fails. The server must not let it come to that. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { withBundleForFile } from '../../support/bundle-for-file.ts';
+import { addUser, call, putManyKeys, readManyKeys } from '../../support/late-features.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+
+const MIB = 1024 ** 2;
+
+const hasPrlimit = spawnSync('prlimit', ['--version']).status === 0;
+if (!hasPrlimit) console.info('skipped: address-space limits: needs prlimit');
+
+withBundleForFile();
+
+/** A server with enough keys for reader threads, whose address space can grow by `freeMib` at most. */
+async function limitedServer(freeMib: number): Promise<ServerProcess> {
+  const server = await startQuorate({ flags: ['--reader-threads=1'] });
+  onTestFailed(() => console.error(server.logTail()));
+  onTestFinished(() => server.stop());
+  // The limit comes first, because the first flush of the keys starts a reader thread.
+  limit(server, freeMib);
+  await putManyKeys(server.clientUrl);
+  return server;
+}
+
+function limit({ pid }: ServerProcess, freeMib: number): void {
+  const usedKb = Number(/^VmSize:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+  execFileSync('prlimit', [`--pid=${pid}`, `--as=${usedKb * 1024 + freeMib * MIB}:`]);
+}
+
+describe.skipIf(!hasPrlimit)('with little address space', { timeout: 60_000 }, () => {
+  test("threads run in less than V8's default reservation", async () => {
+    const server = await limitedServer(480);
+    await readManyKeys(server.clientUrl);
+    await addUser(server.clientUrl);
+    expect(server.logTail()).not.toContain('no thread can read');
+  });
+
+  test('the main thread reads, passwords are hashed, and a defragmentation finds room', async () => {
+    const server = await limitedServer(300);
+    await readManyKeys(server.clientUrl);
+    expect(server.logTail()).toContain('raise the limit');
+    await addUser(server.clientUrl);
+    await call(server.clientUrl, 'maintenance/defragment');
+    await readManyKeys(server.clientUrl);
+  });
+
+  test('a password that no thread can hash fails with the reason, and works once there is room', async () => {
+    const server = await limitedServer(100);
+    await expect(addUser(server.clientUrl)).rejects.toThrow('cannot start a worker thread');
+    limit(server, 300);
+    await addUser(server.clientUrl);
+  });
+});

@@ -1,0 +1,222 @@
+/** What a writer does beside the log: old parts go, small ones become one, and what vanished is made up for. */
+import { expect, test } from 'vitest';
+import type { Generation } from '#adapters/backup/catalog.ts';
+import { parseObjectName } from '#adapters/backup/names.ts';
+import { listBackup } from '#adapters/backup/read-chain.ts';
+import { listBackups } from '#tools/cli/data/list-backups.ts';
+import { NodeClock } from '#adapters/platform/node-clock.ts';
+import { silentLogger, type Logger } from '#core/ports/logger.ts';
+import { until } from '../../../support/until.ts';
+import { ClockRig } from './clock-rig.ts';
+import { MemoryStore } from './memory-store.ts';
+import { History, restorableTo, TestMember, type TestMemberOptions } from './test-member.ts';
+
+const HOUR_MS = 3600 * 1000;
+const WAIT_MS = 5000;
+const RECOVERED = 'the backup is written again';
+
+function recorder(): { lines: string[]; logger: Logger } {
+  const lines: string[] = [];
+  const record = (message: string): void => void lines.push(message);
+  return { lines, logger: { ...silentLogger, info: record, warn: record, error: record } };
+}
+
+function list(store: MemoryStore): Promise<Generation[]> {
+  return listBackup({ store, signal: new AbortController().signal });
+}
+
+async function snapshotsOf(store: MemoryStore): Promise<number[]> {
+  return (await list(store)).map(({ snapshots }) => snapshots.length);
+}
+
+function begin(history: History, store: MemoryStore, options: TestMemberOptions): TestMember {
+  const member = new TestMember(history, store, options);
+  history.commit();
+  member.lead();
+  return member;
+}
+
+/** Commits until it is so. */
+async function write(
+  what: string,
+  history: History,
+  member: TestMember,
+  isDone: () => boolean | Promise<boolean>,
+): Promise<void> {
+  const step = async (): Promise<boolean> => {
+    history.commit();
+    member.apply();
+    return isDone();
+  };
+  await until(what, step, WAIT_MS);
+}
+
+/** Some snapshots with the log between them, of a member that has ended. */
+async function writeSome(history: History, store: MemoryStore): Promise<void> {
+  const member = begin(history, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS } });
+  await write('snapshots', history, member, () => member.writer.totals.snapshots >= 3);
+  await member.writer.stop();
+}
+
+test('a place that was full is written to again when old parts need not be kept any more', async () => {
+  const [store, history] = [MemoryStore.reliable(), new History('a')];
+  await writeSome(history, store);
+  store.bytesMax = store.bytes;
+  const member = begin(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: 0 } });
+  await until('its end in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  expect(await snapshotsOf(store)).toEqual([1]);
+  await member.writer.stop();
+});
+
+test('where no snapshot can be written, old parts go all the same, and the backup is not said to be well', async () => {
+  const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
+  await writeSome(history, store);
+  store.refused = '/snapshot-';
+  const member = begin(history, store, { settings: { snapshotMs: 50, keepMs: 0 }, logger });
+  await write('failures', history, member, () => member.writer.totals.failures >= 5);
+  expect(lines).not.toContain(RECOVERED);
+  await until('old parts gone', async () => (await snapshotsOf(store)).join() === '1', WAIT_MS);
+  store.refused = undefined;
+  await write('recovery', history, member, () => lines.includes(RECOVERED));
+  expect(lines.filter((line) => line.startsWith('cannot write'))).toHaveLength(1);
+  expect(member.writer.totals.snapshots).toBeGreaterThan(0);
+  await member.writer.stop();
+});
+
+test('a cluster that begins without data leaves the backup of the one before, however few snapshots it keeps', async () => {
+  const [store, lost, empty] = [MemoryStore.reliable(), new History('a'), new History('b')];
+  await writeSome(lost, store);
+  const [before = 0] = await snapshotsOf(store);
+  const member = begin(empty, store, { settings: { snapshotMs: 50, keepMs: HOUR_MS, keepSnapshots: 1 } });
+  await write('snapshots', empty, member, () => member.writer.totals.snapshots >= 3);
+  // The first one waits until it is old enough to take the place of those before.
+  await until('two of them', async () => (await snapshotsOf(store))[1] === 2, WAIT_MS);
+  expect(await snapshotsOf(store)).toEqual([before, 2]);
+  await member.writer.stop();
+});
+
+test.each(['/snapshot-', '/log-', ''])('a new snapshot makes up for objects with "%s" that vanished', async (part) => {
+  const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
+  const member = begin(history, store, { settings: { snapshotMs: HOUR_MS, keepMs: HOUR_MS }, logger });
+  const { writer } = member;
+  await until('a snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
+  await write('a log', history, member, async () => (await list(store)).some(({ logs }) => logs.length > 0));
+  await until('all of it', () => Promise.resolve(writer.behindSeconds === 0), WAIT_MS);
+  store.removeAll(part);
+  await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 2), WAIT_MS);
+  await write('more', history, member, () => true);
+  await until('its end in the backup', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  expect(lines.filter((line) => line.includes('objects of the backup are missing'))).toHaveLength(1);
+  expect(writer.totals.snapshots).toBe(2);
+  await writer.stop();
+});
+
+test.each([
+  ['that is merged', 5],
+  ['that is alone in its period', 1],
+])('a new snapshot makes up for a damaged log object %s, once', async (_what, count) => {
+  const [store, history, { lines, logger }] = [MemoryStore.reliable(), new History('a'), recorder()];
+  const settings = { snapshotMs: HOUR_MS, keepMs: HOUR_MS };
+  const first = begin(history, store, { settings: { ...settings, mergeMs: 1000 * HOUR_MS } });
+  await until('a snapshot', () => Promise.resolve(first.writer.totals.snapshots === 1), WAIT_MS);
+  for (let i = 0; i < count; i++) {
+    history.commit();
+    first.apply();
+    await until('a log object', async () => (await restorableTo(store)) === history.last, WAIT_MS);
+  }
+  await first.writer.stop();
+  const name = (await list(store))[0]?.logs[Math.floor(count / 2)]?.name as string;
+  (store.objects.get(name) as Uint8Array).fill(0xff, 32, 36);
+
+  // The period is long enough to hold all of them, and has just ended.
+  const clock = new NodeClock();
+  clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
+  const later = { snapshotMs: Infinity, keepMs: Infinity, mergeMs: 1000 * HOUR_MS };
+  const { writer } = begin(history, store, { settings: later, clock, logger });
+  await until('another snapshot', () => Promise.resolve(writer.totals.snapshots === 1), WAIT_MS);
+  await writer.stop();
+  expect(writer.totals).toMatchObject({ damagedObjects: 1, failures: 0, snapshots: 1 });
+  expect(lines).toContain('a log object of the backup is damaged: writing a new snapshot');
+  const states = (await listBackups({ store, key: undefined, check: true })).map(({ state }) => state);
+  expect(states).toEqual([expect.stringContaining('damaged'), 'ok']);
+  expect(await restorableTo(store)).toBe(history.last);
+  // The objects on either side of it are merged all the same.
+  expect((await list(store))[0]?.logs).toHaveLength(Math.min(count, 3) + 1);
+});
+
+test.each(['/snapshot-', '/log-', '/'])('a listing without "%s" is reported, and deletes nothing', async (part) => {
+  const rig = new ClockRig(HOUR_MS / 4, { snapshotMs: 2 * HOUR_MS, keepMs: 3 * HOUR_MS });
+  const { writer } = rig.lead({ offsetMs: 0 });
+  await rig.write(5 * HOUR_MS);
+  rig.store.unlisted = part;
+  const names = [...rig.store.objects.keys()];
+  await rig.write(5 * HOUR_MS);
+  expect(names.filter((name) => !rig.store.objects.has(name))).toEqual([]);
+  expect(writer.isListingIncomplete).toBe(true);
+  expect(writer.behindSeconds).toBeGreaterThan(3600);
+  expect(writer.totals.failures).toBeGreaterThan(0);
+  expect(rig.lines).toEqual([expect.stringContaining("the store's listing omits an object that exists")]);
+
+  rig.store.unlisted = undefined;
+  await rig.write(HOUR_MS);
+  expect([writer.isListingIncomplete, writer.behindSeconds]).toEqual([false, 0]);
+  expect(names.filter((name) => rig.store.objects.has(name))).toEqual([]);
+});
+
+test('a store that never lists anything is noticed right after the first snapshot', async () => {
+  const rig = new ClockRig(1000);
+  rig.store.unlisted = '/';
+  const { writer } = rig.lead({ offsetMs: 0 });
+  await rig.write(2000);
+  expect([writer.isListingIncomplete, writer.totals.snapshots]).toEqual([true, 1]);
+});
+
+/** Makes the store damage the new objects whose names match, until the returned function is called. */
+function damageNew(store: MemoryStore, matches: (name: string) => boolean): () => void {
+  const create = store.create.bind(store);
+  store.create = async (name, chunks) => {
+    const isNew = await create(name, chunks);
+    if (matches(name)) store.objects.get(name)?.fill(0xff, 32, 36);
+    return isNew;
+  };
+  return () => void (store.create = create);
+}
+
+test('the last sound snapshot outlives its retention until a later one can be read back', async () => {
+  const [store, history] = [MemoryStore.reliable(), new History('a')];
+  const member = begin(history, store, { settings: { snapshotMs: 50, keepMs: 1, mergeMs: 20 } });
+  const { totals } = member.writer;
+  const heal = damageNew(store, (name) => name.includes('/snapshot-') && totals.snapshots > 0);
+  const states = async (): Promise<string[]> =>
+    (await listBackups({ store, key: undefined, check: true })).map(({ state }) => state);
+  await write('a snapshot', history, member, () => totals.snapshots > 0);
+  const first = (await list(store))[0]?.snapshots[0]?.name as string;
+  await write('damaged snapshots', history, member, () => totals.damagedObjects >= 2);
+  expect(store.objects.has(first)).toBe(true);
+  heal();
+  await write('its removal', history, member, () => !store.objects.has(first));
+  await member.writer.stop();
+  expect(new Set(await states())).toEqual(new Set(['ok']));
+});
+
+test('log objects stay if the store damages the object that merges them', async () => {
+  const [store, history] = [MemoryStore.reliable(), new History('a')];
+  const settings = { snapshotMs: Infinity, keepMs: Infinity, mergeMs: 1000 * HOUR_MS };
+  const first = begin(history, store, { settings });
+  await write('log objects', history, first, async () => ((await list(store))[0]?.logs.length ?? 0) >= 3);
+  await first.writer.stop();
+  const parts = (await list(store))[0]?.logs ?? [];
+  let isMerged = false;
+  damageNew(store, (name) => {
+    const object = parseObjectName(name);
+    const isMatch = object?.kind === 'log' && object.first === parts[0]?.first;
+    isMerged ||= isMatch;
+    return isMatch;
+  });
+  const clock = new NodeClock();
+  clock.wallMs = () => Date.now() + 2000 * HOUR_MS;
+  const { writer } = begin(history, store, { settings, clock });
+  await until('the failed merge', () => Promise.resolve(isMerged && writer.totals.failures > 0), WAIT_MS);
+  await writer.stop();
+  expect((await list(store))[0]?.logs.slice(0, parts.length)).toEqual(parts);
+});

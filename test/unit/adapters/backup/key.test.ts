@@ -1,0 +1,24 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { readBackupKey, readEncryptionKey } from '#adapters/backup/key.ts';
+
+const dir = mkdtempSync(join(tmpdir(), 'quorate-key-'));
+afterAll(() => rmSync(dir, { recursive: true }));
+
+function keyFile(content: string): string {
+  writeFileSync(join(dir, 'key'), content);
+  return join(dir, 'key');
+}
+
+test('a key of line ends only can decrypt an existing backup, but not encrypt', () => {
+  const file = keyFile('\r\n'.repeat(16));
+  expect(readBackupKey(file).bytes).toHaveLength(0);
+  expect(() => readEncryptionKey(file)).toThrow(`the key in ${file} is empty`);
+});
+
+test('a key whose 32nd byte happens to be a line end still encrypts', () => {
+  const file = keyFile(`${'k'.repeat(31)}\n`);
+  expect(readEncryptionKey(file)).toEqual(readBackupKey(file));
+});

@@ -1,0 +1,87 @@
+/** The relations between a disk and a backup that take days to arise in a running server: purged WALs and expired objects. */
+import { expect, test } from 'vitest';
+import { readCatalog, type Generation } from '#adapters/backup/catalog.ts';
+import { findConflict, type LineageContext, type LocalHistory } from '#adapters/backup/lineage.ts';
+import { objectText } from '#adapters/backup/names.ts';
+
+const OURS = 'a'.repeat(16);
+const THEIRS = 'b'.repeat(16);
+const RAISED = 1_000_000_000;
+
+/** The index and revision at an object's end, and the hash of the entry there. */
+type End = readonly [index: number, revision: number, hash?: string];
+
+function generation(number: number, ...ends: readonly End[]): Generation[] {
+  const name = { number, tag: '00000000', key: 'plain' };
+  return readCatalog(
+    ends.map(([index, revision, hash]) => {
+      const end = { index, revision, term: 2, timeMs: index, mark: hash === undefined ? undefined : { index, hash } };
+      return { name: objectText({ kind: 'snapshot', generation: name, end }), bytes: 1 };
+    }),
+  );
+}
+
+/** The disk holds entries 500 to 1000, at revision 900. */
+async function conflictWith(
+  generations: readonly Generation[][],
+  context: Partial<LineageContext> = {},
+  disk: Partial<LocalHistory> = {},
+): Promise<string | undefined> {
+  const local: LocalHistory = {
+    firstIndex: 500,
+    lastIndex: 1000,
+    revision: 900,
+    revisionMax: disk.revision ?? 900,
+    isEmpty: false,
+    hasMark: ({ hash }) => Promise.resolve(hash === OURS),
+    ...disk,
+  };
+  const defaults = { superseded: {}, isAutomaticRestore: false, writesHere: true };
+  const conflict = await findConflict(generations.flat(), local, { ...defaults, ...context });
+  return conflict && `${conflict.kind} ${Number(conflict.generation.slice(1, 9))}`;
+}
+
+const own = generation(1, [600, 500, OURS], [1000, 900, OURS]);
+const restored = generation(2, [4, RAISED + 900, THEIRS], [20, RAISED + 910, THEIRS]);
+
+test.each<[string, Generation[][], string | undefined]>([
+  ['no backup', [], undefined],
+  ['a backup that ends with the disk', [own], undefined],
+  ['a backup that ends before the WAL begins', [generation(1, [4, 1, OURS], [300, 200, OURS])], undefined],
+  ['a backup that is ahead', [generation(1, [600, 500, OURS], [1001, 900, OURS])], 'ahead 1'],
+  ['a backup from which the disk diverged', [generation(1, [600, 500, OURS], [900, 800, THEIRS])], 'ahead 1'],
+  ['a backup whose shared objects expired', [generation(1, [5000, 4000, OURS])], 'continued 1'],
+  ['a restored successor', [own, restored], 'continued 2'],
+  ['a restored successor after the own generation expired', [restored], 'continued 2'],
+  ['a successor restored to an older revision', [own, generation(2, [4, 600, THEIRS])], 'continued 2'],
+  ['a successor with another key', [own, generation(2, [1001, 900])], 'continued 2'],
+  ['an idle own generation with another key', [own, generation(2, [999, 900])], undefined],
+  [
+    'an unrelated later cluster',
+    [own, generation(2, [4, 1, THEIRS], [700, 650, THEIRS], [9000, 8000, THEIRS])],
+    undefined,
+  ],
+  ['an earlier generation with higher revisions', [restored, generation(3, [1000, 900, OURS])], undefined],
+])('%s', async (_what, generations, expected) => {
+  expect(await conflictWith(generations)).toBe(expected);
+});
+
+test("a restored member's own generation is no conflict once the WAL has been purged of its marks", async () => {
+  const disk = { firstIndex: 1, lastIndex: 20, revision: RAISED + 910, hasMark: () => Promise.resolve(undefined) };
+  expect(await conflictWith([restored], {}, disk)).toBeUndefined();
+  expect(await conflictWith([restored], {}, { ...disk, revision: RAISED + 909 })).toBe('continued 2');
+});
+
+test('a superseded generation counts again once it grows', async () => {
+  const name = restored[0]?.text ?? '';
+  expect(await conflictWith([own, restored], { superseded: { [name]: 20 } })).toBeUndefined();
+  expect(await conflictWith([own, restored], { superseded: { [name]: 19 } })).toBe('continued 2');
+});
+
+test('a restored member without a generation is behind its source only if it shares the destination', async () => {
+  const source = generation(1, [4, 1, THEIRS], [2000, 1900, THEIRS]);
+  const context = { superseded: { [source[0]?.text ?? '']: 1500 }, isAutomaticRestore: true };
+  const disk = { firstIndex: 0, lastIndex: 5, revision: RAISED + 1400 };
+  expect(await conflictWith([source], context, disk)).toBe('ahead 1');
+  expect(await conflictWith([source], { ...context, writesHere: false }, disk)).toBeUndefined();
+});

@@ -1,0 +1,90 @@
+/** The decision table of --at-time: each rule, next to a similar backup to which it does not apply. */
+import { expect, test } from 'vitest';
+import { readCatalog } from '#adapters/backup/catalog.ts';
+import { clockRecordText } from '#adapters/backup/clock-records.ts';
+import { objectText } from '#adapters/backup/names.ts';
+import { findTarget } from '#adapters/backup/target.ts';
+import { candidateOf, decide } from '#adapters/backup/time-rules.ts';
+import { HOUR_MS } from './clock-rig.ts';
+
+/** A snapshot and the log objects after it. */
+interface Written {
+  readonly hours: readonly number[];
+  /** Default: 1. */
+  readonly terms?: readonly number[];
+  /** Default: 1, 2, 3 and so on. */
+  readonly indexes?: readonly number[];
+  readonly isOtherCluster?: true;
+  /** The last hour in the backup when the writer began with a clock that was behind. */
+  readonly foundHour?: number;
+}
+
+function objectNames({ hours, terms, indexes, isOtherCluster, foundHour }: Written, position: number): string[] {
+  const generation = { number: position + 1, tag: isOtherCluster ? 'f0f00000' : 'c1c10000', key: 'plain' };
+  const indexAt = (at: number): number => indexes?.[at] ?? at + 1;
+  return hours.flatMap((hour, at) => {
+    const index = indexAt(at);
+    const end = { index, revision: index, term: terms?.[at] ?? 1, timeMs: hour * HOUR_MS, mark: undefined };
+    if (at > 0) return objectText({ kind: 'log', generation, first: indexAt(at - 1) + 1, end });
+    const snapshot = objectText({ kind: 'snapshot', generation, end });
+    if (foundHour === undefined) return snapshot;
+    return [
+      snapshot,
+      clockRecordText(generation, { ...end, kind: 'start', sequence: 0, previousMs: foundHour * HOUR_MS }),
+    ];
+  });
+}
+
+/** Every case restores hour 20. */
+const TIME_MS = 20 * HOUR_MS;
+const RUNNING: Written = { hours: [10, 30] };
+const DOWN: Written = { hours: [10, 30], terms: [1, 3], indexes: [1, 9] };
+const SET_BACK: Written = { hours: [10, 30, 15, 25] };
+const NEXT_LEADER: Written = { hours: [15, 19], terms: [2, 2], indexes: [5, 6] };
+
+const CASES: [name: string, first: Written, second: Written, rule: string, taken: 1 | 2 | 'refused'][] = [
+  ['overtaken: leaders alternate', DOWN, NEXT_LEADER, 'newest', 2],
+  ['not overtaken by another cluster', DOWN, { ...NEXT_LEADER, isOtherCluster: true }, 'covering', 1],
+  ['replaced: a successor ran during the downtime', DOWN, { hours: [15, 25], foundHour: 30 }, 'covering', 2],
+  ['ambiguous beside a covering generation', SET_BACK, RUNNING, 'ambiguous', 'refused'],
+  ['ambiguous beside a stopped generation', SET_BACK, { hours: [5] }, 'covering', 'refused'],
+  [
+    'repeated: the clock went back between the generations',
+    RUNNING,
+    { hours: [15, 25], foundHour: 30 },
+    'repeated',
+    'refused',
+  ],
+  [
+    'repeated: the clock went back in the first generation',
+    { hours: [10, 30, 12] },
+    { hours: [15, 25] },
+    'repeated',
+    'refused',
+  ],
+  ['not repeated: the second clock never came near', RUNNING, { hours: [5], foundHour: 30 }, 'covering', 1],
+  ['repeated downtime', DOWN, { hours: [5], foundHour: 30 }, 'repeated downtime', 'refused'],
+  ['covering: a copy runs beside the cluster', RUNNING, { hours: [15, 25] }, 'covering', 2],
+  ['covering: a test restore has ended', RUNNING, { hours: [15, 19] }, 'covering', 1],
+  ['covering: the second generation began later', RUNNING, { hours: [31, 40] }, 'covering', 1],
+  ['not covering: a deposed leader wrote late', RUNNING, NEXT_LEADER, 'newest', 2],
+  ['newest: the successor', { hours: [1, 5] }, { hours: [6, 7] }, 'newest', 2],
+  ['newest: the cluster outlived a test restore', { hours: [1, 9] }, { hours: [6, 7] }, 'newest', 1],
+];
+
+function expectDecision(names: readonly string[], rule: string, taken: number | 'refused'): void {
+  const generations = readCatalog(names.map((name) => ({ name, bytes: 1 })));
+  expect(decide(generations.flatMap((generation) => candidateOf(generation, TIME_MS) ?? [])).rule).toBe(rule);
+  const find = (): number => findTarget(generations, { timeMs: TIME_MS }).generation.name.number;
+  if (taken === 'refused') expect(find).toThrow('is ambiguous');
+  else expect(find()).toBe(taken);
+}
+
+test.each(CASES)('%s', (_name, first, second, rule, taken) => {
+  expectDecision([...objectNames(first, 0), ...objectNames(second, 1)], rule, taken);
+});
+
+test('stopped: a generation that saw the time wins, even with a gap in its log', () => {
+  const withGap = objectNames({ hours: [10, 25, 30] }, 0).toSpliced(1, 1);
+  expectDecision([...withGap, ...objectNames({ hours: [5], foundHour: 30 }, 1)], 'newest', 1);
+});

@@ -1,0 +1,37 @@
+import { once } from 'node:events';
+import { createServer, get, type ServerResponse } from 'node:http';
+import { connect, type AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { writeBodyPart } from '#adapters/peer/stream-writer.ts';
+
+/** Short parts and long ones take different ways to the socket, and a chunk without bytes would end the body. */
+const PARTS = [1, 0, 15, 16, 4000, 4001, 2, 3_000_000, 3, 256].map((length, i) => String(i).repeat(length));
+
+async function serve(isSpread: boolean): Promise<number> {
+  const answer = async (response: ServerResponse) => {
+    response.flushHeaders();
+    const written = [];
+    for (const part of PARTS) {
+      written.push(new Promise((resolve) => writeBodyPart(response, Buffer.from(part), resolve)));
+      if (isSpread) await new Promise(setImmediate);
+    }
+    await Promise.all(written);
+    response.end();
+  };
+  const server = createServer((_, response) => void answer(response));
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+test.each([false, true])('parts arrive in order; spread over turns: %s', async (isSpread) => {
+  const [response] = await once(get({ host: '127.0.0.1', port: await serve(isSpread), agent: false }), 'response');
+  expect((await text(response)) === PARTS.join('')).toBe(true);
+});
+
+test('a proxy that speaks HTTP/1.0 gets no chunks', async () => {
+  const socket = connect(await serve(true), '127.0.0.1');
+  socket.write('GET / HTTP/1.0\r\n\r\n');
+  expect((await text(socket)).split('\r\n\r\n')[1] === PARTS.join('')).toBe(true);
+});

@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest';
+import { cgroupMemory } from '#adapters/platform/memory-limit.ts';
+
+const V1_MOUNT = (root: string): string => `40 36 0:36 ${root} /cg/memory rw,relatime - cgroup cgroup rw,memory\n`;
+const V2_MOUNT = '46 36 0:42 / /cg rw,relatime shared:4 - cgroup2 cgroup2 rw\n';
+const V1_UNLIMITED = '9223372036854771712\n';
+
+function memoryOf(groups: string, mounts: string, files: Record<string, string>): ReturnType<typeof cgroupMemory> {
+  const all: Record<string, string> = { '/proc/self/cgroup': groups, '/proc/self/mountinfo': mounts, ...files };
+  return cgroupMemory((path) => all[path]);
+}
+
+test.each(['memory.max', 'memory.high'])('%s of a parent cgroup limits the process', (file) => {
+  const files = {
+    '/cg/a.slice/b.service/memory.max': 'max\n',
+    '/cg/a.slice/b.service/memory.current': '100\n',
+    [`/cg/a.slice/${file}`]: '5000\n',
+  };
+  expect(memoryOf('0::/a.slice/b.service\n', V2_MOUNT, files)).toEqual({ limitBytes: 5000, usedBytes: 100 });
+});
+
+test('a container with a cgroup namespace reads the root of the mount', () => {
+  expect(memoryOf('0::/\n', V2_MOUNT, { '/cg/memory.max': '7000\n' }).limitBytes).toBe(7000);
+});
+
+test('the soft limit of cgroup v1 is no limit, and v1 wins over a unified hierarchy beside it', () => {
+  const files = {
+    '/cg/memory/a/memory.soft_limit_in_bytes': '1000\n',
+    '/cg/memory/a/memory.limit_in_bytes': V1_UNLIMITED,
+    '/cg/memory/a/memory.usage_in_bytes': '100\n',
+    '/cg/memory/memory.limit_in_bytes': '9000\n',
+  };
+  expect(memoryOf('4:memory:/a\n0::/\n', V1_MOUNT('/') + V2_MOUNT, files)).toEqual({
+    limitBytes: 9000,
+    usedBytes: 100,
+  });
+});
+
+test('a cgroup v1 container is limited by a parent that it cannot see', () => {
+  const files = {
+    '/cg/memory/memory.limit_in_bytes': V1_UNLIMITED,
+    '/cg/memory/memory.stat': 'cache 1\nhierarchical_memory_limit 6000\n',
+  };
+  expect(memoryOf('4:memory:/pod/c\n', V1_MOUNT('/pod/c'), files).limitBytes).toBe(6000);
+});
+
+test('there is no limit without cgroups', () => {
+  expect(cgroupMemory(() => undefined)).toEqual({ limitBytes: Infinity, usedBytes: undefined });
+});

@@ -1,0 +1,220 @@
+import { describe, expect, it } from 'vitest';
+import { SingleKeyResponse } from '#core/apply/single-key-response.ts';
+import { SeededRandom } from '#core/base/random.ts';
+import { FrameParser } from '#adapters/rpc/h2/frame-parser.ts';
+import { FloodGuard, TokenBucket } from '#adapters/rpc/h2/flood-guard.ts';
+import { ReceiveWindow } from '#adapters/rpc/h2/receive-window.ts';
+import { MessageAssembler } from '#adapters/rpc/h2/message-assembler.ts';
+import { Outbound } from '#adapters/rpc/h2/outbound.ts';
+import { PREFACE } from '#adapters/rpc/h2/protocol.ts';
+import { ManualClock } from '../../../../support/manual-clock.ts';
+
+/** Cuts bytes into random pieces. */
+function* pieces(random: SeededRandom, bytes: Buffer): Generator<Buffer> {
+  for (let at = 0; at < bytes.length;) {
+    const size = random.below(4) === 0 ? 1 + random.below(bytes.length) : 1 + random.below(12);
+    yield bytes.subarray(at, at + size);
+    at += size;
+  }
+}
+
+const randomBytes = (random: SeededRandom, length: number): Buffer =>
+  Buffer.from(Array.from({ length }, () => random.below(256)));
+
+describe('FrameParser', () => {
+  it('finds the same frames however the bytes are cut', () => {
+    const random = new SeededRandom(3);
+    for (let round = 0; round < 300; round++) {
+      const sent: unknown[][] = [];
+      const parts: Buffer[] = [PREFACE];
+      for (let i = random.below(8); i >= 0; i--) {
+        const payload = randomBytes(random, random.below(3) === 0 ? 0 : random.below(300));
+        const header = Buffer.alloc(9);
+        const [type, flags, streamId] = [random.below(12), random.below(256), random.below(0x7fff_ffff)];
+        header.writeUIntBE(payload.length, 0, 3);
+        header.set([type, flags], 3);
+        header.writeUInt32BE((streamId | 0x8000_0000) >>> 0, 5);
+        parts.push(header, payload);
+        sent.push([type, flags, streamId, payload.toString('hex')]);
+      }
+      const seen: unknown[][] = [];
+      const parser = new FrameParser({
+        frame: (type, flags, streamId, buf, start, end) =>
+          void seen.push([type, flags, streamId, buf.subarray(start, end).toString('hex')]),
+      });
+      for (const piece of pieces(random, Buffer.concat(parts))) parser.feed(piece, () => false);
+      expect(seen).toEqual(sent);
+    }
+  });
+
+  it('stops when told to', () => {
+    let seen = 0;
+    const parser = new FrameParser({ frame: () => void seen++ });
+    parser.feed(Buffer.concat([PREFACE, Buffer.alloc(90)]), () => seen >= 3);
+    expect(seen).toBe(3);
+  });
+});
+
+describe('MessageAssembler', () => {
+  it('finds the same messages however the bytes are cut', () => {
+    const random = new SeededRandom(5);
+    for (let round = 0; round < 300; round++) {
+      const sent: [string, boolean][] = [];
+      const parts: Buffer[] = [];
+      for (let i = random.below(6); i >= 0; i--) {
+        const body = randomBytes(random, random.below(3) === 0 ? 0 : random.below(400));
+        const prefix = Buffer.alloc(5);
+        const isCompressed = random.below(2) === 1;
+        prefix[0] = isCompressed ? 1 : 0;
+        prefix.writeUInt32BE(body.length, 1);
+        parts.push(prefix, body);
+        sent.push([body.toString('hex'), isCompressed]);
+      }
+      const seen: [string, boolean][] = [];
+      const sink = {
+        assembled: (bytes: Buffer, isCompressed: boolean) => void seen.push([bytes.toString('hex'), isCompressed]),
+        assemblyFailed: (error: Error) => {
+          throw error;
+        },
+      };
+      const assembler = new MessageAssembler(sink, 1000);
+      for (const piece of pieces(random, Buffer.concat(parts))) assembler.feed(piece, 0, piece.length);
+      expect(seen).toEqual(sent);
+      expect(assembler.isWithinMessage).toBe(false);
+      expect(assembler.heldBytes).toBe(0);
+    }
+  });
+
+  it.each([[[16]], [[3, 5]], [[1, 2, 3, 4, 5]]])('refuses a message over the limit, cut at %j', (cuts) => {
+    const seen: string[] = [];
+    const assembler = new MessageAssembler(
+      { assembled: () => seen.push('assembled'), assemblyFailed: (error) => seen.push(error.message) },
+      10,
+    );
+    const bytes = Buffer.concat([Buffer.from([0, 0, 0, 0, 11]), Buffer.alloc(11)]);
+    const results = cuts.map((end, i) => assembler.feed(bytes, cuts[i - 1] ?? 0, end));
+    expect(results).toEqual(cuts.map((_, i) => i < cuts.length - 1));
+    expect(seen).toEqual(['grpc: received message larger than max (11 vs. 10)']);
+  });
+
+  it('does not allocate what a client only announces', () => {
+    const assembler = new MessageAssembler({ assembled: () => {}, assemblyFailed: () => {} }, 1e9);
+    assembler.feed(Buffer.from([0, 0x3b, 0x9a, 0xca, 0x00, 1, 2, 3]), 0, 8);
+    expect(assembler.isWithinMessage).toBe(true);
+    expect(assembler.heldBytes).toBeLessThanOrEqual(64 * 1024);
+  });
+});
+
+function take(outbound: Outbound, bytes: number): Buffer {
+  const parts: Uint8Array[] = [];
+  const copy = (part: Uint8Array): void => void parts.push(part);
+  outbound.take(bytes, { copy, writeOwned: copy, freeAfterWrite: () => {} });
+  const taken = Buffer.concat(parts);
+  expect(taken.length).toBe(bytes);
+  return taken;
+}
+
+describe('Outbound', () => {
+  it('gives out, in any pieces, what was pushed', () => {
+    const random = new SeededRandom(9);
+    for (let round = 0; round < 200; round++) {
+      const outbound = new Outbound();
+      const expected: Buffer[] = [];
+      const taken: Buffer[] = [];
+      for (let step = 0; step < 30; step++) {
+        if (random.below(2) === 0) {
+          const head = randomBytes(random, random.below(5) === 0 ? 4097 + random.below(500) : random.below(50));
+          const tail = random.below(2) === 0 ? randomBytes(random, random.below(60)) : undefined;
+          outbound.push(head, tail);
+          const prefix = Buffer.alloc(5);
+          prefix.writeUInt32BE(head.length + (tail?.length ?? 0), 1);
+          expected.push(prefix, head, tail ?? Buffer.alloc(0));
+        } else {
+          taken.push(take(outbound, random.below(outbound.bytes + 1)));
+        }
+      }
+      const rest = take(outbound, outbound.bytes);
+      expect(Buffer.concat([...taken, rest]).equals(Buffer.concat(expected))).toBe(true);
+      expect(outbound.bytes).toBe(0);
+    }
+  });
+
+  it('does not keep the memory that a short response was cut from', () => {
+    const outbound = new Outbound();
+    const answers = new SingleKeyResponse();
+    answers.begin({ revision: 7 });
+    const answer = answers.finish({ kvs: [Buffer.alloc(4000, 'a')], count: 1, more: false, revision: 7 });
+    const expected = Buffer.from(answer);
+    expect(answer.buffer.byteLength).toBeGreaterThan(answer.length);
+    outbound.push(answer, undefined);
+    // Only a copy is as it was.
+    answer.fill(0);
+    const out = take(outbound, outbound.bytes);
+    expect(out.subarray(5).equals(expected)).toBe(true);
+  });
+});
+
+describe('FloodGuard', () => {
+  it('fills up again', () => {
+    const bucket = new TokenBucket(3, 1000);
+    expect([0, 0, 0, 0].map((ms) => bucket.take(ms))).toEqual([true, true, true, false]);
+    expect([2, 2, 2].map((ms) => bucket.take(ms))).toEqual([true, true, false]);
+    expect([1000, 1000, 1000, 1000].map((ms) => bucket.take(ms))).toEqual([true, true, true, false]);
+  });
+
+  it('pauses reading only above the rate of resets, and never closes the connection for them', () => {
+    let pauses = 0;
+    const guard = new FloodGuard(() => pauses++);
+    for (let ms = 0; ms < 60_000; ms += 4) {
+      guard.onReset(ms);
+      guard.onIdleFrame(ms);
+    }
+    for (let i = 0; i < 10_000; i++) {
+      guard.onReset(60_000);
+      guard.onLateReset(60_000);
+    }
+    expect(pauses).toBe(0);
+    for (let i = 0; i < 3; i++) guard.onReset(60_000);
+    expect(pauses).toBe(3);
+  });
+
+  it('closes a connection that provokes many resets', () => {
+    const guard = new FloodGuard(() => {});
+    expect(() => {
+      for (let i = 0; i < 3000; i++) guard.onProvokedReset(0);
+    }).toThrow('too many streams reset');
+  });
+});
+
+describe('ReceiveWindow', () => {
+  it('stays closed only while the budget is full and more than a window of requests is pending', () => {
+    const budget = { isFull: false, pendingChanged: () => {} };
+    const updates: number[] = [];
+    const window = new ReceiveWindow(100, budget, new ManualClock(), (bytes) => void updates.push(bytes));
+    window.pendingChanged(150);
+    window.take(60);
+    expect(updates).toEqual([60]);
+    budget.isFull = true;
+    window.take(100);
+    expect(updates).toEqual([60]);
+    window.pendingChanged(-50);
+    window.take(70);
+    expect(updates).toEqual([60, 100, 70]);
+  });
+
+  it('admits small requests while pending ones never finish, and reopens once others free the budget', () => {
+    const sizeBytes = 1024 ** 2;
+    const budget = { isFull: true, pendingChanged: () => {} };
+    const clock = new ManualClock();
+    const updates: number[] = [];
+    const window = new ReceiveWindow(sizeBytes, budget, clock, (bytes) => void updates.push(bytes));
+    window.pendingChanged(2 * sizeBytes);
+    window.take(sizeBytes);
+    clock.advance(10_000);
+    expect(updates).toEqual([16_384]);
+    window.take(100);
+    budget.isFull = false;
+    clock.advance(250);
+    expect(updates).toEqual([16_384, sizeBytes - 16_384 + 100]);
+  });
+});

@@ -1,0 +1,92 @@
+import { describe, expect, it } from 'vitest';
+import { WriteScheduler } from '#adapters/rpc/h2/write-scheduler.ts';
+import { WRITE_CHUNK_BYTES, SocketCapacity } from '#adapters/rpc/h2/socket-capacity.ts';
+import { FakeClock } from '../fake-clock.ts';
+
+/** A chunk takes a millisecond. It is noted under its sender's name, in capitals where it may be large. */
+function setUp(held = { isFull: false }) {
+  const clock = new FakeClock();
+  const scheduler = new WriteScheduler(clock, held);
+  const sent: string[] = [];
+  const add = (name: string, chunks: number): void => {
+    let left = chunks;
+    scheduler.add({
+      isFlushDue: false,
+      get hasChunk() {
+        return left > 0;
+      },
+      flush: () => chunks === 0 && sent.push(name) > 0,
+      sendChunk(isQuiet) {
+        left--;
+        sent.push(isQuiet ? name.toUpperCase() : name);
+        clock.advance(1);
+      },
+    });
+  };
+  const iterate = async (): Promise<string> => {
+    await new Promise((resolve) => setImmediate(resolve));
+    return sent.splice(0).join(' ');
+  };
+  return { clock, add, iterate };
+}
+
+describe('WriteScheduler', () => {
+  it('lets long responses take turns until all are sent', async () => {
+    const { add, iterate } = setUp();
+    add('a', 3);
+    add('b', 1);
+    for (const expected of ['A', 'B', 'A', 'A', '']) expect(await iterate()).toBe(expected);
+  });
+
+  it('sends short responses first, and small chunks for a while after them', async () => {
+    const { clock, add, iterate } = setUp();
+    add('a', 3);
+    add('put', 0);
+    add('get', 0);
+    expect(await iterate()).toBe('put get a');
+    expect(await iterate()).toBe('a');
+    clock.advance(100);
+    expect(await iterate()).toBe('A');
+  });
+
+  it('lets nobody look like a client that does not read while memory is short', async () => {
+    const { add, iterate } = setUp({ isFull: true });
+    for (const name of 'abcdef') add(name, 2);
+    expect(await iterate()).toBe('a b c d e f');
+  });
+
+  it('gives long responses as much time as other work took, up to a limit', async () => {
+    const { clock, add, iterate } = setUp();
+    add('a', 9);
+    await iterate();
+    clock.advance(3);
+    expect(await iterate()).toBe('A A A');
+    clock.advance(500);
+    expect(await iterate()).toBe('A A A A');
+  });
+});
+
+describe('SocketCapacity', () => {
+  it('has large chunks only for as long as a client reads fast', () => {
+    const clock = new FakeClock();
+    const capacity = new SocketCapacity(clock, false);
+    const send = (chunks: number, ms: number): number => {
+      for (let i = 0; i < chunks; i++) {
+        capacity.note(WRITE_CHUNK_BYTES, WRITE_CHUNK_BYTES);
+        clock.advance(ms);
+        capacity.note(0, 0);
+      }
+      return capacity.writeChunkBytesMax;
+    };
+    expect(send(100, 200)).toBe(WRITE_CHUNK_BYTES);
+    expect(send(16, 1)).toBe(WRITE_CHUNK_BYTES);
+    expect(send(16, 1)).toBe(4 * WRITE_CHUNK_BYTES);
+    expect(send(1, 200)).toBe(WRITE_CHUNK_BYTES);
+  });
+
+  it('reports what a socket holds beyond a usual chunk', () => {
+    const capacity = new SocketCapacity(new FakeClock(), false);
+    const changes = [100, WRITE_CHUNK_BYTES + 70, WRITE_CHUNK_BYTES + 20, 0].map((bytes) => capacity.note(0, bytes));
+    expect(changes).toEqual([0, 70, -50, -20]);
+  });
+});

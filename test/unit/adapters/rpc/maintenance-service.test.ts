@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { MaintenanceService } from '#core/gen/services.ts';
+import { ServiceRegistry } from '#adapters/rpc/service-registry.ts';
+import { registerMaintenance } from '#adapters/rpc/services/maintenance-service.ts';
+import type { StreamCall } from '#adapters/rpc/transport.ts';
+import type { MaintenanceApi } from '#server/api/maintenance-api.ts';
+import type { DatabaseSnapshot } from '#server/state/snapshot-source.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+test('four clients get a snapshot at a time, and the next one when one of them has gone', async () => {
+  const opened: PromiseWithResolvers<DatabaseSnapshot>[] = [];
+  const open = (): Promise<DatabaseSnapshot> => {
+    const snapshot = Promise.withResolvers<DatabaseSnapshot>();
+    opened.push(snapshot);
+    return snapshot.promise;
+  };
+  const registry = new ServiceRegistry();
+  const server = { clock: new ManualClock(), authenticator: { requireSnapshots: () => Promise.resolve() } };
+  registerMaintenance(registry, server as unknown as Parameters<typeof registerMaintenance>[1], {} as MaintenanceApi, {
+    open,
+  });
+  const method = registry.find(MaintenanceService.methods.Snapshot.path);
+  if (method?.kind !== 'server_stream') throw new Error('Snapshot is not served');
+  const ask = async (): Promise<void> => method.handler({ ctx: {} } as StreamCall, new Uint8Array(0));
+
+  const [first] = [ask(), ask(), ask(), ask()];
+  void ask();
+  await new Promise(setImmediate);
+  expect(opened).toHaveLength(4);
+  opened[0]?.reject(new Error('gone'));
+  await expect(first).rejects.toThrow('gone');
+  await expect.poll(() => opened.length).toBe(5);
+});

@@ -1,0 +1,95 @@
+/** Rows of table `rev` are mostly appended and read in order. Any other order must work too. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { SeededRandom } from '#core/base/random.ts';
+import { encodeRevision } from '#core/mvcc/revision.ts';
+import { openDatabase } from '#adapters/storage/database/open.ts';
+import { commit, withView } from '../../../../conformance/backend/support.ts';
+
+test('rows of any order are all there, after a restart in between too', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const path = join(dir, 'data.mdb');
+  const random = new SeededRandom(7);
+  const expected = new Map<number, number>();
+  let backend = openDatabase({ path, noSync: true });
+  let newest = 0;
+  for (let round = 0; round < 300; round++) {
+    await commit(backend, (batch) => {
+      for (let i = random.below(20); i > 0; i--) {
+        // The newest may go, as after a compaction: then lower ones come last.
+        const revision = random.below(4) === 0 ? 1 + random.below(newest + 1) : ++newest;
+        const isDeleted = random.below(6) === 0;
+        if (isDeleted) batch.delete('rev', encodeRevision(revision, 0));
+        else batch.put('rev', encodeRevision(revision, 0), Uint8Array.of(round % 256));
+        if (isDeleted) expected.delete(revision);
+        else expected.set(revision, round % 256);
+      }
+    });
+    if (random.below(20) > 0) continue;
+    backend.close();
+    backend = openDatabase({ path, noSync: true });
+  }
+  const found = withView(backend, (view) => {
+    const rows: [Uint8Array, number | undefined][] = [];
+    const cursor = view.cursor('rev');
+    for (let isRow = cursor.seek(Uint8Array.of(0)); isRow; isRow = cursor.next())
+      rows.push([cursor.key, cursor.value[0]]);
+    return rows;
+  });
+  const sorted = [...expected].sort(([a], [b]) => a - b);
+  expect(found).toEqual(sorted.map(([revision, value]) => [encodeRevision(revision, 0), value]));
+  backend.close();
+  rmSync(dir, { recursive: true });
+});
+
+test('each is found, whatever was read before it', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
+  const random = new SeededRandom(8);
+  const rows = new Map<string, number>();
+  const name = (main: number, sub: number): string => `${main}/${sub}`;
+  await commit(backend, (batch) => {
+    for (let main = 1; main <= 400; main++) {
+      for (let sub = 0; sub < 1 + random.below(3); sub++) {
+        if (random.below(10) === 0) continue;
+        const bytes = random.below(300);
+        batch.put('rev', encodeRevision(main, sub), new Uint8Array(bytes));
+        rows.set(name(main, sub), bytes);
+      }
+    }
+  });
+  withView(backend, (view) => {
+    const cursor = view.cursor('rev');
+    let [main, sub] = [1, 0];
+    for (let read = 0; read < 20_000; read++) {
+      // Mostly the next one, as where objects are listed that were written one after the other.
+      if (random.below(8) === 0) [main, sub] = [random.below(402), random.below(3)];
+      else if (random.below(3) === 0) sub++;
+      else [main, sub] = [main + 1, 0];
+      const key = encodeRevision(main, sub);
+      let found: number | undefined;
+      if (random.below(2) === 0) found = view.get('rev', key)?.length;
+      else view.visit('rev', key, { take: (_, start, end) => void (found = end - start) });
+      expect([main, sub, found]).toEqual([main, sub, rows.get(name(main, sub))]);
+      if (random.below(5) === 0) cursor.seek(encodeRevision(random.below(400), 0));
+    }
+  });
+  backend.close();
+  rmSync(dir, { recursive: true });
+});
+
+test('new revisions leave no free space between them', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'quorate-revisions-'));
+  const backend = openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
+  const [rows, valueBytes] = [20_000, 300];
+  for (let revision = 1; revision <= rows; revision += 100) {
+    await commit(backend, (batch) => {
+      for (let i = 0; i < 100; i++) batch.put('rev', encodeRevision(revision + i, 0), new Uint8Array(valueBytes));
+    });
+  }
+  expect(backend.sizeInUseBytes()).toBeLessThan(1.2 * rows * valueBytes);
+  backend.close();
+  rmSync(dir, { recursive: true });
+});

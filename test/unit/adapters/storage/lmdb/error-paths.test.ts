@@ -1,0 +1,107 @@
+/** Damage and failures that LMDB would obey, crash on, or report under another name. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { DamagedDataError, isDamage } from '#core/base/damage.ts';
+import { NoSpaceError } from '#core/mvcc/backend.ts';
+import { openLmdbBackend, type LmdbBackend } from '#adapters/storage/lmdb/backend.ts';
+import { commitFailure } from '#adapters/storage/lmdb/failures.ts';
+import { checkDataFile } from '#adapters/storage/lmdb/file-header.ts';
+import { restoreMetaPage } from '#adapters/storage/lmdb/meta-pages.ts';
+import { LmdbError } from '#adapters/storage/lmdb/native/native.ts';
+import { auditPages } from '#adapters/storage/lmdb/page-audit.ts';
+import { commit, withView } from '../../../../conformance/backend/support.ts';
+import { PAGE_BYTES, flipBit, lmdbPages, overwrite, zeroBlock } from '../../../../support/file-damage.ts';
+
+const META_BYTES = 168;
+const LAST_PAGE_AT = 144;
+const dir = mkdtempSync(join(tmpdir(), 'quorate-error-paths-'));
+let path = join(dir, 'intact.mdb');
+let intact: Buffer;
+
+const open = (): LmdbBackend => openLmdbBackend({ path, noSync: true, mapSizeBytes: 2 ** 26 });
+
+function fill(backend: LmdbBackend, prefix: string): Promise<void> {
+  return commit(backend, (batch) => {
+    for (let row = 0; row < 20; row++) batch.put('rev', Buffer.from(`${prefix}${row}`), new Uint8Array(500));
+  });
+}
+
+beforeAll(async () => {
+  const backend = open();
+  for (const prefix of ['a', 'a', 'b', 'a']) await fill(backend, prefix);
+  backend.close();
+  intact = readFileSync(path);
+});
+beforeEach(() => {
+  path = join(mkdtempSync(join(dir, 'case-')), 'data.mdb');
+  writeFileSync(path, intact);
+});
+afterAll(() => rmSync(dir, { recursive: true }));
+
+function isRefused(): boolean {
+  try {
+    checkDataFile(path, 'write');
+    return false;
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return true;
+  }
+}
+
+test.each([0, 1])('each bit of meta page %i is harmless, or a repair finds it', { timeout: 120_000 }, async (page) => {
+  for (let bit = 0; bit < 8 * META_BYTES; bit++) {
+    const where = `byte ${bit >> 3}, bit ${bit & 7}`;
+    rmSync(path);
+    writeFileSync(path, intact);
+    flipBit(path, page * PAGE_BYTES + (bit >> 3), bit & 7);
+    if (isRefused() && !restoreMetaPage(path)) {
+      expect(auditPages(path).faults, where).not.toEqual([]);
+      continue;
+    }
+    const backend = open();
+    await fill(backend, 'c');
+    withView(backend, (view) => expect(view.get('rev', Buffer.from('b7')), where).toHaveLength(500));
+    backend.close();
+    expect(auditPages(path), where).toMatchObject({ faults: [], leaked: 0 });
+  }
+});
+
+test('damage that a commit meets is reported as damage', async () => {
+  for (const { table, kind, offset } of lmdbPages(path))
+    if (table === 'rev' && kind === 'leaf') zeroBlock(path, offset);
+  const backend = open();
+  const committed = fill(backend, 'a');
+  await expect(committed).rejects.toThrow(DamagedDataError);
+  await expect(committed).rejects.toThrow('MDB_BAD_TXN');
+  backend.close();
+});
+
+test('a lock file that cannot be opened is a system error, and a later attempt succeeds', () => {
+  mkdirSync(`${path}-lock`);
+  expect(open).toThrow(expect.objectContaining({ code: 'EISDIR', syscall: 'open', path: `${path}-lock` }));
+  rmSync(`${path}-lock`, { recursive: true });
+  open().close();
+  expect(readFileSync(path).equals(intact)).toBe(true);
+});
+
+test('closing truncates the reserve and no more, whatever the meta pages say', async () => {
+  const backend = open();
+  await fill(backend, 'c');
+  const sizeBytes = backend.sizeBytes();
+  expect(statSync(path).size).toBeGreaterThan(sizeBytes);
+  for (const page of [0, 1]) overwrite(path, page * PAGE_BYTES + LAST_PAGE_AT, Uint8Array.of(3));
+  backend.close();
+  expect(statSync(path).size).toBe(sizeBytes);
+});
+
+test("a failed page write is retried only if its text fitted into LMDB's buffer, and is never damage", () => {
+  const failure = (code: string, sizes: string): Error => {
+    const text = `Attempting to write page at position 104857600, size 151552, blocks 3, buffer sizes ${sizes}`;
+    return commitFailure(path, new LmdbError(code, `${code}: ${text}`));
+  };
+  expect(failure('ENOSPC', '4096 4096 4096')).toBeInstanceOf(NoSpaceError);
+  expect(failure('ENOSPC', '151552 151552 151552')).not.toBeInstanceOf(NoSpaceError);
+  expect(isDamage(failure('MDB_BAD_TXN', '4096 4096 4096'))).toBe(false);
+});

@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest';
+import { EMPTY } from '#core/base/bytes.ts';
+import { ExemptKeys } from '#core/usage/exempt-keys.ts';
+
+test.each([
+  ['/tenant/', 1, true],
+  ['/registry/', 1, true],
+  ['/registry/secrets/', 1, false],
+  ['/tenant/', 0, false],
+  ['/registry/', 0, false],
+])('masterleases/ under a quota on %s of %i is exempt: %s', (prefix, limit, isExempt) => {
+  const exempt = new ExemptKeys([Buffer.from('/registry/')], [{ prefix, limit }]);
+  expect(exempt.prefixOf(Buffer.from(`${prefix}masterleases/a`), EMPTY) !== undefined).toBe(isExempt);
+});

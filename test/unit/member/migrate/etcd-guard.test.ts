@@ -1,0 +1,110 @@
+/** No etcd ever starts on a directory of quorate's: from before the log's first byte there is a file that it refuses. */
+import { expect, describe, test } from 'vitest';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
+import { guardBytes, isGuard } from '#adapters/storage/bbolt/guard.ts';
+import { MemoryFileSystem } from '../../../support/memory-file-system.ts';
+import {
+  DATABASE_DIR,
+  DATA_DIR,
+  DataDirectory,
+  WAL_DIR,
+  closeState,
+  confStateOf,
+} from '../bootstrap/data-directory.ts';
+import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.ts';
+
+const GUARD = `${DATABASE_DIR}/db`;
+
+/** What an etcd of 3.5 makes before it asks for the log: its buckets, or not even those. */
+function etcdDatabase(buckets: readonly string[], row?: string): Uint8Array {
+  const files = new MemoryFileSystem();
+  const writer = new DatabaseWriter(files.open('/db', 'create'));
+  for (const name of buckets) {
+    writer.beginBucket(name);
+    if (row !== undefined) writer.add(utf8Encode(row), utf8Encode('x'));
+    writer.endBucket();
+  }
+  writer.finish();
+  return files.bytesOf('/db');
+}
+
+/** A directory of the first release, which wrote no guard. */
+async function ofFirstRelease(beside?: Uint8Array, seed = 1): Promise<DataDirectory> {
+  const directory = new DataDirectory(seed);
+  await directory.writeLog({ term: 1, vote: 1n, commit: 3 }, [1, 1, 1]);
+  await directory.writeDatabase(2, 1, confStateOf(1n));
+  if (beside === undefined) return directory;
+  const file = directory.files.open(GUARD, 'create');
+  file.writeDurable(beside, 0);
+  file.close();
+  directory.files.syncDir(DATABASE_DIR);
+  return directory;
+}
+
+const bytesOfLog = ({ files }: DataDirectory): string[] =>
+  files.list(WAL_DIR).map((name) => `${name} ${Buffer.from(files.bytesOf(`${WAL_DIR}/${name}`)).toString('base64')}`);
+
+test('the guard says what to do to whoever reads it', () => {
+  const text = Buffer.from(guardBytes()).toString('latin1');
+  expect(text).toMatch(/belongs to quorate[^]*DO NOT DELETE[^]*quorate to-etcd --data-dir/);
+});
+
+describe('the guard is on disk before the log changes', () => {
+  test.each([
+    ['a new directory', () => Promise.resolve(new DataDirectory())],
+    ['one of the first release', () => ofFirstRelease()],
+    ['one beside whose database an etcd left an empty one', () => ofFirstRelease(etcdDatabase(['key', 'meta']))],
+    ['one in which an etcd made a file and no more', () => ofFirstRelease(new Uint8Array(0))],
+  ])('%s', async (_name, make) => {
+    let crashes = 0;
+    for (let step = 1, wasLost = true; wasLost; step++) {
+      const directory = await make();
+      const { files } = directory;
+      const log = bytesOfLog(directory);
+      files.faults.powerLossAtStep = files.steps + step;
+      await directory.untilPowerLoss(() => directory.open());
+      wasLost = files.powerLost;
+      if (!wasLost) break;
+      crashes++;
+      files.crash();
+      const isGuarded = files.exists(GUARD) && isGuard(files, GUARD);
+      if (!isGuarded) expect(bytesOfLog(directory), `step ${step}`).toEqual(log);
+      const state = await directory.open();
+      expect(isGuard(files, GUARD)).toBe(true);
+      await closeState(state);
+    }
+    expect(crashes).toBeGreaterThan(5);
+  });
+});
+
+test('a database that an etcd has filled beside our own is kept, and ours goes on', async () => {
+  const theirs = etcdDatabase(['key', 'meta'], 'row');
+  for (let step = 1, wasLost = true; wasLost; step++) {
+    const directory = await ofFirstRelease(theirs, step);
+    const { files } = directory;
+    files.faults.powerLossAtStep = files.steps + step;
+    await directory.untilPowerLoss(() => directory.open());
+    wasLost = files.powerLost;
+    if (!wasLost) break;
+    files.crash();
+    const state = await directory.open();
+    expect([state.applied.index, state.entries.at(-1)?.index]).toEqual([2, 3]);
+    expect(isGuard(files, GUARD)).toBe(true);
+    const kept = files.bytesOf(`${DATA_DIR}/etcd-original/member/snap/db`);
+    expect(Buffer.compare(kept, theirs), `step ${step}`).toBe(0);
+    expect(files.list(DATABASE_DIR).sort()).toEqual(['db', DATABASE_FILE, FORMAT_1_FILE]);
+    await closeState(state);
+  }
+});
+
+test('the guard alone is nothing to migrate: the member goes on from its log', async () => {
+  const directory = new DataDirectory();
+  const first = await directory.open();
+  await closeState(first);
+  directory.files.remove(`${DATABASE_DIR}/${DATABASE_FILE}`);
+  const again = await directory.open();
+  expect(again.memberId).toBe(first.memberId);
+  expect(again.entries).toEqual(first.entries);
+  await closeState(again);
+});

@@ -1,0 +1,85 @@
+/** What is said at the start about the place of the backup. */
+import { mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { BackedUpMember } from '#adapters/backup/member-log.ts';
+import { parseCommandLine } from '#adapters/config/command-line.ts';
+import { openBackup } from '#member/wiring/backup.ts';
+import type { RootLogger } from '#adapters/observability/logger.ts';
+import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+/** A file system of its own on nearly every Linux. */
+const MEMORY_DISK = '/dev/shm';
+
+let dir: string;
+let warnings: string[];
+const logger: RootLogger = {
+  ...silentLogger,
+  level: 'info',
+  panic: () => {},
+  fatal: () => {},
+  child: () => logger,
+  warn: (text) => void warnings.push(text),
+};
+const follower: BackedUpMember = {
+  clusterId: 1n,
+  isLeading: false,
+  applied: () => ({ index: 1, term: 1, revision: 1 }),
+  catchUp: () => Promise.resolve(),
+  untilDurable: () => Promise.resolve(),
+  readLog: () => ({ next: () => [] }),
+  openSnapshot: () => Promise.reject(new Error('there is none')),
+};
+
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), 'backup-place-'));
+  warnings = [];
+});
+
+afterEach(() => rmSync(dir, { recursive: true }));
+
+/** Starts a member whose data are in `dir`, and gives what it has said when the place has been looked at. */
+async function warningsFor(backupDir: string): Promise<string[]> {
+  const command = parseCommandLine(
+    [`--data-dir=${dir}`, `--backup-to=${pathToFileURL(backupDir).href}`],
+    {},
+    () => '',
+    () => false,
+  );
+  if (command.kind !== 'run') throw new Error(JSON.stringify(command));
+  const clock = new ManualClock();
+  const backup = await openBackup(command.config, { clock, logger, registry: new MetricRegistry() });
+  const writer = backup?.makeWriter(follower);
+  // The archive answers in the order in which it is asked.
+  await backup?.list(new AbortController().signal).catch(() => []);
+  await new Promise((resolve) => void setTimeout(resolve, 20));
+  await writer?.stop();
+  return warnings;
+}
+
+test('warns of a backup on the disk that has the data, where its folder is there and where it is not yet', async () => {
+  const warning = expect.stringContaining('is its volume mounted?') as string;
+  const mountPoint = join(dir, 'mnt');
+  mkdirSync(mountPoint);
+  expect(await warningsFor(mountPoint)).toEqual([warning]);
+  expect(await warningsFor(join(mountPoint, 'prod'))).toEqual([warning, warning]);
+});
+
+test('says nothing of one on another disk', async (context) => {
+  const isApart = statSync(MEMORY_DISK, { throwIfNoEntry: false })?.dev !== statSync(dir).dev;
+  if (!isApart) context.skip();
+  const other = mkdtempSync(join(MEMORY_DISK, 'backup-place-'));
+  try {
+    expect(await warningsFor(other)).toEqual([]);
+  } finally {
+    rmSync(other, { recursive: true });
+  }
+});
+
+test('says nothing of a place that cannot be looked at: the writer will', async () => {
+  expect(await warningsFor(join(dir, 'no', 'such'))).toEqual([]);
+});

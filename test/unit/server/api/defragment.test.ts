@@ -1,0 +1,43 @@
+import { expect, test } from 'vitest';
+import { silentLogger } from '#core/ports/logger.ts';
+import type { Caller } from '#server/callers/caller.ts';
+import type { Flusher } from '#server/state/flusher.ts';
+import { MaintenanceApi, type MaintenanceApiDeps } from '#server/api/maintenance-api.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+test.each([undefined, new Error('no space left')])(
+  'whoever asks is told when it begins and ends: %s',
+  async (error) => {
+    const seen: unknown[] = [];
+    const flusher = { flush: (done: () => void) => done(), hold: (ready: () => void) => ready(), release: () => {} };
+    const parts = {
+      authenticator: { requireAdmin: () => Promise.resolve() },
+      backend: {
+        sizeBytes: () => 1,
+        defragment: (done: (error: Error | undefined) => void) => {
+          seen.push('defragment');
+          done(error);
+        },
+      },
+      store: { buffer: { refreshBase: () => {} } },
+      logger: silentLogger,
+      clock: new ManualClock(),
+    };
+    const api = new MaintenanceApi(
+      parts as unknown as MaintenanceApiDeps,
+      flusher as unknown as Flusher,
+      undefined,
+      (isUnderWay) => seen.push(isUnderWay),
+    );
+    const outcome = await api.defragment({} as Caller).then(
+      () => undefined,
+      (failure: unknown) => failure,
+    );
+    expect(outcome).toBe(error);
+    await Promise.resolve();
+    expect(seen).toEqual([true, 'defragment', false]);
+    // The health service hears nothing of an automatic one.
+    await api.rewriteDatabase(() => {}).catch(() => {});
+    expect(seen.slice(3)).toEqual(['defragment']);
+  },
+);

@@ -1,0 +1,145 @@
+/** A lease never ends before its time, whoever leads: what a leader that was replaced without knowing it must not do. */
+import { describe, expect, test } from 'vitest';
+import { SELF } from '#server/callers/caller.ts';
+import { LeaseExpirer } from '#server/background/lease-expirer.ts';
+import { ClusterRig, ELECTION_MS } from '../support/node-rig.ts';
+
+const LEASE = 77n;
+const TTL_SECONDS = 5;
+
+/** Three members led by 1, with one lease. */
+async function withLease(): Promise<ClusterRig> {
+  const cluster = new ClusterRig(3);
+  await cluster.elect(1);
+  const granted = cluster.member(1).leases.grant(SELF, { ID: LEASE, TTL: TTL_SECONDS });
+  await cluster.advance(100);
+  expect((await granted).TTL).toBe(TTL_SECONDS);
+  await cluster.advance(200);
+  return cluster;
+}
+
+/** Member 1 stands still until another leads; its owner renews the lease there. Returns for how long. */
+async function replaceLeader(cluster: ClusterRig): Promise<number> {
+  cluster.paused.add(1n);
+  await cluster.advance(ELECTION_MS + 100);
+  await cluster.elect(2);
+  return ELECTION_MS + 400;
+}
+
+describe('a leader that stood still while another took over', () => {
+  test('lets its revokes be forwarded to nobody', async () => {
+    const cluster = await withLease();
+    const old = cluster.member(1);
+    const keeper = new LeaseExpirer(old.server);
+    keeper.start();
+    let stoodMs = await replaceLeader(cluster);
+    for (; stoodMs < 2 * TTL_SECONDS * 1000; stoodMs += 1000) {
+      const renewed = cluster.member(2).leases.keepAlive(SELF, LEASE);
+      await cluster.advance(1000);
+      expect((await renewed).TTL).toBe(TTL_SECONDS);
+    }
+    // Its timers come due, and then it hears from the leader of now.
+    cluster.wake(1, stoodMs, 'kept');
+    await cluster.advance(1000);
+    keeper.stop();
+    expect(old.node.leader).toBe(2n);
+    expect(cluster.member(2).lessor.has(LEASE)).toBe(true);
+    expect(cluster.member(2).kinds()).toEqual(['leaseGrant']);
+  });
+
+  test('does not promise its owner more time', async () => {
+    const cluster = await withLease();
+    const stoodMs = await replaceLeader(cluster);
+    cluster.wake(1, stoodMs, 'lost');
+    cluster.cutOff.add(1n);
+    let answered = false;
+    const renewal = Promise.resolve(cluster.member(1).leases.keepAlive(SELF, LEASE));
+    renewal.then(
+      () => (answered = true),
+      () => {},
+    );
+    await cluster.advance(ELECTION_MS);
+    expect(answered).toBe(false);
+    cluster.member(1).core.stop();
+    cluster.member(1).node.stop();
+    await cluster.advance(200);
+    await expect(renewal).rejects.toThrow('etcdserver: server stopped');
+  });
+});
+
+test('a renewal during a leadership transfer does not forward its checkpoint', async () => {
+  const cluster = await withLease();
+  const old = cluster.member(1);
+  old.lessor.checkpoint(LEASE, 1);
+  cluster.paused.add(2n);
+  old.node.transferLeader(2n);
+  const outcome = old.leases.renewAsLeader(LEASE).catch(String);
+  await cluster.advance(200);
+  cluster.wake(2, 200, 'kept');
+  await cluster.advance(300);
+  expect(await outcome).toContain('not leader');
+  expect([old.node.leader, cluster.member(2).kinds()]).toEqual([2n, ['leaseGrant']]);
+});
+
+test('4,000 leases that expire together are revoked in 4 round trips', async () => {
+  const cluster = new ClusterRig(3);
+  await cluster.elect(1);
+  const { lessor, clock, server } = cluster.member(1);
+  for (let id = 1n; id <= 4000n; id++) lessor.grant(id, 2, clock.monotonicMs());
+  await cluster.advance(1600);
+  const expirer = new LeaseExpirer(server);
+  expirer.start();
+  // The first check is after 500 ms, and a round takes up to 60 ms here.
+  await cluster.advance(500 + 4 * 60);
+  expirer.stop();
+  expect(lessor.size).toBe(0);
+});
+
+test('a leader that leads renews without waiting longer than one round', async () => {
+  const cluster = await withLease();
+  const renewed = cluster.member(1).leases.keepAlive(SELF, LEASE);
+  await cluster.advance(50);
+  expect((await renewed).TTL).toBe(TTL_SECONDS);
+});
+
+test.each([
+  ['does not wait for what is still to be applied', true],
+  ['waits for it without the feature gate FastLeaseKeepAlive', false],
+])('a renewal %s', async (_, isFast) => {
+  const cluster = await withLease();
+  const leader = cluster.member(1);
+  leader.gates.hasFastKeepAlive = isFast;
+  leader.isBlocked = true;
+  const other = leader.leases.grant(SELF, { ID: 78n, TTL: TTL_SECONDS });
+  await cluster.advance(100);
+  let answered = false;
+  const renewed = leader.leases.keepAlive(SELF, LEASE);
+  void Promise.resolve(renewed).then(() => {
+    answered = true;
+  });
+  await cluster.advance(100);
+  expect(answered).toBe(isFast);
+  leader.isBlocked = false;
+  leader.applyLoop.resume();
+  await cluster.advance(100);
+  expect((await renewed).TTL).toBe(TTL_SECONDS);
+  expect((await other).TTL).toBe(TTL_SECONDS);
+});
+
+test('alone, a renewal is answered at once', async () => {
+  const cluster = new ClusterRig(1);
+  await cluster.elect(1);
+  const granted = cluster.member(1).leases.grant(SELF, { ID: LEASE, TTL: TTL_SECONDS });
+  await cluster.advance(100);
+  await granted;
+  expect(cluster.member(1).leases.keepAlive(SELF, LEASE)).toMatchObject({ TTL: TTL_SECONDS });
+});
+
+test('a lease that nobody renews ends, once, by the leader of now', async () => {
+  const cluster = await withLease();
+  const keepers = cluster.members.map(({ server }) => new LeaseExpirer(server));
+  for (const keeper of keepers) keeper.start();
+  await cluster.advance((TTL_SECONDS + 2) * 1000);
+  for (const keeper of keepers) keeper.stop();
+  for (const member of cluster.members) expect(member.kinds()).toEqual(['leaseGrant', 'leaseRevoke']);
+});

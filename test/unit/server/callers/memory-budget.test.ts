@@ -1,0 +1,196 @@
+import { describe, expect, it } from 'vitest';
+import { MemoryBudget, type Holder } from '#server/callers/memory-budget.ts';
+import { Refusals } from '#server/callers/refusals.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+class Connection implements Holder {
+  heldBytes = 0;
+  releasedBytes = 0;
+  admittedBytes = 0;
+  pendingBytes = 0;
+  isEvicted = false;
+  readonly connection = Symbol();
+  readonly #all: MemoryBudget;
+
+  constructor(all: MemoryBudget) {
+    this.#all = all;
+    all.join(this);
+  }
+
+  take(bytes: number): void {
+    this.heldBytes += bytes;
+    this.#all.changed(bytes);
+  }
+
+  release(bytes: number): void {
+    this.heldBytes -= bytes;
+    this.releasedBytes += bytes;
+    this.#all.changed(-bytes);
+  }
+
+  evict(): void {
+    this.isEvicted = true;
+    this.#all.pendingChanged(-this.pendingBytes);
+    this.release(this.heldBytes);
+    this.#all.leave(this);
+  }
+}
+
+function rig(max: number, memoryBytes?: number) {
+  const clock = new ManualClock();
+  const refusals = new Refusals();
+  const held = new MemoryBudget(clock, max, refusals, memoryBytes);
+  const waiting: unknown[] = [];
+  held.addWaiters(() => waiting);
+  const open = (bytes: number): Connection => {
+    const connection = new Connection(held);
+    connection.take(bytes);
+    return connection;
+  };
+  return { held, clock, open, waiting, refusals };
+}
+
+describe('MemoryBudget', () => {
+  it('leaves everybody alone while there is room', () => {
+    const { clock, open } = rig(1_000_000);
+    const all = [open(400_000), open(500_000)];
+    clock.advance(10_000);
+    expect(all.map(({ isEvicted }) => isEvicted)).toEqual([false, false]);
+  });
+
+  it('keeps a stalled reader of a large response while no other client waits', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(5_000_000);
+    reader.admittedBytes = 5_000_000;
+    clock.advance(60_000);
+    waiting.push(reader.connection);
+    clock.advance(60_000);
+    expect(reader.isEvicted).toBe(false);
+  });
+
+  it('keeps a reader that pauses for a second at a time, however long another client waits', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(1_400_000);
+    waiting.push('another');
+    for (let i = 0; i < 10; i++) {
+      clock.advance(1500);
+      reader.release(20_000);
+    }
+    expect(reader.isEvicted).toBe(false);
+  });
+
+  it.each([
+    ['three times the limit', Infinity, 300],
+    ["a share of a small member's memory", 4_000_000, 150],
+  ])('keeps connections whose requests wait for the server, up to %s', (_, memoryBytes, length) => {
+    const { held, clock, open, waiting } = rig(1_000_000, memoryBytes);
+    const writer = (): Connection => {
+      const connection = open(10_000);
+      connection.pendingBytes = 10_000;
+      held.pendingChanged(10_000);
+      return connection;
+    };
+    const writers = Array.from({ length }, writer);
+    waiting.push('another');
+    clock.advance(10_000);
+    expect([writers.some(({ isEvicted }) => isEvicted), held.clientBytes]).toEqual([false, 0]);
+    writer();
+    clock.advance(250);
+    expect(held.isFull).toBe(false);
+  });
+
+  it('keeps idle connections while a client waits for an active reader', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(1_200_000);
+    const idle = Array.from({ length: 100 }, (_, i) => open(i < 10 ? 10_000 : 100));
+    waiting.push('another');
+    for (let i = 0; i < 50; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(100);
+    }
+    expect(idle.some(({ isEvicted }) => isEvicted)).toBe(false);
+  });
+
+  it('keeps idle connections while a client waits for a reader that pauses briefly', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const reader = open(1_200_000);
+    const idle = Array.from({ length: 100 }, (_, i) => open(i < 10 ? 10_000 : 100));
+    waiting.push('another');
+    for (let i = 0; i < 10; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(1000);
+    }
+    expect([reader, ...idle].some(({ isEvicted }) => isEvicted)).toBe(false);
+  });
+
+  it('evicts no holder for a client that has stopped waiting', () => {
+    const { clock, open, waiting } = rig(1_000_000);
+    const [paused, reader] = [open(400_000), open(900_000)];
+    waiting.push('another');
+    for (let i = 0; i < 30; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(100);
+    }
+    waiting.pop();
+    clock.advance(10_000);
+    expect([paused.isEvicted, reader.isEvicted]).toEqual([false, false]);
+  });
+
+  it('evicts the largest stalled holder once another client has waited 2 s', () => {
+    const { held, clock, open, waiting, refusals } = rig(1_000_000);
+    const [most, second, little] = [open(800_000), open(400_000), open(1000)];
+    clock.advance(10_000);
+    waiting.push('another');
+    clock.advance(1999);
+    expect(most.isEvicted).toBe(false);
+    clock.advance(1);
+    expect(refusals.count('memory')).toBe(1);
+    expect([most, second, little].map((connection) => connection.isEvicted)).toEqual([true, false, false]);
+    expect(held.total).toBe(401_000);
+  });
+
+  it('leaves alone who lets go of something, however much it holds', () => {
+    const { held, clock, open } = rig(1_000_000);
+    const [reader, stalled] = [open(5_000_000), open(600_000)];
+    for (let i = 0; i < 8; i++) {
+      reader.release(100_000);
+      clock.advance(200);
+    }
+    expect([reader.isEvicted, stalled.isEvicted]).toEqual([false, true]);
+    expect(held.isFull).toBe(true);
+  });
+
+  it('spares those with little even when nothing else can be evicted', () => {
+    const { clock, open } = rig(1_000_000);
+    const reader = open(3_000_000);
+    const idle = Array.from({ length: 10 }, () => open(2000));
+    for (let i = 0; i < 20; i++) {
+      reader.release(50_000);
+      reader.take(50_000);
+      clock.advance(100);
+    }
+    expect(idle.some(({ isEvicted }) => isEvicted)).toBe(false);
+  });
+
+  it('does not evict anybody for what others than connections hold', () => {
+    const { held, clock, open } = rig(1_000_000);
+    const stalled = open(100_000);
+    held.otherChanged(5_000_000);
+    clock.advance(5000);
+    expect([stalled.isEvicted, held.isFull]).toEqual([false, true]);
+  });
+
+  it('stops polling below the limit, and polls again above it', () => {
+    const { clock, open } = rig(1_000_000);
+    const first = open(1_500_000);
+    first.release(1_000_000);
+    clock.advance(5000);
+    expect(first.isEvicted).toBe(false);
+    first.take(2_000_000);
+    clock.advance(1000);
+    expect(first.isEvicted).toBe(true);
+  });
+});

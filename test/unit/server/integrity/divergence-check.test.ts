@@ -1,0 +1,127 @@
+/** Which differences between members lead to an action, and which are only reported. */
+import { describe, expect, test } from 'vitest';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { MessageType } from '#core/gen/raftpb.ts';
+import { newMessage } from '#core/raft/messages.ts';
+import { noteIn } from '#server/integrity/notes.ts';
+import { ComparedCluster, type ComparedMember } from '../support/compared-members.ts';
+
+function three(): [ComparedCluster, ComparedMember, ComparedMember, ComparedMember] {
+  const cluster = new ComparedCluster(3);
+  return [cluster, ...(cluster.members as [ComparedMember, ComparedMember, ComparedMember])];
+}
+
+// One digit per member: the keys that it has in excess. `e` is an etcd member.
+test.each([
+  ['100', '000', '- - -'],
+  ['012', '000', '- - -'],
+  ['e01', '000', '- - -'],
+  ['11000', '00000', '- - - - -'],
+  ['000', '500', 'outvoted - -'],
+  ['000', '056', 'alarm alarm alarm'],
+  ['e00', '005', '- alarm alarm'],
+  ['100', '500', '- - -'],
+  ['100', '005', '- alarm alarm'],
+  ['10000', '00005', '- - - - outvoted'],
+  ['11000', '50000', 'alarm alarm - - -'],
+  ['ee000', '00005', '- - alarm alarm alarm'],
+])('inherited %s, and later %s: %s', async (inherited, later, actions) => {
+  const cluster = new ComparedCluster(inherited.length);
+  for (const [at, member] of cluster.members.entries()) {
+    if (inherited[at] === 'e') member.isSilent = true;
+    else member.store.keyCount += Number(inherited[at]);
+  }
+  await cluster.start();
+  for (const [at, { store }] of cluster.members.entries()) store.keyCount += Number(later[at]);
+  // Only the files carry the agreement over this restart.
+  await cluster.start();
+  expect(cluster.actions).toBe(actions);
+});
+
+describe('an inherited difference', () => {
+  test('is logged once, survives a restart, and ends when the states become equal', async () => {
+    const [cluster, a, b] = three();
+    a.lessor.size = 1;
+    await cluster.start();
+    expect(b.reported).toEqual(['leases: 0 here, 1 on the peer']);
+    b.start();
+    expect(b.agreement.differing).toEqual([a.id]);
+    a.lessor.size = 0;
+    await cluster.run();
+    expect([a.agreement.differing, a.agreement.agreed]).toEqual([[], [2n, 3n]]);
+  });
+
+  test('in a value does not become a new one when it first affects a result', async () => {
+    const [cluster, a, b] = three();
+    a.kvHash = 2;
+    await cluster.start();
+    expect(b.reported).toEqual([expect.stringContaining('HashKV')]);
+    a.store.currentRev++;
+    await cluster.run();
+    expect(cluster.actions).toBe('- - -');
+  });
+
+  test('in a value is hashed once per compaction, and the record stays bounded', async () => {
+    const [cluster, a, b, c] = three();
+    a.kvHash = 2;
+    await cluster.start();
+    c.isSilent = true;
+    for (let round = 1; round <= 10; round++) {
+      if (round === 10) a.kvHash = 1;
+      for (const { store } of cluster.members) store.compactRev = round;
+      await cluster.run();
+    }
+    expect([b.hashes, b.agreement.baselines.length, b.agreement.agreed]).toEqual([11, 8, [a.id, c.id]]);
+  });
+
+  test('can arrive in a snapshot, even if the member crashes while it installs that', async () => {
+    const [cluster, a] = three();
+    await cluster.start();
+    a.agreement.beforeReplacement();
+    a.store.keyCount++;
+    await cluster.start();
+    expect([cluster.actions, a.agreement.differing]).toEqual(['- - -', [2n, 3n]]);
+  });
+
+  test.each(['{', 'null', '{"baselines":[null],"differing":[]}'])('is assumed if the record is %s', async (file) => {
+    const [cluster, a] = three();
+    await cluster.start();
+    a.file = file;
+    a.store.keyCount++;
+    await cluster.start();
+    expect(cluster.actions).toBe('- - -');
+  });
+});
+
+test('members that began with the empty state agree without a hash', async () => {
+  const [cluster, a] = three();
+  for (const member of cluster.members) {
+    member.start();
+    member.agreement.replaced('empty state');
+  }
+  cluster.inFlight.length = 0;
+  await cluster.run();
+  expect([a.hashes, a.agreement.agreed]).toEqual([0, [2n, 3n]]);
+});
+
+test('a differing peer without baselines is reported, and never gets the affirmation on which it would act', async () => {
+  const [cluster, old, b] = three();
+  old.isSilent = true;
+  await cluster.start();
+  for (const kind of ['digest', 'digest query', 'digest query'] as const) {
+    b.check.receive({ kind, sender: old.id, from: 110, to: 120, digest: 7, isAffirmed: true });
+    await cluster.run();
+  }
+  const responses = old.received.filter(({ kind }) => kind === 'digest response');
+  expect(responses.map(({ isAffirmed }) => isAffirmed)).toEqual([false, false]);
+  expect([cluster.actions, b.reported]).toEqual(['- - -', ['the results of entries 111 to 120']]);
+});
+
+test.each(['', 'null', '{"baselines":7}', '{"baselines":[],"summary":{"index":1,"counters":["x"]}}'])(
+  'the attachment %j counts as none',
+  (text) => {
+    const entries = [{ type: 0, term: 0, index: 0, data: utf8Encode(text) }];
+    const note = noteIn({ ...newMessage(MessageType.MsgSnapStatus, 1n), context: utf8Encode('digest'), entries });
+    expect([note?.kind, note?.baselines, note?.summary]).toEqual(['digest', undefined, undefined]);
+  },
+);

@@ -1,0 +1,57 @@
+import { expect, test } from 'vitest';
+import { askForSources } from '#server/integrity/peer-sources.ts';
+import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts';
+
+type Peer = 'healthy' | 'down' | 'etcd' | 'learner' | 'lagging' | 'foreign' | PeerCondition;
+
+/** Member 0 asks. It knows only the first `known` members. */
+function ask(peers: Peer[], { mayRecover = false, known = Infinity } = {}) {
+  const kinds = ['down', ...peers] as const;
+  const members = kinds.map((kind, at) => ({
+    id: BigInt(at),
+    name: '',
+    peerURLs: [`${at}`],
+    clientURLs: [],
+    isLearner: kind === 'learner',
+  }));
+  const respond = ([url]: readonly string[]): Promise<PeerMembers> => {
+    const kind = kinds[Number(url)];
+    if (kind === 'down') return Promise.reject(new Error('refused'));
+    const progress = { logTerm: 2, appliedIndex: kind === 'lagging' ? 9 : 10, conditions: [kind as PeerCondition] };
+    return Promise.resolve({ clusterId: kind === 'foreign' ? 8n : 7n, members, ...(kind !== 'etcd' && { progress }) });
+  };
+  return askForSources(
+    { members: respond },
+    { memberId: 0n, clusterId: 7n, members: members.slice(0, known), indexMin: 10, mayRecover },
+  );
+}
+
+test.each<[Peer[], boolean, boolean]>([
+  [['healthy'], true, true],
+  [['no-log'], true, false],
+  [['learner'], true, false],
+  [['healthy', 'healthy'], true, true],
+  [['etcd', 'etcd'], true, true],
+  [['healthy', 'down'], true, false],
+  [['healthy', 'foreign'], true, false],
+  [['healthy', 'no-log'], true, false],
+  [['healthy', 'no-database'], true, true],
+  [['no-database', 'no-database'], false, false],
+  [['lagging', 'lagging'], false, true],
+  [['healthy', 'down', 'learner'], true, false],
+  [['healthy', 'healthy', 'down'], true, false],
+  [['healthy', 'healthy', 'healthy', 'down'], true, true],
+  [['healthy', 'healthy', 'no-log', 'down'], true, false],
+])('peers %j supply a state: %s, a log: %s', async (peers, state, log) => {
+  expect(await ask(peers)).toEqual({ state, log });
+});
+
+test('counts the voters that were added since the member list was recorded', async () => {
+  expect(await ask(['healthy', 'down'], { known: 2 })).toMatchObject({ log: false });
+  expect(await ask(['healthy', 'healthy'], { known: 2 })).toMatchObject({ log: true });
+});
+
+test('a log that may become readable again waits for a membership change', async () => {
+  expect(await ask(['reconfiguring'])).toMatchObject({ log: true });
+  expect(await ask(['reconfiguring'], { mayRecover: true })).toMatchObject({ log: false });
+});

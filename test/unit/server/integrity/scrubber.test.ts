@@ -1,0 +1,80 @@
+import { setImmediate as settle } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { silentLogger as logger } from '#core/ports/logger.ts';
+import type { Verification } from '#core/ports/verifier.ts';
+import { Scrubber } from '#server/integrity/scrubber.ts';
+import { VolumeGuard } from '#server/state/volume-guard.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+const MB = 1024 ** 2;
+
+/** A scrubber on a volume of 10 GB. Its passes run until they are cancelled or completed. */
+function scrubberWith(freeBytes: number, keys = 0) {
+  const clock = new ManualClock();
+  const disk = { freeBytes, totalBytes: 10_000 * MB, fileBytes: 1000 * MB };
+  const pass = { begun: 0, isRunning: false, complete: (): void => {} };
+  const guard = new VolumeGuard({
+    clock,
+    logger,
+    volumes: new Map([['/data', () => disk]]),
+    pendingBytes: () => 0,
+    liveKeys: () => ({ count: keys, bytes: 60 * keys }),
+    reusableBytes: () => 0,
+  });
+  const begin = (): Verification => {
+    const { promise, resolve, reject } = Promise.withResolvers<undefined>();
+    Object.assign(pass, { begun: pass.begun + 1, isRunning: true, complete: () => resolve(undefined) });
+    return { result: promise.finally(() => (pass.isRunning = false)), cancel: () => reject(new Error('cancelled')) };
+  };
+  const sizes = { fileBytes: () => disk.fileBytes, spareBytes: () => guard.spareBytes };
+  const deps = { clock, logger, begin, ...sizes, onFinding: () => {}, onPassed: () => {} };
+  const scrubber = new Scrubber({ intervalMs: 3_600_000, bytesPerSecond: 1 }, deps);
+  const advance = async (ms: number): Promise<void> => {
+    clock.advance(ms);
+    await settle();
+  };
+  return { scrubber, guard, disk, pass, advance };
+}
+
+test('a scheduled scrub waits for free space, and counts its attempts until one completes', async () => {
+  const { scrubber, disk, pass, advance } = scrubberWith(200 * MB);
+  scrubber.start(true);
+  await advance(600_000);
+  expect([pass.begun, scrubber.incompleteAttempts]).toEqual([0, 4]);
+  disk.freeBytes = 300 * MB;
+  await advance(600_000);
+  pass.complete();
+  await settle();
+  expect([scrubber.passes, scrubber.incompleteAttempts]).toEqual([1, 0]);
+});
+
+test.each([
+  [330, 15_000],
+  [2000, 2_000_000],
+])('with %i MB free and %i keys, hours of scrubs under 100 MB/s of updates cause no NOSPACE', async (free, keys) => {
+  const { scrubber, guard, disk, pass, advance } = scrubberWith(free * MB, keys);
+  scrubber.start(true);
+  for (let step = 0; step < 1000; step++) {
+    const growthBytes = pass.isRunning ? 10 * MB : 0;
+    disk.fileBytes += growthBytes;
+    disk.freeBytes -= growthBytes;
+    await advance(pass.isRunning ? 100 : 30_000);
+    expect(guard.hasRoom(20 * MB)).toBe(true);
+  }
+  expect(pass.begun).toBeGreaterThan(1);
+  expect(scrubber.incompleteAttempts).toBeGreaterThan(pass.begun);
+});
+
+test.each(['grows', 'is defragmented', 'cannot be written'])(
+  'a requested check on a tight volume runs until the file %s',
+  async (event) => {
+    const { scrubber, guard, disk, pass, advance } = scrubberWith(150 * MB);
+    const isVerified = scrubber.verifyNow();
+    await advance(5000);
+    expect(pass.isRunning).toBe(true);
+    if (event === 'cannot be written') guard.isRefused = true;
+    else disk.fileBytes += event === 'grows' ? MB : -MB;
+    await advance(100);
+    expect(await isVerified).toBe(false);
+  },
+);

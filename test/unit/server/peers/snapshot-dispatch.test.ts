@@ -1,0 +1,168 @@
+import { describe, expect, test, vi } from 'vitest';
+import { MessageType, type Message, type SnapshotMetadata } from '#core/gen/raftpb.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { newMessage } from '#core/raft/messages.ts';
+import type { Cluster } from '#core/membership/cluster.ts';
+import type { PeerCalls, PeerTransport, OutgoingSnapshot } from '#server/peers/peer-transport.ts';
+import type { LogFeed } from '#server/peers/log-feed.ts';
+import { SnapshotDispatch } from '#server/peers/snapshot-dispatch.ts';
+import { LogBarrier } from '#server/raft/log-barrier.ts';
+import type { DatabaseImage } from '#server/state/snapshot-source.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+function world(durableIndex = Infinity) {
+  const clock = new ManualClock();
+  const state = {
+    applied: 10,
+    /** How the snapshot under way ends. */
+    opened: Promise.withResolvers<void>(),
+    closed: 0,
+    /** What the disk was asked to keep, and what for. */
+    fed: [] as string[],
+    isFed: false,
+    sent: [] as { message: Message; source: OutgoingSnapshot }[],
+    failed: [] as bigint[],
+    /** What the member says that it takes. */
+    takes: undefined as string | undefined,
+    image: undefined as DatabaseImage | undefined,
+    isStopped: false,
+  };
+  const dispatch = new SnapshotDispatch({
+    memberId: 1n,
+    log: new LogBarrier({ raft: { committed: Infinity, durableIndex }, clock, timeoutMs: 7000 }),
+    snapshots: {
+      open: async () => {
+        await state.opened.promise;
+        const close = (): void => void state.closed++;
+        return {
+          sizeBytes: 5,
+          version: '3.6.0',
+          chunks: async function* () {},
+          pieces: async function* () {},
+          sha256: () => new Uint8Array(32),
+          close,
+        };
+      },
+    },
+    metadata: (): SnapshotMetadata => ({
+      index: state.applied,
+      term: 2,
+      confState: { voters: [1n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false },
+    }),
+    images: { form: 'mine', open: async () => state.image, stop: () => void (state.isStopped = true) },
+    calls: { versions: async () => ({ server: '3.6.0', imageForm: state.takes }) } as unknown as PeerCalls,
+    cluster: { member: () => undefined, members: () => [], removed: () => [], version: '3.6.0' } as unknown as Cluster,
+    transport: {
+      sendSnapshot: (message: Message, source: OutgoingSnapshot) => void state.sent.push({ message, source }),
+    } as unknown as PeerTransport,
+    clock,
+    logger: silentLogger,
+    feed: {
+      feed: () => state.isFed,
+      begin: (id: bigint, { index }: { index: number }) => void state.fed.push(`${id} from ${index}`),
+      ended: (id: bigint, isTaken: boolean) => void state.fed.push(`${id} ${isTaken}`),
+    } as unknown as LogFeed,
+    failed: (id) => void state.failed.push(id),
+  });
+  const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  return { clock, state, dispatch, settle };
+}
+
+const WANTED = newMessage(MessageType.MsgSnap, 7n);
+
+describe('SnapshotDispatch', () => {
+  test('says what was applied when the snapshot was pinned, not when it was asked for or ready', async () => {
+    const { clock, state, dispatch, settle } = world();
+    dispatch.send(WANTED);
+    state.applied = 20;
+    clock.advance(1);
+    await settle();
+    state.applied = 30;
+    state.opened.resolve();
+    await settle();
+    expect(state.sent.map(({ message }) => [message.to, message.snapshot?.metadata?.index])).toEqual([[7n, 20]]);
+    expect([state.closed, state.fed]).toEqual([0, ['7 from 20']]);
+    state.sent[0]?.source.done(true);
+    expect([state.closed, state.fed]).toEqual([1, ['7 from 20', '7 true']]);
+  });
+
+  test.each([
+    ['the image itself to a member that takes those', 'mine', [['7 from 15'], true]],
+    ['a copy to one that keeps its database in another form', 'other', [['7 from 10'], undefined]],
+    ['a copy to an etcd', undefined, [['7 from 10'], undefined]],
+  ])('sends %s', async (_, takes, expected) => {
+    const { clock, state, dispatch, settle } = world();
+    const close = vi.fn<() => void>();
+    const metadata = { index: 15, term: 2, confState: undefined };
+    state.image = { metadata, sizeBytes: 3, isVerified: Promise.resolve(true), pieces: async function* () {}, close };
+    state.takes = takes;
+    state.opened.resolve();
+    dispatch.send(WANTED);
+    clock.advance(1);
+    await settle();
+    const [sent] = state.sent;
+    expect([state.fed, sent?.source.isImage || undefined]).toEqual(expected);
+    sent?.source.done(true);
+    expect(close).toHaveBeenCalledTimes(takes === 'mine' ? 1 : 0);
+  });
+
+  test('none is made for a member that can go on from the disk', async () => {
+    const { clock, state, dispatch, settle } = world();
+    state.isFed = true;
+    state.opened.resolve();
+    dispatch.send(WANTED);
+    clock.advance(1);
+    await settle();
+    expect([state.sent, state.fed, state.failed]).toEqual([[], [], []]);
+  });
+
+  test('Raft hears of a snapshot that cannot be made', async () => {
+    const { clock, state, dispatch, settle } = world();
+    dispatch.send(WANTED);
+    clock.advance(1);
+    state.opened.reject(new Error('ENOSPC'));
+    await settle();
+    expect([state.sent, state.failed, state.fed]).toEqual([[], [7n], ['7 from 10', '7 false']]);
+  });
+
+  test.each([
+    ['a full WAL', false],
+    ['an unreadable database', false],
+    ['a failed transfer', false],
+    ['a completed transfer', true],
+  ])('after %s, the next state request is accepted: %s', async (outcome, isAccepted) => {
+    const { clock, state, dispatch, settle } = world(outcome === 'a full WAL' ? 9 : 10);
+    expect([dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, true]);
+    if (outcome === 'an unreadable database') state.opened.reject(new Error('EIO'));
+    else state.opened.resolve();
+    await settle();
+    state.sent[0]?.source.done(isAccepted);
+    clock.advance(7000);
+    await settle();
+    expect([dispatch.supply(8n), dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, isAccepted, true]);
+  });
+
+  test('a stop closes a copy that waits for the WAL', async () => {
+    const { state, dispatch, settle } = world(9);
+    state.opened.resolve();
+    dispatch.supply(7n);
+    await settle();
+    expect(state.closed).toBe(0);
+    dispatch.stop();
+    await settle();
+    expect([state.sent, state.closed]).toEqual([[], 1]);
+  });
+
+  test('after a stop none is begun, and one that is ready then is closed', async () => {
+    const { clock, state, dispatch, settle } = world();
+    dispatch.send(WANTED);
+    clock.advance(1);
+    await settle();
+    dispatch.send(WANTED);
+    dispatch.stop();
+    clock.advance(1);
+    state.opened.resolve();
+    await settle();
+    expect([state.sent, state.failed, state.closed, state.isStopped]).toEqual([[], [], 1, true]);
+  });
+});

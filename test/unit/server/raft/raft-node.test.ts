@@ -1,0 +1,353 @@
+/** Proposals and reads while leaders come and go, as clients see it. */
+import { describe, expect, test } from 'vitest';
+import { received } from '#core/apply/proposal.ts';
+import { EMPTY } from '#core/base/bytes.ts';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { encodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
+import { ConfChangeType } from '#core/gen/raftpb.ts';
+import { encodePutRequest, type PutRequest } from '#core/gen/rpc.ts';
+import { type Caller, SELF } from '#server/callers/caller.ts';
+import { ClusterRig, ELECTION_MS, type NodeRig, REQUEST_MS } from '../support/node-rig.ts';
+
+function putRequest(key: string): PutRequest {
+  return {
+    key: utf8Encode(key),
+    value: new Uint8Array(0),
+    lease: 0n,
+    prevKv: false,
+    ignoreValue: false,
+    ignoreLease: false,
+  };
+}
+
+interface Outcome {
+  text: string;
+}
+
+/** Proposes a put; the outcome fills in when it is known. */
+function put(member: NodeRig, key: string, caller: Caller = SELF): Outcome {
+  const request = putRequest(key);
+  const outcome = { text: 'waiting' };
+  const done = member.core.propose(caller, received('put', encodePutRequest(request)));
+  watch(done, outcome);
+  return outcome;
+}
+
+function read(member: NodeRig): Outcome {
+  const outcome = { text: 'waiting' };
+  watch(member.core.linearizable() ?? Promise.resolve(), outcome);
+  return outcome;
+}
+
+function watch(promise: Promise<unknown>, outcome: Outcome): void {
+  promise.then(
+    () => (outcome.text = 'ok'),
+    (error: unknown) => (outcome.text = String(error)),
+  );
+}
+
+function keysOf(member: NodeRig): string[] {
+  return member.applied.flatMap((command) =>
+    command.kind === 'put' ? [Buffer.from(command.request.key).toString('utf8')] : [],
+  );
+}
+
+describe('proposals', () => {
+  test('at the leader and through a follower end up in every member, in one order', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    const outcomes = [1, 2, 3, 1, 2].map((id, at) => put(cluster.member(id), `k${at}`));
+    await cluster.advance(300);
+    expect(outcomes.map(({ text }) => text)).toEqual(['ok', 'ok', 'ok', 'ok', 'ok']);
+    expect(keysOf(cluster.member(1)).sort()).toEqual(['k0', 'k1', 'k2', 'k3', 'k4']);
+    for (const id of [2, 3]) expect(keysOf(cluster.member(id))).toEqual(keysOf(cluster.member(1)));
+  });
+
+  test('wait for a leader, and go to it', async () => {
+    const cluster = new ClusterRig(3);
+    const outcome = put(cluster.member(2), 'early');
+    await cluster.advance(200);
+    expect(outcome.text).toBe('waiting');
+    await cluster.elect(3);
+    await cluster.advance(300);
+    expect(outcome.text).toBe('ok');
+  });
+
+  test('without a quorum time out, and are not made when there is one again', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.cutOff.add(2n);
+    cluster.cutOff.add(3n);
+    // Long enough to notice: then there is no leader to give it to.
+    await cluster.advance(3 * ELECTION_MS);
+    const outcome = put(cluster.member(1), 'late');
+    await cluster.advance(REQUEST_MS + 200);
+    expect(outcome.text).toBe('EtcdError: etcdserver: request timed out');
+    cluster.cutOff.clear();
+    await cluster.advance(5 * ELECTION_MS);
+    for (const member of cluster.members) expect(keysOf(member)).toEqual([]);
+  });
+
+  test('of a leader that is cut off are repeated once it learns that its entries were replaced', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    const kept = put(cluster.member(1), 'kept');
+    await cluster.advance(200);
+    expect(kept.text).toBe('ok');
+    cluster.cutOff.add(1n);
+    const lost = put(cluster.member(1), 'lost');
+    await cluster.advance(ELECTION_MS + 200);
+    await cluster.elect(2);
+    const after = put(cluster.member(2), 'after');
+    await cluster.advance(300);
+    expect([lost.text, after.text]).toEqual(['waiting', 'ok']);
+    cluster.cutOff.clear();
+    await cluster.advance(REQUEST_MS);
+    expect(lost.text).toBe('ok');
+    for (const member of cluster.members) expect(keysOf(member)).toEqual(['kept', 'after', 'lost']);
+  });
+
+  test('pass through a handover of the leadership, at either side', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.member(1).node.transferLeader(2n);
+    const outcomes = [1, 2, 3].map((id) => put(cluster.member(id), `k${id}`));
+    await cluster.advance(1000);
+    expect(cluster.member(2).node.isLeader).toBe(true);
+    expect(outcomes.map(({ text }) => text)).toEqual(['ok', 'ok', 'ok']);
+  });
+
+  test('nothing is acknowledged, here or to the leader, before it is on the disk', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    for (const id of [2, 3]) cluster.member(id).log.isSlow = true;
+    const outcome = put(cluster.member(1), 'k');
+    await cluster.advance(500);
+    expect(outcome.text).toBe('waiting');
+    cluster.member(3).log.sync();
+    await cluster.advance(100);
+    expect(outcome.text).toBe('ok');
+    expect(cluster.member(1).raft.status().progress.get(2n)?.match).toBe(1);
+  });
+
+  test.each([1, 2])('do not wait for the disk of member %d, which the quorum does not need', async (id) => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    const member = cluster.member(id);
+    member.log.isSlow = true;
+    const outcome = put(member, 'k');
+    await cluster.advance(200);
+    expect([outcome.text, member.raft.appliedIndex, member.raft.durableIndex]).toEqual(['ok', 2, 1]);
+  });
+
+  test('are refused when the member stops, once and for all', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.cutOff.add(1n);
+    const outcome = put(cluster.member(1), 'k');
+    const waiting = read(cluster.member(1));
+    cluster.member(1).core.stop();
+    cluster.member(1).node.stop();
+    await cluster.advance(100);
+    expect([outcome.text, waiting.text]).toEqual([
+      'EtcdError: etcdserver: server stopped',
+      'EtcdError: etcdserver: server stopped',
+    ]);
+    expect(() => put(cluster.member(1), 'l')).toThrow('etcdserver: server stopped');
+  });
+});
+
+describe('after a leader change', () => {
+  /** Member 1 leads until `act` has run and `forMs` have passed. Then it is cut off, and another member leads. */
+  async function failOver(act: (cluster: ClusterRig) => Outcome, forMs = 0): Promise<[ClusterRig, Outcome]> {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    const outcome = act(cluster);
+    await cluster.advance(forMs);
+    cluster.cutOff.add(1n);
+    await cluster.advance(3 * ELECTION_MS);
+    return [cluster, outcome];
+  }
+
+  test.each([0, 10, 20, 30, 40, 50, 60])('a write that was %d ms old is applied exactly once', async (ageMs) => {
+    const [cluster, outcome] = await failOver((rig) => put(rig.member(3), 'k'), ageMs);
+    expect(outcome.text).toBe('ok');
+    cluster.cutOff.clear();
+    await cluster.advance(ELECTION_MS);
+    for (const member of cluster.members) expect(keysOf(member)).toEqual(['k']);
+  });
+
+  test('an applied write whose response waits for NOSPACE is not repeated', async () => {
+    const [cluster, outcome] = await failOver((rig) => {
+      rig.member(3).isRaisingNoSpace = true;
+      return put(rig.member(3), 'k');
+    }, 200);
+    expect([outcome.text, keysOf(cluster.member(3))]).toEqual(['waiting', ['k']]);
+  });
+
+  test('a write that a snapshot may hold is not repeated', async () => {
+    const [cluster, outcome] = await failOver((rig) => {
+      const { clock, applyLoop } = rig.member(3);
+      clock.after(100, () => applyLoop.restart(applyLoop.appliedIndex, applyLoop.appliedTerm));
+      return put(rig.member(3), 'k');
+    });
+    expect([outcome.text, keysOf(cluster.member(3))]).toEqual(['waiting', []]);
+  });
+
+  test.each<[string, (member: NodeRig) => Promise<unknown>, string]>([
+    [
+      "a decision of the leader's term",
+      ({ core, node }) => core.proposeInternal(received('put', encodePutRequest(putRequest('k'))), node.term),
+      'not leader',
+    ],
+    [
+      'a membership change',
+      ({ core }) => core.proposeConfChange({ type: ConfChangeType.ConfChangeRemoveNode, nodeId: 3n, context: EMPTY }),
+      'request timed out',
+    ],
+  ])('%s is not repeated', async (_name, propose, error) => {
+    const outcome = { text: 'waiting' };
+    const [cluster] = await failOver((rig) => {
+      watch(propose(rig.member(1)), outcome);
+      return outcome;
+    });
+    cluster.cutOff.clear();
+    await cluster.advance(REQUEST_MS);
+    expect(outcome.text).toContain(error);
+  });
+
+  test('5,000 pending writes are repeated, although the link holds only 1,000 messages', async () => {
+    let outcomes: Outcome[] = [];
+    const [cluster] = await failOver((rig) => {
+      outcomes = [2, 3].flatMap((id) => Array.from({ length: 5000 }, () => put(rig.member(id), 'k', { ...SELF })));
+      return { text: '' };
+    });
+    expect(new Set(outcomes.map(({ text }) => text))).toEqual(new Set(['ok']));
+    expect(keysOf(cluster.member(2))).toHaveLength(10_000);
+  });
+});
+
+describe('a write whose client may have given up', () => {
+  test.each(['cancelled', 'past its deadline'])('is not proposed once it is %s', async (state) => {
+    const cluster = new ClusterRig(3);
+    const member = cluster.member(2);
+    const caller = { ...SELF, deadlineMs: member.clock.monotonicMs() + (state === 'cancelled' ? 5000 : 210) };
+    const outcome = put(member, 'old', caller);
+    await cluster.advance(200);
+    caller.cancelled = state === 'cancelled';
+    await cluster.elect(3);
+    expect([outcome.text, keysOf(member)]).toEqual([expect.stringContaining('context'), []]);
+  });
+
+  test.each([
+    ['leader', undefined, []],
+    ['follower', undefined, []],
+    ['leader', 60_000, ['old']],
+    ['follower', 60_000, ['old']],
+  ])('at a %s that was cut off, with deadline %s, is repeated as %j', async (role, deadlineMs, keys) => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(role === 'leader' ? 1 : 3);
+    cluster.cutOff.add(1n);
+    const outcome = put(cluster.member(1), 'old', { ...SELF, deadlineMs });
+    if (role === 'follower') cluster.member(3).node.transferLeader(2n);
+    await cluster.advance(3 * ELECTION_MS);
+    cluster.cutOff.clear();
+    await cluster.advance(ELECTION_MS);
+    expect(outcome.text).toContain(deadlineMs === undefined ? 'possibly due to previous leader failure' : 'ok');
+    expect(keysOf(cluster.member(2))).toEqual(keys);
+  });
+});
+
+describe('linearizable reads', () => {
+  test('are answered by every member while there is a quorum', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    const reads = [1, 2, 3].map((id) => read(cluster.member(id)));
+    await cluster.advance(200);
+    expect(reads.map(({ text }) => text)).toEqual(['ok', 'ok', 'ok']);
+  });
+
+  test('see what was acknowledged before, also through a follower that is behind in applying', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.member(3).isBlocked = true;
+    const written = put(cluster.member(1), 'k');
+    await cluster.advance(200);
+    expect(written.text).toBe('ok');
+    const late = read(cluster.member(3));
+    await cluster.advance(300);
+    expect(late.text).toBe('waiting');
+    cluster.member(3).isBlocked = false;
+    cluster.member(3).applyLoop.resume();
+    await cluster.advance(200);
+    expect(late.text).toBe('ok');
+    expect(keysOf(cluster.member(3))).toEqual(['k']);
+  });
+
+  test('are not answered on the side without a quorum: there they time out', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.cutOff.add(1n);
+    const early = read(cluster.member(1));
+    await cluster.advance(3 * ELECTION_MS);
+    const later = read(cluster.member(1));
+    await cluster.advance(REQUEST_MS + 200);
+    expect([early.text, later.text]).toEqual([
+      'EtcdError: etcdserver: request timed out',
+      'EtcdError: etcdserver: request timed out',
+    ]);
+  });
+
+  test('that wait when another member comes to lead continue with it', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.cutOff.add(1n);
+    const waiting = [2, 3].map((id) => read(cluster.member(id)));
+    await cluster.advance(ELECTION_MS + 100);
+    await cluster.elect(2);
+    expect(waiting.map(({ text }) => text)).toEqual(['ok', 'ok']);
+  });
+
+  test('at a new leader wait for the first entry of its term, which tells it what is committed', async () => {
+    const cluster = new ClusterRig(3);
+    await cluster.elect(1);
+    cluster.cutOff.add(1n);
+    await cluster.advance(ELECTION_MS + 100);
+    // Its votes arrive, its entry is not on any disk.
+    for (const id of [2, 3]) cluster.member(id).log.isSlow = true;
+    cluster.member(2).node.campaign();
+    for (let turn = 0; turn < 20 && !cluster.member(2).node.isLeader; turn++) {
+      await cluster.advance(10);
+      cluster.member(2).log.sync();
+      cluster.member(3).log.sync();
+    }
+    expect(cluster.member(2).node.isLeader).toBe(true);
+    const early = read(cluster.member(2));
+    await cluster.advance(300);
+    expect(early.text).toBe('waiting');
+    for (const id of [2, 3]) {
+      cluster.member(id).log.isSlow = false;
+      cluster.member(id).log.sync();
+    }
+    await cluster.advance(300);
+    expect(early.text).toBe('ok');
+  });
+});
+
+test('an entry of the run before with the id of a proposal of now is applied as it stands in the log', async () => {
+  const cluster = new ClusterRig(3);
+  await cluster.elect(1);
+  const [leader, follower] = [cluster.member(1), cluster.member(2)];
+  follower.log.isSlow = true;
+  const outcome = put(follower, 'mine');
+  const id = follower.server.requestIds.next() - 1n;
+  const request = putRequest('theirs');
+  leader.raft.propose([encodeInternalRaftRequest({ header: { ID: id }, put: encodePutRequest(request) })]);
+  await cluster.advance(300);
+  follower.log.isSlow = false;
+  follower.log.sync();
+  await cluster.advance(300);
+  expect(outcome.text).toBe('ok');
+  expect(keysOf(follower)).toContain('theirs');
+  expect(keysOf(follower)).toEqual(keysOf(leader));
+});

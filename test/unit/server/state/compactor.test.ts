@@ -1,0 +1,158 @@
+import { expect, test } from 'vitest';
+import type { Job } from '#core/ports/job.ts';
+import { silentLogger } from '#core/ports/logger.ts';
+import { Compactor, type CompactionPauses } from '#server/state/compactor.ts';
+import type { Flusher } from '#server/state/flusher.ts';
+import { JobRunner } from '#server/job-runner.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+/** When a compaction of so many revisions is done, in ms. */
+function durationOf(revisions: number, pauses: CompactionPauses | undefined): number {
+  const clock = new ManualClock();
+  let left = revisions;
+  let doneMs: number | undefined;
+  const job: Job<unknown> = {
+    step: (units) => {
+      left -= units;
+      if (left > 0) return false;
+      doneMs ??= clock.nowMs;
+      return true;
+    },
+    result: () => undefined,
+    close: () => {},
+  };
+  const jobs = [job];
+  const compactor = new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => jobs.shift(),
+    flusher: { noteApplied: () => {}, flush: (done: () => void) => done() } as unknown as Flusher,
+    pendingBytes: () => 0,
+    writes: () => 0,
+    monotonicMs: () => clock.monotonicMs(),
+    pauses,
+  });
+  compactor.kick();
+  for (let i = 0; i < 10_000 && doneMs === undefined; i++) clock.advance(1);
+  return doneMs ?? NaN;
+}
+
+test('without pauses, a compaction only gives way', () => {
+  expect(durationOf(10_000, undefined)).toBeLessThan(5);
+});
+
+test('with pauses, one after each batch', () => {
+  const shortMs = durationOf(10_000, { batchRevisions: 1000, sleepMs: 10 });
+  // Nine pauses; a pause is noticed to be over within 5 ms.
+  expect(shortMs).toBeGreaterThanOrEqual(90);
+  expect(shortMs).toBeLessThan(180);
+  expect(durationOf(10_000, { batchRevisions: 100, sleepMs: 50 })).toBeGreaterThanOrEqual(99 * 50);
+});
+
+test('a compaction gathers one batch while the last is written unless others write, and leaves gaps between commits', () => {
+  const clock = new ManualClock();
+  let pendingBytes = 0;
+  const commits: (() => void)[] = [];
+  const step = (): boolean => {
+    pendingBytes += 64 * 1024;
+    return false;
+  };
+  const flush = (done: () => void): void => {
+    pendingBytes = 0;
+    commits.push(done);
+  };
+  new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => ({ step, result: () => undefined, close: () => {} }),
+    flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
+    pendingBytes: () => pendingBytes,
+    writes: () => 0,
+    monotonicMs: () => clock.monotonicMs(),
+  }).kick();
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([1, 256 * 1024]);
+
+  commits[0]?.();
+  // A defragmentation that waits begins at this moment, unless the next commit has.
+  expect(commits).toHaveLength(1);
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([2, 256 * 1024]);
+
+  pendingBytes += 100;
+  commits[1]?.();
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([3, 0]);
+
+  commits[2]?.();
+  clock.advance(1000);
+  expect([commits.length, pendingBytes]).toEqual([4, 256 * 1024]);
+});
+
+/** Runs an endless compaction for 10 s beside so many writes per second. Returns the versions that it deleted per second. */
+function rateBeside(writesPerSecond: number, isAwaited = false): number {
+  const clock = new ManualClock();
+  let [pendingBytes, versions] = [0, 0];
+  const step = (): boolean => {
+    pendingBytes += 100 * 400;
+    versions += 100;
+    return false;
+  };
+  const flush = (done: () => void): void => {
+    pendingBytes = 0;
+    clock.after(10, done);
+  };
+  const compactor = new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => ({ step, result: () => undefined, close: () => {} }),
+    flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
+    pendingBytes: () => pendingBytes,
+    writes: () => Math.floor((clock.nowMs * writesPerSecond) / 1000),
+    monotonicMs: () => clock.monotonicMs(),
+  });
+  if (isAwaited) void compactor.whenDone();
+  else compactor.kick();
+  clock.advance(1000);
+  versions = 0;
+  for (let i = 0; i < 10_000; i++) clock.advance(1);
+  return versions / 10;
+}
+
+test('beside writes a compaction runs a little above their rate, and never below its minimum rate', () => {
+  expect(rateBeside(10_000) / 12_500).toBeCloseTo(1, 1);
+  expect(rateBeside(500) / 1500).toBeCloseTo(1, 1);
+});
+
+test('a compaction runs at full speed if no client writes, or if a caller waits for it', () => {
+  expect(rateBeside(0)).toBeGreaterThan(50_000);
+  expect(rateBeside(500, true)).toBeGreaterThan(50_000);
+});
+
+test('on a nearly full volume a compaction commits in small batches', () => {
+  const clock = new ManualClock();
+  let pendingBytes = 0;
+  const batches: number[] = [];
+  const step = (): boolean => {
+    pendingBytes += 4096;
+    return batches.length === 3;
+  };
+  const flush = (done: () => void): void => {
+    batches.push(pendingBytes);
+    pendingBytes = 0;
+    clock.after(10, done);
+  };
+  const jobs = [{ step, result: () => undefined, close: () => {} }];
+  new Compactor({
+    jobs: new JobRunner(clock, () => false),
+    logger: silentLogger,
+    nextJob: () => jobs.shift(),
+    flusher: { noteApplied: () => {}, flush } as unknown as Flusher,
+    pendingBytes: () => pendingBytes,
+    isShortOfSpace: () => true,
+    writes: () => 0,
+    monotonicMs: () => clock.monotonicMs(),
+  }).kick();
+  clock.advance(1000);
+  expect(batches).toEqual([16_384, 16_384, 16_384]);
+});

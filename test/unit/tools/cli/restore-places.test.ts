@@ -1,0 +1,70 @@
+/** Where `snapshot restore` puts a log that has a directory of its own. */
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { utf8Encode } from '#core/base/utf8.ts';
+import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
+import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
+import { runQuorate, type CommandResult } from '../../../support/run-subcommand.ts';
+
+const LOG = '0000000000000000-0000000000000000.wal';
+
+let dir: string;
+let dataDir: string;
+let walDir: string;
+
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), 'restore-places-'));
+  dataDir = join(dir, 'data');
+  walDir = join(dir, 'wal');
+  const file = new NodeFileSystem().open(join(dir, 'db'), 'create');
+  const writer = new DatabaseWriter(file);
+  for (const name of ['key', 'meta']) {
+    writer.beginBucket(name);
+    if (name === 'meta') writer.add(utf8Encode('consistent_index'), new Uint8Array(8));
+    writer.endBucket();
+  }
+  writer.finish();
+  file.close();
+});
+
+afterEach(() => rmSync(dir, { recursive: true }));
+
+function restore(...flags: readonly string[]): Promise<CommandResult> {
+  const places = ['--data-dir', dataDir, '--wal-dir', walDir];
+  return runQuorate('snapshot', 'restore', join(dir, 'db'), '--skip-hash-check', ...places, ...flags);
+}
+
+test('takes an empty volume, in which there may be lost+found', async () => {
+  mkdirSync(join(walDir, 'lost+found'), { recursive: true });
+  expect(await restore()).toMatchObject({ exitCode: 0, error: '' });
+  expect(readdirSync(walDir).sort()).toEqual([LOG, 'lost+found']);
+  expect(readdirSync(dataDir)).toEqual(['member']);
+});
+
+test.each([LOG, 'notes.txt'])('refuses a directory that holds %s, and leaves it as it is', async (name) => {
+  mkdirSync(walDir);
+  writeFileSync(join(walDir, name), 'x');
+  expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
+  expect(readdirSync(walDir)).toEqual([name]);
+  expect(existsSync(dataDir)).toBe(false);
+});
+
+test('refuses a file in its place', async () => {
+  writeFileSync(walDir, '');
+  expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
+});
+
+test('begins again after it was killed, where only its own log is in the way', async () => {
+  const work = join(dataDir, 'restore.tmp');
+  for (const made of [walDir, join(work, 'member')]) mkdirSync(made, { recursive: true });
+  // As it is between the log and the database getting their names.
+  writeFileSync(join(work, 'wal-dir'), walDir);
+  writeFileSync(join(walDir, LOG), 'half of a log');
+  writeFileSync(join(walDir, 'notes.txt'), 'x');
+  expect(await restore()).toMatchObject({ exitCode: 1, error: `Error: wal-dir "${walDir}" exists` });
+  rmSync(join(walDir, 'notes.txt'));
+  expect(await restore()).toMatchObject({ exitCode: 0, error: '' });
+  expect(readdirSync(dataDir)).toEqual(['member']);
+});

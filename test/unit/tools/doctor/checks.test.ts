@@ -1,0 +1,270 @@
+/** The checks as functions of facts. test/doctor tries their claims on real clusters. */
+import { describe, expect, test } from 'vitest';
+import { parseMetrics } from '#core/base/metrics-text.ts';
+import { reportText } from '#tools/cli/doctor/report-text.ts';
+import { runChecks, type CheckName } from '#tools/doctor/checks.ts';
+import { Missing, type ClusterFacts, type MemberFacts, type VisibleFlags } from '#tools/doctor/facts.ts';
+
+const NAMES = ['a', 'b', 'c'];
+const SYNCS = 'etcd_disk_wal_fsync_duration_seconds';
+const GONE = new Missing('connection refused');
+
+/** By series. undefined removes one. */
+type Series = Readonly<Record<string, number | undefined>>;
+
+interface Change extends Partial<MemberFacts> {
+  readonly series?: Series;
+  /** How the first scrape differs from the last. */
+  readonly before?: Series;
+  readonly flags?: VisibleFlags;
+}
+
+const link = (name: string): string => `etcd_network_active_peers{Remote="${name}"}`;
+const age = (check: string): string => `quorate_self_check_age_seconds{check="${check}"}`;
+const problem = (check: string, name: string): Series => ({
+  [`quorate_self_check_problem{check="${check}",problem="${name}"}`]: 1,
+});
+const INFO = 'quorate_backup_info{key="k1",generation="g1"}';
+const RELEASE = 'quorate_build_info{version="9.0.0"}';
+
+function syncs(fast: number, slow: number): Series {
+  return {
+    [`${SYNCS}_bucket{le="0.256"}`]: fast,
+    [`${SYNCS}_bucket{le="+Inf"}`]: fast + slow,
+    [`${SYNCS}_sum`]: slow / 2,
+  };
+}
+
+function metricsOf(series: Series) {
+  return parseMetrics(
+    Object.entries(series)
+      .map(([name, value]) => (value === undefined ? '' : `${name} ${value}`))
+      .join('\n'),
+  );
+}
+
+/** A healthy quorate member. `a` leads. */
+function member(name: string, { series, before, flags, ...facts }: Change = {}): MemberFacts {
+  const isLeader = name === 'a';
+  const last = {
+    nodejs_heap_size_used_bytes: 1,
+    quorate_repair_pending: 0,
+    quorate_backup_is_writer: Number(isLeader),
+    quorate_backup_snapshot_timestamp_seconds: Number(isLeader),
+    ...Object.fromEntries([RELEASE, INFO, age('start'), age('backup'), ...NAMES.map(link)].map((each) => [each, 1])),
+    ...syncs(3000, 0),
+    ...series,
+  };
+  const url = `https://${name}:2379`;
+  const sizes = { fileBytes: 1, usedBytes: 1, quotaBytes: 100 };
+  return {
+    id: name,
+    name,
+    isLearner: false,
+    hasStarted: true,
+    ports: [{ url, isTls: true, readError: undefined, requires: 'a client certificate', certificates: [] }],
+    deadUrls: [],
+    peerPorts: [{ url: `https://${name}:2380`, certificates: [], access: 'closed' }],
+    state: { version: '3.7.4', isLeader, isLearner: false, commitIndex: 1, appliedIndex: 1, alarms: [], ...sizes },
+    scrape: {
+      memberId: name,
+      metrics: metricsOf(last),
+      nowMs: 0,
+      clockOffsetMs: 0,
+      flags: { isComplete: true, listenClientUrls: [url], ...flags },
+      watch: { first: metricsOf({ ...last, ...syncs(2990, 0), ...before }), sinceRequestMs: 1500 },
+    },
+    entriesBehind: 0,
+    ...facts,
+  };
+}
+
+function examine(changes: Record<string, Change> = {}, cluster: Partial<ClusterFacts> = {}, skipped: CheckName[] = []) {
+  const members = NAMES.map((name) => member(name, changes[name] ?? changes['all']));
+  const base = {
+    nowMs: 0,
+    missingList: undefined,
+    strays: [],
+    differingViews: [],
+    ownCertificate: undefined,
+    hashes: undefined,
+  };
+  const report = runChecks({ ...base, members, ...cluster }, skipped);
+  const lines = report.checks.flatMap(({ name, findings }) =>
+    findings.map(({ status, members: names, evidence }) => `${status} ${name} [${names.join()}] ${evidence}`),
+  );
+  return { report, lines, problems: lines.filter((line) => /^(?:failure|warning|unknown)/.test(line)) };
+}
+
+const DOWN: Change = {
+  ports: [],
+  state: GONE,
+  scrape: GONE,
+  entriesBehind: GONE,
+  peerPorts: [{ url: 'https://c:2380', certificates: GONE, access: GONE }],
+};
+
+test('a healthy cluster has no problem, and each claim is made', () => {
+  const { problems, lines } = examine();
+  expect(problems).toEqual([]);
+  expect(lines).toEqual(
+    expect.arrayContaining([
+      'ok fault-tolerance [] 3 of 3 voters serve, and the quorum is 2: 1 may fail',
+      'ok disk [a,b,c] WAL syncs are not slow',
+      'ok authentication [a,b,c] clients need a client certificate',
+      'ok versions [a,b,c] quorate 9.0.0',
+      'ok backup [a] the backup has every committed write',
+      'ok backup [b,c] could take over the backup',
+    ]),
+  );
+});
+
+test('what an earlier release cannot show is a note', () => {
+  const series = Object.fromEntries([RELEASE, INFO, age('start'), age('backup')].map((name) => [name, undefined]));
+  const { problems, report } = examine({ all: { series, flags: { isComplete: false } } });
+  expect(problems).toEqual([]);
+  const notes = report.checks.filter(({ findings }) => findings.every(({ status }) => status === 'note'));
+  expect(notes.map(({ name }) => name)).toEqual(expect.arrayContaining(['restart', 'settings', 'versions', 'backup']));
+});
+
+test.for<[string, Record<string, Change>, RegExp]>([
+  [
+    'cut followers',
+    { b: { series: { [link('c')]: 0 } }, c: { series: { [link('b')]: 0 } } },
+    /^warning fault-tolerance .*b and c are not connected/,
+  ],
+  ['a stalled voter', { b: { series: { quorate_disk_stalled: 1 } } }, /^warning fault-tolerance .*none may fail/],
+  [
+    'a disk that has turned slow',
+    { b: { series: syncs(2990, 3) } },
+    /^warning disk \[b\] 3 of 3 .* during the examination/,
+  ],
+  [
+    'slow syncs of the last minute',
+    { b: { series: { 'quorate_disk_recent_syncs{speed="slow"}': 3 } } },
+    /^warning disk \[b\] .*last minute/,
+  ],
+  [
+    'writes without a sync',
+    { a: { series: { ...syncs(2990, 0), etcd_server_proposals_pending: 1 } } },
+    /^warning disk \[a\] writes are waiting/,
+  ],
+  ['an idle disk', { b: { series: syncs(2990, 0) } }, /^note disk \[b\] no WAL sync was observed/],
+  [
+    'a full volume',
+    { b: { series: { quorate_volume_free_bytes: 2e8, quorate_volume_size_bytes: 1e10 } } },
+    /^warning disk \[b\] its volume has only/,
+  ],
+  [
+    'an open peer port',
+    { b: { peerPorts: [{ url: 'http://b:2380', certificates: [], access: 'keys' }] } },
+    /^warning authentication \[b\] its peer port/,
+  ],
+  [
+    'a plaintext gateway',
+    { b: { flags: { gatewayUrls: ['http://0.0.0.0:80'] } } },
+    /^warning authentication \[b\] also listens/,
+  ],
+  [
+    'hidden listeners',
+    { b: { flags: { listenClientUrls: undefined } } },
+    /^note authentication \[b\] its listeners are not visible/,
+  ],
+  [
+    'unusable TLS files',
+    { b: { series: problem('start', 'client-tls') } },
+    /^warning certificates \[b\] could not start again/,
+  ],
+  [
+    'a problem of a later release',
+    { b: { series: problem('start', 'new') } },
+    /^warning restart \[b\] reports the problem "new"/,
+  ],
+  [
+    'a check from before the request',
+    { a: { series: { [age('backup')]: 2 } } },
+    /^unknown backup \[a\] has not finished/,
+  ],
+  [
+    'an emptied backup',
+    { a: { series: problem('backup', 'incomplete') } },
+    /^failure backup \[a\] finds objects missing/,
+  ],
+  [
+    'a generation that began empty',
+    { a: { series: problem('backup', 'shadowing') } },
+    /^warning backup \[a\] writes a generation that began empty/,
+  ],
+  [
+    'replaced objects',
+    { a: { series: { quorate_backup_losses_total: 1 } } },
+    /^note backup \[a\] has replaced missing objects/,
+  ],
+  [
+    'a follower without the backup',
+    { b: { series: problem('backup', 'no-backup') } },
+    /^warning backup \[b\] could not take over/,
+  ],
+  [
+    'another key',
+    { b: { series: { [INFO]: undefined, [INFO.replace('k1', 'k2')]: 1 } } },
+    /^warning backup \[b\] has the backup key k2/,
+  ],
+  [
+    'another destination',
+    { b: { series: { [INFO]: undefined, [INFO.replace('g1', 'g2')]: 1 } } },
+    /^warning backup \[b\] finds the generation g2/,
+  ],
+  ['--unsafe-no-fsync', { b: { flags: { unsafeNoFsync: true } } }, /^warning settings \[b\] has --unsafe-no-fsync/],
+  [
+    '--force-new-cluster',
+    { b: { flags: { forceNewCluster: true } } },
+    /^warning settings \[b\] still has --force-new-cluster/,
+  ],
+])('reports %s', ([, changes, finding]) => {
+  expect(examine(changes).lines).toContainEqual(expect.stringMatching(finding));
+});
+
+test('followers need not find a snapshot that the leader completes during the examination', () => {
+  const follower = { series: problem('backup', 'no-backup') };
+  const leader = { ...follower, before: { quorate_backup_snapshot_timestamp_seconds: 0 } };
+  expect(examine({ a: leader, all: follower }).problems).toEqual([]);
+});
+
+test('the advice for a generation that began empty also covers an intended start', () => {
+  const { report } = examine({ a: { series: problem('backup', 'shadowing') } });
+  expect(reportText(report)).toMatch(/restore the earlier generation.*meant to start empty, move that generation/);
+});
+
+test('members that form two clusters have no fault tolerance', () => {
+  const differingViews = [
+    { memberId: 'a', leaderId: 'a', memberIds: ['a'] },
+    { memberId: 'b', leaderId: 'b', memberIds: NAMES },
+  ];
+  const { lines } = examine({}, { differingViews });
+  expect(lines).toContain('failure members [a] the members form different clusters: this one has a, led by a');
+  expect(lines.filter((line) => /^ok (?:members|quorum|fault-tolerance|data|backup)/.test(line))).toEqual([]);
+});
+
+describe('members that are down', () => {
+  const survivor = { series: { [link('c')]: 0 } };
+
+  test('one is reported once, and with its effect on the fault tolerance', () => {
+    expect(examine({ c: DOWN, all: survivor }).problems).toEqual([
+      expect.stringMatching(/^failure members \[c\] is down/),
+      expect.stringMatching(/^warning fault-tolerance .*none may fail/),
+    ]);
+  });
+
+  test('one is not passed over with --skip=members', () => {
+    expect(examine({ c: DOWN, all: survivor }, {}, ['members']).problems).toContain('unknown repair [c] not reached');
+  });
+
+  test('without a quorum, no advice needs one', () => {
+    const ports = member('a').ports.map((port) => ({ ...port, readError: 'no leader' }));
+    const { report } = examine({ a: { ports, series: { [link('b')]: 0, [link('c')]: 0 } }, all: DOWN });
+    const advice = reportText(report).match(/(?<=next: ).*/g) ?? [];
+    expect(advice[0]).toMatch(/^start or reconnect the missing voters.*Quorum loss.*inspect DIR --backup/);
+    expect(advice.join()).not.toContain('One member is lost');
+  });
+});
