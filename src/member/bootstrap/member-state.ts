@@ -20,6 +20,7 @@ import type { FileSystem } from '#core/ports/file-system.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { WriteProgress } from '#server/disk/write-progress.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import type { Scope } from '#server/scope.ts';
 import type { StorageWorker } from '#server/state/storage-worker.ts';
 import type { Readers } from '#server/state/readers.ts';
 import type { StatVolume } from '#core/ports/volume.ts';
@@ -155,6 +156,11 @@ export interface DataSources {
 }
 
 export interface StateDeps extends RepairOptions, DataSources {
+  /**
+   * Every wait of the start obeys its signal. Closing it closes the WAL and the database and releases the locks, unless the
+   * caller has already done so. That does not record a clean stop: only `unlock()` does.
+   */
+  readonly scope: Scope;
   readonly config: ServerConfig;
   readonly platform: Platform;
   readonly clock: Clock;

@@ -18,6 +18,7 @@ import type { DirectoryAccess, DirectorySummary, OfflineDirectory } from '#core/
 import { silentLogger } from '#core/ports/logger.ts';
 import { membersAfter } from '#server/raft/forced-cluster.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
+import { Scope } from '#server/scope.ts';
 import { openDatabase } from '#adapters/storage/database/open.ts';
 import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 import { findOwnDatabase } from '../migrate/own-database.ts';
@@ -217,6 +218,7 @@ async function settleLog(deps: MemberDeps, committedOnly: boolean): Promise<LogE
   const { disk } = deps.metrics;
   const state = await openMemberState({
     ...deps,
+    scope: new Scope(),
     network: deps.network ?? NO_PEERS,
     walMetrics: {
       fsyncSeconds: disk.walFsyncDuration,

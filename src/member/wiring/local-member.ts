@@ -23,6 +23,7 @@ import type { JobRunner } from '#server/job-runner.ts';
 import { handOver } from '#server/api/leadership.ts';
 import type { LeaseApi } from '#server/api/lease-api.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
+import { Scope } from '#server/scope.ts';
 import type { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
 import { nodeAuthPlatform, type AuthPlatform } from './auth.ts';
@@ -68,6 +69,7 @@ export class LocalMember {
     const logDisk = new FullDisk();
     const stateDeps: StateDeps = {
       ...deps,
+      scope: new Scope(),
       network: deps.network ?? NO_PEERS,
       logger: deps.logger.child('bootstrap'),
       walMetrics: {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { must } from '#core/base/assert.ts';
 import { takeOuterLock } from '#member/bootstrap/directory/outer-lock.ts';
+import { Scope } from '#server/scope.ts';
 import { openMemberState } from '#member/bootstrap/member-state.ts';
 import { directoryAccess } from '#member/offline/offline-member.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
@@ -62,6 +63,7 @@ async function startHere(
   const restore = (leave: () => Promise<void>): Promise<void> =>
     restoreAtStart(config, must(config.restoreFrom, 'flag'), access, silentLogger, leave);
   const state = await openMemberState({
+    scope: new Scope(),
     config,
     platform: {
       files: new NodeFileSystem(),

@@ -2,6 +2,7 @@
 import { putUint64BE } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { stampApplied } from '#server/state/applied-state.ts';
+import { Scope } from '#server/scope.ts';
 import { openMemberState, type MemberState, type Platform, type StateDeps } from '#member/bootstrap/member-state.ts';
 import type { ConfState, EntryInit, HardState, SnapshotMetadata } from '#core/gen/raftpb.ts';
 import type { StoredBackend } from '#core/mvcc/backend.ts';
@@ -88,6 +89,7 @@ export class DataDirectory {
     more: Partial<StateDeps> = {},
   ): Promise<MemberState> {
     return openMemberState({
+      scope: new Scope(),
       config: config([`--data-dir=${DATA_DIR}`, ...flags]),
       platform: this.platform,
       clock: new ManualClock(),
