@@ -4,6 +4,7 @@ import { parseCLI } from 'vitest/node';
 import { longRank } from './test/suites.ts';
 import { LongestFirst } from './test/support/longest-first.ts';
 import { RetriedTests } from './test/support/retried-tests.ts';
+import { TallyReporter } from './test/support/test-tally.ts';
 
 const ALL = 'test/**/*.test.ts';
 const UNIT = 'test/unit/**/*.test.ts';
@@ -26,7 +27,7 @@ export default defineConfig({
     testTimeout: 90_000,
     hookTimeout: 120_000,
     pool: 'forks',
-    reporters: ['default', new RetriedTests()],
+    reporters: [process.env['TEST_REPORTER'] ?? 'default', new RetriedTests(), new TallyReporter()],
     // Many tests wait for processes and timers: more workers than cores.
     maxWorkers: 3,
     sequence: { sequencer: LongestFirst },

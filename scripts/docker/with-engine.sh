@@ -3,11 +3,11 @@
 #
 #   scripts/docker/with-engine.sh npm run -s unit -- test/docker
 #
-# An engine that runs already is used. Where there is none, and this is Debian and root, it installs docker.io, starts an engine
-# of its own, which has nothing to do with any other, and ends it after the command. Where no engine is to be had, the command
-# runs all the same with QUORATE_NO_DOCKER set to the reason, and tests that need one are skipped with it.
+# A running engine is used. Otherwise, as root on Debian, the script installs docker.io, starts a private engine, and stops it
+# after the command. If no engine is available, the script fails with CI=true. Without it, the command runs with
+# QUORATE_NO_DOCKER set to the reason, and the tests that need an engine are skipped.
 #
-# A base image that cannot be pulled is put together from Debian's packages and this repository's Node (base-image.sh).
+# A base image that cannot be pulled is assembled from Debian's packages and this repository's Node (base-image.sh).
 # QUORATE_DOCKER_DIR: where the own engine keeps its images between runs; /var/lib/quorate-docker if not set.
 set -euo pipefail
 
@@ -15,7 +15,7 @@ here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 dir="${QUORATE_DOCKER_DIR:-/var/lib/quorate-docker}"
 engine=''
 run=''
-# Of the machine, before the engine: whether it forwards, and what it does by default with what is to be forwarded.
+# The machine's IP forwarding and FORWARD policy before the engine started.
 forwarding=''
 policy=''
 
@@ -23,6 +23,7 @@ say() { printf 'with-engine: %s\n' "$*" >&2; }
 
 without() {
   say "no Docker engine: $*"
+  [ "${CI:-}" != true ] || exit 1
   export QUORATE_NO_DOCKER="no Docker engine: $*"
   "${command[@]}"
   exit
@@ -105,13 +106,13 @@ trap 'exit 143' TERM
 if ! { command -v docker >/dev/null && docker info >/dev/null 2>&1; }; then
   if ! command -v dockerd >/dev/null; then
     [ "$(id -u)" -eq 0 ] || without 'none runs, and only root could install one'
-    command -v apt-get >/dev/null || without 'none runs, and this is no Debian to install one on'
+    command -v apt-get >/dev/null || without 'none runs, and installing one needs apt-get'
     install_engine || without 'docker.io could not be installed'
   fi
   [ "$(id -u)" -eq 0 ] || without 'none runs, and only root could start one'
-  start_engine || without "dockerd did not start here; its last words are above"
+  start_engine || without "dockerd did not start here; the end of its log is above"
 fi
-bash "$here/base-image.sh" || without 'the base image is not to be had'
+bash "$here/base-image.sh" || without 'the base image is unavailable'
 # testcontainers' own helper would have to be pulled; the tests remove what they make.
 export TESTCONTAINERS_RYUK_DISABLED=true QUORATE_DOCKER=yes
 "${command[@]}"

@@ -5,11 +5,12 @@
 #   npm run kind:test -- --exec <command>...                   runs a command beside the tests' Docker engine instead
 #
 # Only the downloads use the machine's network. The rest runs in new network, mount and PID namespaces, so it has no route out and
-# no process outlives it. On a machine that cannot run the tests, it prints the reason and exits with status 0.
+# no process outlives it. On a machine that cannot run the tests, it prints the reason and exits with status 0,
+# or fails if CI=true.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$repo"
-trap '[ $? -ne $UNAVAILABLE ] || exit 0' EXIT
+[ "${CI:-}" = true ] || trap '[ $? -ne $UNAVAILABLE ] || exit 0' EXIT
 
 if [ "${1:-}" = --exec ]; then
   command=("${@:2}")
@@ -24,7 +25,7 @@ else
     shift
   done
   # A scenario's steps share a cluster, so a failed step cannot be retried.
-  command=(npm run -s unit -- "${files[@]:-test/kind/}" --no-file-parallelism --retry=0 --reporter=verbose "$@")
+  command=(env TEST_REPORTER=verbose npm run -s unit -- "${files[@]:-test/kind/}" --no-file-parallelism --retry=0 "$@")
 fi
 
 [ "$(uname -sm)" = 'Linux x86_64' ] || unavailable 'these tests need Linux on x86-64'

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { runCampaign } from './campaign.ts';
 import { CrashFaults } from './crash/round.ts';
 
-/** CI runs 200. */
+/** CI runs 50, and the release check 200. */
 const ROUNDS = Number(process.env['ROUNDS'] ?? 15);
 const SEED = Number(process.env['SEED'] ?? 1);
 

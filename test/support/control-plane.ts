@@ -9,10 +9,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePort } from './free-port.ts';
 
-const BIN = process.env['KUBE'] ?? '';
+const BIN = process.env['KUBEBUILDER_ASSETS'] ?? '';
 export const NO_CONTROL_PLANE = BIN === '';
 if (NO_CONTROL_PLANE)
-  console.warn('skipped: set KUBE to a directory with kube-apiserver, kube-controller-manager and kubectl');
+  console.warn(
+    'skipped: set KUBEBUILDER_ASSETS to a directory with kube-apiserver, kube-controller-manager and kubectl',
+  );
 
 const WAIT_MS = 180_000;
 

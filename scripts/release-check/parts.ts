@@ -1,0 +1,65 @@
+/** The parts of the release check: what CI omits because it takes too long or needs programs that CI lacks. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface Part {
+  readonly name: string;
+  readonly summary: string;
+  /** An npm script that runs vitest, and its arguments. */
+  readonly script: readonly string[];
+  readonly env?: Environment;
+  /** Why the part cannot run; undefined if it can. */
+  readonly missing?: (env: Environment) => string | undefined;
+}
+
+/** Requires a variable that names a folder with these programs. */
+function programsIn(variable: string, ...programs: string[]): NonNullable<Part['missing']> {
+  return (env) => {
+    const folder = env[variable] ?? '';
+    if (folder === '') return `set ${variable} to a folder with ${programs.join(', ')}`;
+    const absent = programs.filter((program) => !existsSync(join(folder, program)));
+    return absent.length === 0 ? undefined : `${variable}=${folder} has no ${absent.join(', ')}`;
+  };
+}
+
+const etcd = programsIn('ETCD_BIN_DIR', 'etcd', 'etcdctl', 'etcdutl');
+
+export const PARTS: readonly Part[] = [
+  { name: 'short', summary: 'The short suite against the etcd in ETCD_BIN_DIR', script: ['test'], missing: etcd },
+  {
+    name: 'long',
+    summary: 'The long suite against the etcd in ETCD_BIN_DIR, with 200 crash rounds',
+    script: ['test:long'],
+    env: { ROUNDS: '200' },
+    missing: etcd,
+  },
+  {
+    name: 'migration',
+    summary: 'The migration from etcd and back, member by member',
+    script: ['test', 'test/integration/etcd/migration.test.ts'],
+    env: { MIGRATION: 'long' },
+    missing: etcd,
+  },
+  {
+    name: 's3',
+    summary: 'Backups to an S3 server that verifies signatures',
+    script: ['test', 'test/conformance/object-store/s3', 'test/integration/backup/s3.test.ts'],
+    missing: ({ VERSITYGW = '' }) =>
+      existsSync(VERSITYGW) ? undefined : 'set VERSITYGW to the executable of versitygw',
+  },
+  {
+    name: 'control-plane',
+    summary: 'The compliance suite, undo and the chart on a real control plane',
+    script: ['test', 'own-plane.test.ts', 'undo-control-plane.test.ts', 'test/k8s/chart.test.ts', '--maxWorkers=1'],
+    missing: programsIn('KUBEBUILDER_ASSETS', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'),
+  },
+  {
+    name: 'containers',
+    summary: "The container tests, with Kubernetes' own lease durations",
+    script: ['docker:test'],
+    env: { DOCKER_TESTS: 'long' },
+  },
+  { name: 'kind', summary: 'All Kind and kubeadm scenarios', script: ['kind:test'] },
+];

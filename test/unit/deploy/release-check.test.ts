@@ -1,0 +1,80 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { exitStatus, resultOf, summary } from '../../../scripts/release-check/report.ts';
+
+const REPO = join(import.meta.dirname, '../../..');
+
+function scratchDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'quorate-release-check-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
+}
+
+function run(file: string, args: string[], env: Record<string, string>) {
+  return spawnSync(file, args, { cwd: REPO, encoding: 'utf8', env: { PATH: process.env['PATH'], ...env } });
+}
+
+describe('the release check', () => {
+  const MAIN = 'scripts/release-check/main.ts';
+
+  test.for([
+    ['a part whose tests pass', 0, { passed: 3, skipped: [] }, 0],
+    ['a part that fails', 1, { passed: 3, skipped: [] }, 1],
+    ['a part that is killed', null, undefined, 1],
+    ['a part that skips all of its tests', 0, { passed: 0, skipped: ['a'] }, 3],
+    ['a part that exits without running vitest', 0, undefined, 3],
+  ] as const)('has the right exit status after %s', ([, status, tally, expected]) => {
+    expect(exitStatus([resultOf('part', status, tally)])).toBe(expected);
+  });
+
+  test('lists the tests that a passing part skipped', () => {
+    const result = resultOf('s3', 0, { passed: 2, skipped: ['a.test.ts > b'] });
+    expect(summary([result], [])).toBe('Skipped in s3:\n  a.test.ts > b\n\npassed  s3: 2 tests passed, 1 skipped');
+  });
+
+  test('names what a part lacks, and the parts that were not selected', () => {
+    const empty = scratchDir();
+    const { status, stdout } = run(process.execPath, [MAIN, 's3', 'migration'], { ETCD_BIN_DIR: empty });
+    expect(status).toBe(3);
+    expect(stdout).toContain(`skipped migration: ETCD_BIN_DIR=${empty} has no etcd, etcdctl, etcdutl`);
+    expect(stdout).toContain('skipped s3: set VERSITYGW');
+    expect(stdout).toContain('not selected: short, long');
+  });
+
+  test('refuses an unknown part before it runs any', () => {
+    const { status, stdout, stderr } = run(process.execPath, [MAIN, 's3', 'knid'], {});
+    expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
+    expect(stderr).toContain('unknown part "knid"');
+  });
+});
+
+describe.for([
+  ['true', 'fails'],
+  ['', 'succeeds'],
+] as const)('with CI=%j', ([CI, outcome]) => {
+  test.for([
+    ['Docker', ['scripts/docker/with-engine.sh', 'true'], 'no Docker engine'],
+    ['Kind', ['scripts/kind-test/run.sh', 'one-member'], 'skipped:'],
+  ] as const)(`the %s step ${outcome} on a machine that cannot run an engine`, ([, args, reason]) => {
+    const bin = scratchDir();
+    writeFileSync(join(bin, 'docker'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    writeFileSync(join(bin, 'id'), '#!/bin/sh\necho 1000\n', { mode: 0o755 });
+    const { status, stderr } = run('bash', [...args], { CI, PATH: `${bin}:${process.env['PATH']}` });
+    expect(stderr).toContain(reason);
+    expect(status === 0 ? 'succeeds' : 'fails').toBe(outcome);
+  });
+});
+
+test('with CI=true, a vitest run that skips every test fails, and its tally lists the tests', () => {
+  const file = join(scratchDir(), 'tally.json');
+  const args = ['node_modules/vitest/vitest.mjs', 'run', 'test/unit/layers.test.ts', '-t', 'matches no title'];
+  const { status, stderr } = run(process.execPath, args, { CI: 'true', TEST_TALLY_FILE: file });
+  expect(stderr).toContain('no test passed');
+  expect(status).toBe(1);
+  const tally = JSON.parse(readFileSync(file, 'utf8'));
+  expect(tally.passed).toBe(0);
+  expect(tally.skipped[0]).toContain('test/unit/layers.test.ts > ');
+});
