@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { AuthClient, type Permission } from '../support/auth-client.ts';
-import { startQuorate, quorateExists } from '../support/quorate-process.ts';
+import { startQuorate } from '../support/quorate-process.ts';
 import { RawClient, RpcError } from '../support/raw-client.ts';
 import { etcdBinDir, NO_ETCD, startEtcd } from '../support/real-etcd.ts';
 import type { ServerProcess } from '../support/server-process.ts';
@@ -235,7 +235,7 @@ function withoutHeaders({ keys, ...rest }: Record<string, unknown>): object {
   return { ...rest, keys: sorted };
 }
 
-const reason = etcdBinDir() === undefined ? NO_ETCD : quorateExists() ? undefined : 'src/main.ts does not exist';
+const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
 if (reason !== undefined) console.info(`skipped: authentication on both: ${reason}`);
 
 describe.skipIf(reason !== undefined)('authentication on both', () => {

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { quorateExists, withBundle } from '../support/quorate-process.ts';
+import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { Operation } from './operation.ts';
 import { caseText, generate, type Pair, replay, shrinkFailure } from './session.ts';
@@ -34,12 +34,12 @@ describe.skipIf(reason !== undefined)('the same operations', () => {
     expect(SEED).toBeGreaterThanOrEqual(0);
   });
 
-  it.skipIf(!quorateExists())('give the same on etcd and quorate', { timeout: 600_000 }, async () => {
+  it('give the same on etcd and quorate', { timeout: 600_000 }, async () => {
     await withBundle(() => expectNoDifference(['etcd', 'quorate'], OPS, true));
     expect(OPS).toBeGreaterThan(0);
   });
 
-  it.skipIf(!quorateExists())('and where quorate carries out each write in slices', { timeout: 600_000 }, async () => {
+  it('and where quorate carries out each write in slices', { timeout: 600_000 }, async () => {
     const before = process.env['QUORATE_COMMAND'];
     process.env['QUORATE_COMMAND'] = JSON.stringify(SLICED_QUORATE);
     try {
@@ -52,7 +52,7 @@ describe.skipIf(reason !== undefined)('the same operations', () => {
   });
 
   for (const file of readdirSync(REGRESSIONS).filter((name) => name.endsWith('.json'))) {
-    it.skipIf(!quorateExists())(`gave a difference once: ${file}`, { timeout: 60_000 }, async () => {
+    it(`gave a difference once: ${file}`, { timeout: 60_000 }, async () => {
       const { operations } = JSON.parse(readFileSync(join(REGRESSIONS, file), 'utf8')) as { operations: Operation[] };
       expect(operations.length).toBeGreaterThan(0);
       expect((await replay(['etcd', 'quorate'], operations))?.error.message).toBeUndefined();

@@ -1,7 +1,7 @@
 /** Random operations on a store and the model, each checked. */
 import assert from 'node:assert/strict';
 import { rangeTaskResponseJob } from '#core/apply/range-response-job.ts';
-import { POOL, piecesOf } from '../support/blocks.ts';
+import { POOL, segmentsOf } from '../support/blocks.ts';
 import { concatBytes, fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import type { SeededRandom } from '#core/base/random.ts';
 import { EtcdError, etcdError } from '#core/base/etcd-error.ts';
@@ -206,7 +206,7 @@ function nextChunk(rig: StoreRig, random: SeededRandom, stream: RangeStream, kvs
   const view = rig.backend.view();
   try {
     const read = runJob(rangeTaskResponseJob(range, view, POOL), random, between);
-    kvs.push(...decodeRangeResponse(concatBytes(...piecesOf(read.builder.finish()))).kvs);
+    kvs.push(...decodeRangeResponse(concatBytes(...segmentsOf(read.builder.finish()))).kvs);
     return stream.took(read);
   } finally {
     view.close();

@@ -9,7 +9,7 @@ export interface Permission {
   range_end?: Bytes;
 }
 
-/** The Auth service, as one user (by token) or as nobody. */
+/** Client for the Auth service, as one user (by token) or unauthenticated. */
 export class AuthClient {
   readonly #client: RawClient;
   readonly options: CallOptions;
@@ -41,7 +41,7 @@ export class AuthClient {
     return this.call('UserAdd', { name, password, ...more });
   }
 
-  /** A role with these permissions, granted to the user. */
+  /** Creates a role with these permissions and grants it to the user. */
   async give(user: string, role: string, ...permissions: Permission[]): Promise<void> {
     await this.call('RoleAdd', { name: role });
     for (const perm of permissions) await this.call('RoleGrantPermission', { name: role, perm });

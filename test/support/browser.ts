@@ -6,7 +6,7 @@ const CHROMIUM = process.env['CHROMIUM'] ?? '/usr/bin/chromium';
 
 export const NO_BROWSER = `there is no ${CHROMIUM} (apt-get install chromium)`;
 
-/** On CI a missing browser is no reason to leave anything out. */
+/** Always true on CI, where a missing browser must fail the tests instead of skipping them. */
 export function hasBrowser(): boolean {
   return process.env['CI'] === 'true' || existsSync(CHROMIUM);
 }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll } from 'vitest';
 import { withBundle } from './quorate-process.ts';
 
-/** All tests of the calling file start quorate from a bundle of the present sources. */
+/** Makes all tests of the calling file start quorate from a bundle of the current sources. */
 export function withBundleForFile(): void {
   let end = (): void => {};
   let ended: Promise<void> = Promise.resolve();

@@ -1,4 +1,4 @@
-/** Certificates for tests: authorities, what they issue, and what they revoke; as files, as a server takes them. */
+/** Creates CAs, certificates and revocation lists for tests, as files that a server can load. */
 import 'reflect-metadata';
 import { randomBytes, webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,46 +10,46 @@ import * as x509 from '@peculiar/x509';
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const DAY_MS = 24 * 3600 * 1000;
 
-/** What a certificate may be used for, by object identifiers. */
+/** Object identifiers of the extended key usages. */
 const USAGES = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2', any: '2.5.29.37.0' } as const;
 type Usage = keyof typeof USAGES;
 
 export interface CertificateOptions {
-  /** Empty: none. */
+  /** An empty string omits the common name. */
   readonly commonName?: string;
   /** Names and addresses; 127.0.0.1 if not given. */
   readonly hosts?: readonly string[];
-  /** By default for servers and for clients. */
+  /** Default: server and client authentication. */
   readonly usages?: readonly Usage[];
-  /** Negative: it has expired. */
+  /** A negative value gives an expired certificate. */
   readonly days?: number;
   /** By default three days ago. */
   readonly notBefore?: Date;
   /** Hexadecimal. */
   readonly serial?: string;
-  /** Its key may encipher and sign nothing, as in the examples of Kubernetes' documentation. */
+  /** Limits the key usage to encipherment (no signatures), as in the examples in Kubernetes' documentation. */
   readonly isForEncipherment?: boolean;
-  /** Besides those that every certificate gets. */
+  /** Added to the default extensions. */
   readonly extensions?: readonly x509.Extension[];
-  /** Of its signature. */
+  /** The signature's hash algorithm. */
   readonly hash?: 'SHA-1' | 'SHA-256';
-  /** Of an RSA key; without, the key is ECDSA. */
+  /** The size of an RSA key. Default: an ECDSA key. */
   readonly rsaBits?: number;
-  /** Named like its authority, and without a word on which key signed it. */
+  /** Gives the certificate its CA's subject and no authority key identifier. */
   readonly isSelfIssued?: boolean;
 }
 
-/** What an authority is, beyond its name. */
+/** Options for a CA certificate. */
 export interface AuthorityOptions {
-  /** Negative: it has expired. */
+  /** A negative value gives an expired certificate. */
   readonly days?: number;
-  /** What it may issue certificates for; anything if not given. */
+  /** The usages for which the CA may issue certificates. Default: any. */
   readonly usages?: readonly Usage[];
-  /** How many authorities may stand between it and a certificate; any number if not given. */
+  /** The maximum number of intermediate CAs below this one. Default: unlimited. */
   readonly pathLength?: number;
-  /** Of the signature on its own certificate. */
+  /** The hash algorithm of the signature on the CA's own certificate. */
   readonly hash?: 'SHA-1' | 'SHA-256';
-  /** Besides those that every authority has. */
+  /** Added to the default CA extensions. */
   readonly extensions?: readonly x509.Extension[];
 }
 
@@ -63,7 +63,7 @@ export interface Issued {
   readonly serial: string;
 }
 
-/** A folder of its own for one test file. */
+/** A temporary directory for the certificates of one test file. */
 export class CertificateFolder {
   readonly dir: string = mkdtempSync(join(tmpdir(), 'quorate-certificates-'));
 
@@ -120,7 +120,7 @@ export class Authority {
     this.caFile = folder.write(`${name}-ca.pem`, this.cert);
   }
 
-  /** An authority that this one vouches for. Its file `<name>-ca.pem` holds its own certificate alone. */
+  /** Issues an intermediate CA. Its file `<name>-ca.pem` contains only its own certificate. */
   async authority(name: string, options: AuthorityOptions = {}): Promise<Authority> {
     const { days = 2, usages, pathLength, hash = ALGORITHM.hash, extensions = [] } = options;
     const keys = await newKeys();
@@ -144,7 +144,7 @@ export class Authority {
     return new Authority(this.#folder, name, keys, certificate);
   }
 
-  /** For members that know each other by certificates of this authority. */
+  /** Flags for members that authenticate each other with certificates from this CA. */
   peerFlags({ certFile, keyFile }: Issued): string[] {
     return [
       `--peer-cert-file=${certFile}`,
@@ -154,7 +154,7 @@ export class Authority {
     ];
   }
 
-  /** Files `<name>.pem` and `<name>-key.pem`; an earlier one of the name is replaced. */
+  /** Writes `<name>.pem` and `<name>-key.pem`, replacing existing files. */
   async issue(name: string, options: CertificateOptions = {}): Promise<Issued> {
     const { hosts = ['127.0.0.1'], usages = ['server', 'client'], days = 2, serial = newSerial() } = options;
     const commonName = options.commonName ?? name;
@@ -189,7 +189,7 @@ export class Authority {
     return { certFile, keyFile, cert, key, serial };
   }
 
-  /** A file `<CA>-crl.der`: what every version of etcd reads. */
+  /** Writes `<CA>-crl.der`. Every version of etcd reads CRLs in DER. */
   async revoke(serials: readonly string[]): Promise<string> {
     return this.#folder.write(`${this.#name}-crl.der`, await this.revocationList(serials));
   }
@@ -218,7 +218,7 @@ function newKeys(rsaBits?: number): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
 }
 
-/** Positive, and without a zero in front. */
+/** Returns a positive serial number without a leading zero. */
 function newSerial(): string {
   return `5${randomBytes(8).toString('hex').slice(1)}`;
 }

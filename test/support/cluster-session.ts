@@ -1,12 +1,12 @@
-/** Commands to a cluster of one kind, with what they printed in terms that do not depend on the kind, ids, ports or times. */
+/** Runs commands against an etcd or quorate cluster and records a transcript without IDs, ports and times. */
 import { etcdctl, RunningTool, type ToolOptions } from './etcdctl.ts';
 import type { ServerKind } from './server-process.ts';
 import { type ClusterMember, TestCluster } from './test-cluster.ts';
 
 export interface ClusterToolOptions extends ToolOptions {
-  /** Lists come in the order of ids, which are random: sorts the lines. */
+  /** Sorts the output lines, because lists are ordered by random IDs. */
   readonly sorted?: boolean;
-  /** Not for the transcript: the caller notes what can be compared. */
+  /** Omits the output from the transcript. The caller records the comparable part. */
   readonly quiet?: boolean;
 }
 
@@ -14,11 +14,11 @@ export class ClusterSession {
   readonly kind: ServerKind;
   readonly cluster: TestCluster;
   readonly #names = new Map<string, string>();
-  /** In the order in which they were first seen: locks and leases make each cluster's data its own. */
+  /** Hashes in order of first appearance. Their values differ between clusters because of locks and leases. */
   readonly #hashes: string[] = [];
   #transcript = '';
 
-  /** InitialCluster are m1, m2 and m3; m1 leads. */
+  /** Starts the members m1, m2 and m3, with m1 as the leader. */
   static async start(kind: ServerKind, flags: readonly string[]): Promise<ClusterSession> {
     const session = new ClusterSession(kind, await TestCluster.start([kind, kind, kind], flags));
     for (const member of session.cluster.members) session.#learn(member);
@@ -60,7 +60,7 @@ export class ClusterSession {
   /** Runs etcdctl through the members named in `through` (with commas) and adds command, exit code and output. */
   async run(through: string, args: readonly string[], options: ClusterToolOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await etcdctl(this.endpoints(...through.split(',')), args, options);
-    // The client library's own log lines tell of its retries.
+    // Drop the client library's log lines about retries.
     const errors = stderr.split('\n').filter((line) => line !== '' && !line.startsWith('{"level"'));
     if (options.quiet === true) return stdout;
     const output = `${stdout}${errors.map((line) => `! ${line}\n`).join('')}`;
@@ -78,7 +78,7 @@ export class ClusterSession {
     this.#transcript += this.#normal(text);
   }
 
-  /** Lines in an order that does not depend on ids. */
+  /** Records the lines in an order that does not depend on IDs. */
   noteSorted(lines: readonly string[]): void {
     this.#transcript += `${lines
       .map((line) => this.#normal(line))
@@ -115,12 +115,12 @@ export class ClusterSession {
     for (const [id, name] of this.#names) text = text.replaceAll(id, name);
     return (
       text
-        // Since 3.6 the hashed revision is told too.
+        // Since 3.6, etcdctl also prints the hashed revision.
         .replace(
           /(-CLIENT, )(\d+)(?:, \d+)?$/gm,
           (_, before: string, hash: string) => `${before}${this.#hashName(hash)}`,
         )
-        // An id has fewer than 16 digits once in 16 times; blanks take their place.
+        // One ID in 16 has fewer than 16 digits and is padded with spaces.
         .replace(/^Member +/gm, 'Member ')
         .replace(/took( =)? [\d.]+\S*s\b/g, 'took$1 TIME')
         .replace(/(cluster|cluster_id"?:) *[0-9a-f]{8,20}\b/g, '$1 CLUSTER')

@@ -1,6 +1,6 @@
 /**
- * Clients that write, read and watch without a pause through whichever of their endpoints answers, and what they were promised:
- * no acknowledged write lost, no stale linearizable read, every revision watched once and in order.
+ * Clients that continuously write, read and watch through any available endpoint. They check that no acknowledged write
+ * is lost, that no linearizable read is stale, and that watches deliver every revision once and in order.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RawClient } from './raw-client.ts';
@@ -12,9 +12,9 @@ export interface LoadReport {
   readonly events: number;
   /** The longest time in which no write was acknowledged. */
   readonly longestGapMs: number;
-  /** When that ended, as in the servers' logs. */
+  /** When that gap ended, in the time format of the servers' logs. */
   readonly longestGapEnd: string;
-  /** What must not be; empty when all is well. */
+  /** The violated guarantees; empty on success. */
   readonly violations: readonly string[];
 }
 
@@ -22,7 +22,7 @@ const WRITERS = 3;
 const WATCHERS = 2;
 const CALL_TIMEOUT_MS = 1500;
 const PAUSE_MS = 10;
-/** A watch that hears nothing for this long, while writes go on, is made again elsewhere. */
+/** A watch that receives nothing for this long during writes is recreated on another endpoint. */
 const SILENCE_MS = 4000;
 const DRAIN_MS = 20_000;
 const VIOLATIONS_MAX = 20;
@@ -30,7 +30,7 @@ const EVERYTHING = { key: '\0', range_end: '\0' };
 
 export class ContinuousLoad {
   readonly #clients: readonly RawClient[];
-  /** Revision → key, of what was acknowledged. No key is written twice: a write that timed out may still happen. */
+  /** Revision → key of each acknowledged write. No key is written twice, because a timed-out write may still commit. */
   readonly #acknowledged = new Map<bigint, string>();
   readonly #watchers: Watcher[];
   readonly #violations: string[] = [];
@@ -50,7 +50,7 @@ export class ContinuousLoad {
     });
   }
 
-  /** The first endpoint must answer. */
+  /** The first endpoint must be available. */
   async start(): Promise<void> {
     const { header } = await (this.#clients[0] as RawClient).range({ key: '\0' });
     for (const watcher of this.#watchers) watcher.next = header.revision + 1n;
@@ -89,7 +89,7 @@ export class ContinuousLoad {
         const { header } = await client.put({ key, value: `value ${i}` }, { timeoutMs: CALL_TIMEOUT_MS });
         this.#ack(header.revision, key);
       } catch {
-        // The next endpoint may answer.
+        // Try the next endpoint.
       }
       await sleep(PAUSE_MS);
     }
@@ -108,7 +108,7 @@ export class ContinuousLoad {
     if (revision > this.#lastAck.revision) this.#lastAck = { revision, key };
   }
 
-  /** Through every member in turn: whatever was acknowledged before the read began must be in it. */
+  /** Reads from each member in rotation. A read must include every write that was acknowledged before it began. */
   async #read(): Promise<void> {
     for (let i = 0; !this.#stopped; i++) {
       const client = this.#clients[i % this.#clients.length] as RawClient;
@@ -124,7 +124,7 @@ export class ContinuousLoad {
           );
         }
       } catch {
-        // Not running, a learner, or without a leader at the moment.
+        // The member is down, is a learner, or has no leader.
       }
     }
   }
@@ -137,7 +137,7 @@ export class ContinuousLoad {
         for (const { key, mod_revision } of kvs) found.set(mod_revision, text(key));
         break;
       } catch {
-        // Not running any more.
+        // The member has stopped.
       }
     }
     for (const [revision, key] of this.#acknowledged) {
@@ -153,14 +153,14 @@ export class ContinuousLoad {
   }
 }
 
-/** Watches everything from revision `next` on. Every change of the load is one revision, so none may be missing in between. */
+/** Watches all keys from revision `next`. Every write of the load is one revision, so revisions must be contiguous. */
 class Watcher {
   readonly name: string;
   readonly seen = new Map<bigint, string>();
   readonly #clients: readonly RawClient[];
   readonly #violation: (what: string) => void;
   #at: number;
-  /** The revision that comes next. */
+  /** The next expected revision. */
   next = 0n;
   #stopAt: { readonly revision: bigint; readonly deadlineMs: number } | undefined;
 

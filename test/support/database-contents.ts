@@ -1,4 +1,4 @@
-/** What a data directory in etcd's layout holds, for comparing two of them. */
+/** Reads a data directory in etcd's layout, so that two directories can be compared. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeMetadata } from '#core/gen/etcdserver.ts';
@@ -29,7 +29,7 @@ export function bucketsOf(path: string): Record<string, Record<string, string>> 
   }
 }
 
-/** Every record of the log but its checksums. */
+/** Every WAL record except the CRC records. */
 export function recordsOf(walDir: string): unknown[] {
   const records: unknown[] = [];
   for (const name of readdirSync(walDir).filter((file) => file.endsWith('.wal'))) {
@@ -49,7 +49,7 @@ function decoded(type: number, data: Uint8Array): object {
   if (type === RecordType.state) return decodeHardState(data);
   if (type === RecordType.snapshot) return decodeSnapshot(data);
   const entry = decodeEntry(data);
-  // A change is told by what it means: since 3.7 etcd leaves out fields that are zero.
+  // Compare conf changes in decoded form, because etcd omits zero-valued fields since 3.7.
   if (entry.type === EntryType.EntryConfChange) {
     const change = decodeConfChange(entry.data);
     return { ...entry, data: { ...change, context: latin1(change.context) } };
@@ -57,7 +57,7 @@ function decoded(type: number, data: Uint8Array): object {
   return { ...entry, data: latin1(entry.data) };
 }
 
-/** The name of the newest .snap file, what it is of, and the members in it. */
+/** The name, metadata and members of the newest .snap file. */
 export function snapOf(dir: string): unknown {
   const snaps = new StoredSnapshots(files, dir);
   const snapshot = snaps.newest();

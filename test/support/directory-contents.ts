@@ -8,7 +8,7 @@ export function contentsOf(dataDir: string): string[] {
   return files
     .map((file) => {
       const path = join(file.parentPath, file.name);
-      // LMDB's table of its readers: nothing is stored in it.
+      // LMDB's reader table holds no data.
       if (file.name.endsWith('.mdb-lock')) return path;
       return `${path} ${file.isDirectory() ? 'dir' : createHash('sha256').update(readFileSync(path)).digest('hex')}`;
     })

@@ -1,4 +1,4 @@
-/** Flags of etcd under the names that a release of it knows. */
+/** Translates flags to the names that the installed etcd release accepts. */
 import { FEATURE_GATES } from '#adapters/config/feature-gates.ts';
 
 const EXPERIMENTAL = '--experimental-';
@@ -7,7 +7,10 @@ const FORMER = new Map(
   Object.entries(FEATURE_GATES).flatMap(([gate, spec]) => ('former' in spec ? [[`--${spec.former}`, gate]] : [])),
 );
 
-/** Tests name flags as etcd 3.5 does. 3.6 has dropped `experimental-`, or made feature gates of them; 3.7 knows no other names. */
+/**
+ * Tests use the flag names of etcd 3.5. etcd 3.6 drops the `experimental-` prefix or uses a feature gate instead, and
+ * 3.7 accepts only the new names.
+ */
 export function currentFlags(flags: readonly string[]): string[] {
   const gates: string[] = [];
   const others: string[] = [];

@@ -13,7 +13,7 @@ export interface ToolOptions {
   readonly tool?: 'etcdctl' | 'etcdutl';
 }
 
-/** Runs etcdctl against one endpoint (host:port) to its end. */
+/** Runs etcdctl against one endpoint (host:port) and waits for it to exit. */
 export async function etcdctl(
   endpoint: string,
   args: readonly string[],
@@ -25,7 +25,7 @@ export async function etcdctl(
   return running.result();
 }
 
-/** An etcdctl that goes on, such as a watch. */
+/** A long-running etcdctl command, such as a watch. */
 export class RunningTool {
   readonly child: ChildProcessWithoutNullStreams;
   #stdout = '';
@@ -106,7 +106,8 @@ export interface EndpointStatus {
 
 export function parseEndpointStatus(line: string): EndpointStatus {
   const fields = line.trimEnd().split(', ');
-  // Since 3.6: the storage's version before the size, and after it what is in use, the rest in percent, and the quota.
+  // Since 3.6, the storage version precedes the size, and the size in use, the unused percentage and the quota follow
+  // it.
   if (etcdIsAtLeast('3.6')) fields.splice(3, 5, fields[4] ?? '');
   const [endpoint, id, version, size, isLeader, isLearner, term, index, applied, errors] = fields.map((field) =>
     field.replace(/,$/, ''),

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Everything } from './rich-data.ts';
 
-/** All that a client can see, in few lines: for what is kept to be compared with years later. */
+/** A compact digest of all client-visible state, to be stored and compared with later releases. */
 export function digestOf({ revision, kvs, hash, history, leases, alarms, auth }: Everything): object {
   const text = JSON.stringify({ kvs, history, leases, auth }, (_name, value: unknown) =>
     typeof value === 'bigint' ? String(value) : value,

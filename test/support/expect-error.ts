@@ -19,7 +19,9 @@ export const Status = {
   Unauthenticated: 16,
 } as const;
 
-/** Code and exact message of etcd's errors, written down here a second time so that a slip in the server's table shows. */
+/**
+ * The codes and exact messages of etcd's errors. They are duplicated here to detect a mistake in the server's table.
+ */
 const ERRORS = {
   EmptyKey: [Status.InvalidArgument, 'etcdserver: key is not provided'],
   KeyNotFound: [Status.InvalidArgument, 'etcdserver: key not found'],

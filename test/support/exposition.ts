@@ -1,4 +1,4 @@
-/** Reads the Prometheus text format, and is strict about it. */
+/** A strict parser for the Prometheus text format. */
 
 export interface MetricFamily {
   readonly name: string;
@@ -7,7 +7,7 @@ export interface MetricFamily {
   readonly labelNames: Set<string>;
   /** Upper bounds of a histogram's buckets, as text, in their order. */
   readonly buckets: string[];
-  /** By `name{label="value",…}` with sorted labels; of histograms their sums, counts and buckets. */
+  /** Keyed by `name{label="value",…}` with sorted labels. Includes the sums, counts and buckets of histograms. */
   readonly samples: Map<string, number>;
 }
 
@@ -71,7 +71,7 @@ export function samplesOf(families: ReadonlyMap<string, MetricFamily>): Map<stri
   return new Map([...families.values()].flatMap(({ samples }) => [...samples]));
 }
 
-/** Families of several members of a cluster as those of one: what one of them shows, all show together. */
+/** Merges the metric families of several members into their union. */
 export function mergeFamilies(members: readonly ReadonlyMap<string, MetricFamily>[]): Map<string, MetricFamily> {
   const merged = new Map<string, MetricFamily>();
   for (const family of members.flatMap((families) => [...families.values()])) {

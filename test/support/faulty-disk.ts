@@ -76,7 +76,7 @@ export class FaultyDisks {
   }
 
   /** Makes one sector of any file unreadable until heal(), also in new memory maps. Replaces the last bad sector. */
-  spoil(path: string, offset: number): void {
+  injectBadSector(path: string, offset: number): void {
     this.#control('bad-sector', `${statSync(path).ino} ${offset - (offset % SECTOR_BYTES)}`);
   }
 

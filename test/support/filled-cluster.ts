@@ -62,7 +62,7 @@ export async function startFilled(
   const cluster = await TestCluster.start(kinds, flags, { ...options, ...(isRestored && { prepare }) });
   onTestFinished(() => cluster.stop());
   if (!isRestored) await fill((await cluster.leader()).client);
-  // Restored members hash their data once, which would meet a test's damage before the test does.
+  // Wait for the initial hash of restored members, which would otherwise hit the damage before the test does.
   for (const { server } of isRestored ? cluster.members : [])
     await until(
       'the agreement',

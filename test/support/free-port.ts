@@ -1,12 +1,12 @@
 import { createServer } from 'node:net';
 import { randomInt } from 'node:crypto';
 
-/** No port is handed out twice by one process: the first who asked may not listen yet. */
+/** A process never returns a port twice, because the first caller may not be listening yet. */
 const handedOut = new Set<number>();
 
 /**
- * A TCP port on 127.0.0.1 that nobody listened on a moment ago. Taken from below the kernel's ephemeral range, so that no
- * outgoing connection takes it before the server under test does.
+ * Returns a currently unused TCP port on 127.0.0.1. It is below the kernel's ephemeral range, so that no outgoing
+ * connection takes it before the server under test does.
  */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < 100; attempt++) {

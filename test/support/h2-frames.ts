@@ -1,4 +1,4 @@
-/** HTTP/2 frames as bytes, right ones and wrong ones. */
+/** Builds valid and invalid HTTP/2 frames. */
 
 export const T = {
   Data: 0,

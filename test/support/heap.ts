@@ -1,4 +1,4 @@
-/** A binary min-heap. `before(a, b)` says that `a` leaves first; ties leave in no particular order. */
+/** A binary min-heap. `before(a, b)` is true if `a` is popped first. The order of ties is unspecified. */
 export class Heap<T> {
   readonly #items: T[] = [];
   readonly #before: (a: T, b: T) => boolean;

@@ -1,16 +1,16 @@
 import { request } from 'node:http';
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body: string;
 }
 
-/** One HTTP/1.1 exchange on a connection of its own. */
+/** Sends one HTTP/1.1 request on a new connection. */
 export function http(
   url: string,
   options: { method?: string; body?: string | Buffer; headers?: Record<string, string> } = {},
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     const call = request(
       url,

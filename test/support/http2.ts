@@ -1,13 +1,13 @@
-/** HTTP/2 as a proxy's health check or a load balancer speaks it: nothing but HTTP/2, or with TLS a choice. */
+/** An HTTP/2 client like a proxy's health check or a load balancer: prior knowledge, or ALPN with TLS. */
 import { connect, type OutgoingHttpHeaders } from 'node:http2';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
-import type { HttpAnswer } from './http.ts';
+import type { HttpResponse } from './http.ts';
 
-/** One exchange on a connection of its own; `ca` for https. */
+/** Sends one request on a new connection. https needs `ca`. */
 export function http2(
   url: string,
   options: { method?: string; body?: string; headers?: OutgoingHttpHeaders; tls?: ConnectionOptions } = {},
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const { origin, pathname, search } = new URL(url);
   return new Promise((resolve, reject) => {
     const session = connect(origin, { servername: '', ...options.tls });
@@ -17,22 +17,22 @@ export function http2(
       ':method': options.method ?? (options.body === undefined ? 'GET' : 'POST'),
       ':path': pathname + search,
     });
-    let answer: Pick<HttpAnswer, 'status' | 'headers'> | undefined;
+    let head: Pick<HttpResponse, 'status' | 'headers'> | undefined;
     const chunks: Buffer[] = [];
-    stream.setTimeout(15_000, () => stream.destroy(new Error('no answer in time')));
-    stream.on('response', (headers) => (answer = { status: headers[':status'] ?? 0, headers }));
+    stream.setTimeout(15_000, () => stream.destroy(new Error('timed out waiting for a response')));
+    stream.on('response', (headers) => (head = { status: headers[':status'] ?? 0, headers }));
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
     stream.on('error', reject);
     stream.on('close', () => {
       session.close();
-      if (answer === undefined) reject(new Error('the stream ended without an answer'));
-      else resolve({ ...answer, body: Buffer.concat(chunks).toString() });
+      if (head === undefined) reject(new Error('the stream ended without a response'));
+      else resolve({ ...head, body: Buffer.concat(chunks).toString() });
     });
     stream.end(options.body);
   });
 }
 
-/** What a server chooses of the protocols that a client offers in its handshake; undefined: none of them. */
+/** Returns the protocol that the server selects by ALPN, or undefined if it selects none. */
 export function chosenProtocol(url: string, ca: string, offered: string[]): Promise<string | undefined> {
   const { hostname, port } = new URL(url);
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** Values as an API server stores them in protobuf: runtime.Unknown around the object, behind a mark. */
+/** Protobuf values as kube-apiserver stores them: a magic prefix, then the object wrapped in runtime.Unknown. */
 
 export interface StoredObject {
   readonly apiVersion: string;

@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { http } from './http.ts';
 
-/** More than a range that the main thread reads by itself. */
+/** Enough keys that a range is offloaded from the main thread. */
 export const KEY_COUNT = 1500;
 const KEYS_PER_TXN = 100;
 const ALL_KEYS = { key: btoa('k'), range_end: btoa('l') };
@@ -21,7 +21,7 @@ export async function putManyKeys(url: string): Promise<void> {
   }
 }
 
-/** After putManyKeys. HashKV waits for a reader thread if there can be one, so that the range then finds it ready. */
+/** Call after putManyKeys. HashKV waits for a reader thread, if any is allowed, so the range finds it ready. */
 export async function readManyKeys(url: string): Promise<void> {
   expect(await call(url, 'maintenance/hashkv')).toHaveProperty('hash');
   expect((await call(url, 'kv/range', ALL_KEYS))['kvs']).toHaveLength(KEY_COUNT);

@@ -1,41 +1,43 @@
 /**
- * Whether the operations on one register could have happened one after the other, each between its call and its answer, with
- * the results that clients saw. Looks at nothing but the history: no revisions, no log. The search of Wing and Gong, with
- * Lowe's memory of where it has been, as Porcupine does it: one register at a time.
+ * Linearizability checker for one register: searches for a sequential order in which each operation takes effect
+ * between its call and its response, with the results that clients saw. It uses only the history, not revisions or the
+ * log. Like Porcupine, it uses Wing and Gong's search with Lowe's cache of visited states.
  */
 
 export type RegisterOperation = {
   readonly callMs: number;
-  /** Infinity: nobody knows; it may have happened at any time since, or not at all. */
+  /** Infinity if the outcome is unknown: the operation may take effect at any later time, or never. */
   readonly returnMs: number;
 } & (
   | { readonly kind: 'write'; readonly value: string | undefined }
   | { readonly kind: 'read'; readonly value: string | undefined }
-  /** Writes if the value is `from`; `done` tells whether it was; undefined: nobody knows. */
+  /** Compare-and-swap: writes if the value is `from`. `done` is the outcome, or undefined if unknown. */
   | {
       readonly kind: 'swap';
       readonly from: string | undefined;
       readonly to: string | undefined;
       readonly done: boolean | undefined;
-      /** What it found in place of `from`, if it told. */
+      /** The value that a failed swap found, if the response included it. */
       readonly found?: { readonly value: string | undefined };
     }
 );
 
-/** All of one register, which holds nothing at first. Times are those of one clock. */
+/** The operations are on one initially empty register, and their times come from one clock. */
 export function isLinearizable(operations: readonly RegisterOperation[]): boolean {
-  const answered = operations.filter(({ returnMs }) => returnMs < Infinity).toSorted(byCall);
+  const completed = operations.filter(({ returnMs }) => returnMs < Infinity).toSorted(byCall);
   const open = operations.filter((operation) => operation.returnMs === Infinity && matters(operation, operations));
-  return new Search(answered, open.toSorted(byCall)).run();
+  return new Search(completed, open.toSorted(byCall)).run();
 }
 
-/** Whether anything could tell that an operation without an answer has happened. If nothing can, say that it has not. */
+/**
+ * Whether an operation without a response could have been observed. If not, the search assumes that it had no effect.
+ */
 function matters(operation: RegisterOperation, operations: readonly RegisterOperation[]): boolean {
   if (operation.kind === 'read') return false;
   const written = operation.kind === 'write' ? operation.value : operation.to;
   return operations.some((other) => {
     if (other === operation || other.returnMs <= operation.callMs) return false;
-    // A swap that failed and does not say what it found tells of any change.
+    // A failed swap that does not report the value it found could have observed any write.
     return other.kind === 'swap'
       ? other.from === written || (other.done === false && (other.found === undefined || other.found.value === written))
       : other.kind === 'read' && other.value === written;
@@ -53,73 +55,76 @@ interface Move {
   readonly value: string | undefined;
 }
 
-/** A place that the search has reached: the moves from there that are still to be tried, and the one that is being tried. */
-interface Place {
+/** A node of the search: the moves that remain to be tried from it, and the current one. */
+interface SearchNode {
   readonly first: number;
   readonly moves: Move[];
   move: Move | undefined;
 }
 
 class Search {
-  /** In the order of their calls; so are those that may or may not have happened. */
-  readonly #answered: readonly RegisterOperation[];
+  /** Sorted by call time, as are the operations with an unknown outcome. */
+  readonly #completed: readonly RegisterOperation[];
   readonly #open: readonly RegisterOperation[];
-  readonly #answeredDone: Uint8Array;
+  readonly #completedDone: Uint8Array;
   readonly #openDone: Uint8Array;
   readonly #seen = new Set<string>();
 
-  constructor(answered: readonly RegisterOperation[], open: readonly RegisterOperation[]) {
-    this.#answered = answered;
+  constructor(completed: readonly RegisterOperation[], open: readonly RegisterOperation[]) {
+    this.#completed = completed;
     this.#open = open;
-    this.#answeredDone = new Uint8Array(answered.length);
+    this.#completedDone = new Uint8Array(completed.length);
     this.#openDone = new Uint8Array(open.length);
   }
 
-  /** Depth first; a stack of its own, since a history may be longer than the runtime's stack is deep. */
+  /** Depth-first search with an explicit stack, because a long history would overflow the call stack. */
   run(): boolean {
     const start = this.#reach(0, undefined);
     if (start === 'end') return true;
-    const path: Place[] = start === undefined ? [] : [start];
+    const path: SearchNode[] = start === undefined ? [] : [start];
     for (;;) {
-      const place = path.at(-1);
-      if (place === undefined) return false;
-      if (place.move !== undefined) place.move.done[place.move.at] = 0;
-      place.move = place.moves.pop();
-      if (place.move === undefined) {
+      const node = path.at(-1);
+      if (node === undefined) return false;
+      if (node.move !== undefined) node.move.done[node.move.at] = 0;
+      node.move = node.moves.pop();
+      if (node.move === undefined) {
         path.pop();
         continue;
       }
-      place.move.done[place.move.at] = 1;
-      const next = this.#reach(place.first, place.move.value);
+      node.move.done[node.move.at] = 1;
+      const next = this.#reach(node.first, node.move.value);
       if (next === 'end') return true;
       if (next !== undefined) path.push(next);
     }
   }
 
-  /** The place where the register holds `value`; undefined if the search has been there. All answered before `from` are done. */
-  #reach(from: number, value: string | undefined): Place | 'end' | undefined {
+  /**
+   * Returns the node in which the register holds `value`, or undefined if it was already visited. All completed
+   * operations before `from` are linearized.
+   */
+  #reach(from: number, value: string | undefined): SearchNode | 'end' | undefined {
     let first = from;
-    while (this.#answeredDone[first] === 1) first++;
-    if (first === this.#answered.length) return 'end';
+    while (this.#completedDone[first] === 1) first++;
+    if (first === this.#completed.length) return 'end';
     /** No operation that is called after another one has returned can come before it. */
     let callsUntilMs = Infinity;
     let end = first;
-    for (; end < this.#answered.length; end++) {
-      const { callMs, returnMs } = this.#answered[end] as RegisterOperation;
+    for (; end < this.#completed.length; end++) {
+      const { callMs, returnMs } = this.#completed[end] as RegisterOperation;
       if (callMs > callsUntilMs) break;
-      if (this.#answeredDone[end] === 0) callsUntilMs = Math.min(callsUntilMs, returnMs);
+      if (this.#completedDone[end] === 0) callsUntilMs = Math.min(callsUntilMs, returnMs);
     }
-    const name = `${first} ${this.#answeredDone.subarray(first, end).join('')} ${this.#openDone.join('')} ${value}`;
+    const name = `${first} ${this.#completedDone.subarray(first, end).join('')} ${this.#openDone.join('')} ${value}`;
     if (this.#seen.has(name)) return undefined;
     this.#seen.add(name);
     const moves: Move[] = [];
     collect(this.#open, this.#openDone, 0, callsUntilMs, value, moves);
-    collect(this.#answered, this.#answeredDone, first, callsUntilMs, value, moves);
+    collect(this.#completed, this.#completedDone, first, callsUntilMs, value, moves);
     return { first, moves, move: undefined };
   }
 }
 
-/** Appends what may come next, the likeliest (the earliest called) at the end. */
+/** Appends the possible next moves, with the most likely (the earliest call) last. */
 function collect(
   operations: readonly RegisterOperation[],
   done: Uint8Array,

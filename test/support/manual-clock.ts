@@ -7,10 +7,10 @@ interface Timer {
   run: (() => void) | undefined;
 }
 
-/** A clock that moves only when told to. What is due runs in the order of its time, then of its request. */
+/** A clock that advances only on request. Due timers run in order of deadline, then of creation. */
 export class ManualClock implements Clock {
   nowMs = 0;
-  /** Added to the time by each look at it: work that takes time. */
+  /** Added to the time on each read of the clock, to simulate slow work. */
   costMs = 0;
   readonly #timers = new Heap<Timer>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order));
   #order = 0;
@@ -36,14 +36,14 @@ export class ManualClock implements Clock {
     this.after(0, run);
   }
 
-  /** Whether anything is still to come that was not called off. */
+  /** Whether any uncancelled timer is pending. */
   get hasTimers(): boolean {
     for (let next = this.#timers.peek(); next !== undefined && next.run === undefined; next = this.#timers.peek())
       this.#timers.pop();
     return this.#timers.peek() !== undefined;
   }
 
-  /** Runs what comes due until then. */
+  /** Advances the time and runs the timers that become due. */
   advance(byMs: number): void {
     const untilMs = this.nowMs + byMs;
     for (;;) {

@@ -1,7 +1,7 @@
 import { SeededRandom, type Random } from '#core/base/random.ts';
 import type { Clock } from '#core/ports/clock.ts';
 
-/** An event loop by hand: what is deferred runs when a test says so, in order or in an order that comes from a seed. */
+/** A manually driven event loop. The test runs deferred tasks in FIFO order, or in a seeded random order. */
 export class ManualLoop implements Clock {
   nowMs = 0;
   readonly #random: Random | undefined;
@@ -32,7 +32,7 @@ export class ManualLoop implements Clock {
     while (this.run());
   }
 
-  /** Forgets what waits: the process is gone. */
+  /** Drops all pending tasks, as when the process exits. */
   clear(): void {
     this.#tasks.length = 0;
   }

@@ -37,7 +37,7 @@ export class MemoryBackend implements Backend {
   #closed = false;
   #failure: Error | undefined;
   #failNext: Error | undefined;
-  /** As a file does, this only grows until a defragmentation. */
+  /** Like a file's size, this shrinks only by defragmentation. */
   #sizeBytes: number;
 
   constructor(options: MemoryBackendOptions = {}, tables: Tables = emptyTables()) {
@@ -48,13 +48,13 @@ export class MemoryBackend implements Backend {
     this.#sizeBytes = this.sizeInUseBytes();
   }
 
-  /** What an image holds that image() of another one has made. */
+  /** Loads an image that another backend's image() has produced. */
   static ofImage(image: Uint8Array): MemoryBackend {
     return new MemoryBackend({}, applyBatch(emptyTables(), rowsOf(image)));
   }
 
   image(): BackendImage {
-    assert(!this.#busy, 'an image while a commit is under way');
+    assert(!this.#busy, 'image() called during a commit');
     return imageOf(this.view());
   }
 
@@ -90,7 +90,7 @@ export class MemoryBackend implements Backend {
     });
   }
 
-  /** Goes over to what `other` holds; views opened before stay as they are. */
+  /** Replaces the contents with those of `other`. Views that are already open do not change. */
   adopt(other: MemoryBackend, done: (error: Error | undefined) => void): void {
     this.#start(done, () => {
       this.#tables = other.#tables;
@@ -118,7 +118,7 @@ export class MemoryBackend implements Backend {
   }
 
   close(): void {
-    assert(this.#openViews === 0, 'backend closed under open views', { openViews: this.#openViews });
+    assert(this.#openViews === 0, 'backend closed with open views', { openViews: this.#openViews });
     this.#closed = true;
   }
 
@@ -127,7 +127,7 @@ export class MemoryBackend implements Backend {
     this.#failNext = error;
   }
 
-  /** Changes rows behind the owner's back, as a failing disk does. Open views and a commit in flight keep the old rows. */
+  /** Changes rows without a commit, to simulate corruption. Open views and a commit in flight keep the old rows. */
   overwrite(batch: Batch): void {
     this.#tables = applyBatch(this.#tables, batch);
     this.#visible = applyBatch(this.#visible, batch);
@@ -157,7 +157,7 @@ export class MemoryBackend implements Backend {
   }
 }
 
-/** What an empty LMDB file takes; so that an empty backend has a size. */
+/** The size of an empty LMDB file, so that an empty backend has a nonzero size. */
 const FIXED_BYTES = 8192;
 
 function emptyTables(): Tables {
@@ -267,7 +267,7 @@ class MemoryCursor implements Cursor {
   }
 
   #current(): RowsCursor {
-    assert(this.#at !== undefined, 'cursor is on no row');
+    assert(this.#at !== undefined, 'the cursor is not on a row');
     return this.#at;
   }
 }

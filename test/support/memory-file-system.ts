@@ -1,18 +1,18 @@
 /**
- * A file system in memory that forgets like a real one: what was not synced may be gone after a crash, sector by sector, and
- * so may names. Everything random comes from a seed.
+ * An in-memory file system with realistic crash behaviour: a crash may lose unsynced sectors and directory entries. All
+ * randomness comes from a seed.
  */
 import { SeededRandom, type Random } from '#core/base/random.ts';
 import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '#core/ports/file-system.ts';
 
 const SECTOR_BYTES = 512;
 
-/** Thrown by every operation from the moment of a crash on, until crash() was called. Nothing may handle it as an I/O error. */
+/** Thrown by every operation between a power loss and the call of crash(). It must not be handled as an I/O error. */
 export class PowerLoss extends Error {
   override readonly name = 'PowerLoss';
 }
 
-/** Only code of a process that has crashed can hold such a file. */
+/** Thrown when code uses a file that was opened before a crash. */
 export class StaleFile extends Error {
   readonly code = 'EBADF';
 
@@ -23,27 +23,30 @@ export class StaleFile extends Error {
 
 export interface MemoryFileSystemOptions {
   readonly seed?: number;
-  /** Whether changes of a directory may get to the disk in any order: POSIX promises no more, journals do. */
+  /**
+   * Whether directory changes may reach the disk in any order. POSIX allows this; journaling file systems keep the
+   * order.
+   */
   readonly unorderedNames?: boolean;
-  /** Runs the end of an asynchronous operation later; the default: as a microtask. */
+  /** Schedules the completion of an asynchronous operation. Default: a microtask. */
   readonly defer?: (run: () => void) => void;
 }
 
-/** Faults to come; change them at any time. */
+/** The faults to inject. They may be changed at any time. */
 export interface Faults {
-  /** Code with which writes fail, and how many bytes still succeed before. */
+  /** The error code of writes, and the number of bytes that succeed first. */
   write: { code: string; afterBytes: number } | undefined;
-  /** Code with which syncs and durable writes fail. */
+  /** The error code of syncs and durable writes. */
   sync: string | undefined;
-  /** Code with which files cannot be created. */
+  /** The error code of file creation. */
   create: string | undefined;
-  /** Code with which files cannot get a second name. */
+  /** The error code of hard links. */
   link: string | undefined;
-  /** Code with which files cannot be locked. */
+  /** The error code of file locks. */
   lock: string | undefined;
-  /** Called in every sync and durable write: a slow disk moves a clock here. */
+  /** Called in every sync and durable write. A test can advance a clock here to simulate a slow disk. */
   onSync: (() => void) | undefined;
-  /** The power goes at this operation: when `steps` reaches it. */
+  /** The power fails when `steps` reaches this value. */
   powerLossAtStep: number | undefined;
 }
 
@@ -66,7 +69,7 @@ export class MemoryFileSystem implements FileSystem {
   readonly #unorderedNames: boolean;
   readonly #defer: (run: () => void) => void;
   readonly #dirs = new Map<string, Directory>();
-  /** Goes up with each crash: handles and operations from before are dead. */
+  /** Incremented by each crash, which invalidates earlier handles and operations. */
   #era = 0;
   #powerLost = false;
 
@@ -77,7 +80,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#dirs.set('/', new Directory());
   }
 
-  /** From the moment of a power loss until crash() is called. */
+  /** True from a power loss until crash() is called. */
   get powerLost(): boolean {
     return this.#powerLost;
   }
@@ -147,7 +150,7 @@ export class MemoryFileSystem implements FileSystem {
       this.#dir(parentOf(source)).change({ name: nameOf(target), inode, replaces: nameOf(source) });
       return;
     }
-    // Into another directory all or nothing survives: journals promise that much.
+    // A rename across directories is atomic in a crash, as on journaling file systems.
     const move: Move = { survives: undefined };
     this.#dir(parentOf(source)).change({ name: nameOf(source), inode: undefined, move });
     this.#dir(parentOf(target)).change({ name: nameOf(target), inode, move });
@@ -163,7 +166,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#dir(parentOf(target)).change({ name: nameOf(target), inode });
   }
 
-  /** Survives a crash at once: directories do here. */
+  /** Durable immediately, like all operations on directories themselves. */
   removeDir(path: string): void {
     this.#step();
     const at = normal(path);
@@ -201,9 +204,9 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /**
-   * The power went: keeps what was synced, and of the rest a random part. Directory changes are lost from some point on (see
-   * unorderedNames);
-   * sectors are lost one by one. Open files are dead afterwards, operations under way never end.
+   * Simulates a power loss: keeps synced data and a random part of the rest. Directory changes are lost from some point
+   * on (see unorderedNames), and sectors are lost independently. Open files become stale, and pending operations never
+   * complete.
    */
   crash(): void {
     this.#era++;
@@ -217,7 +220,7 @@ export class MemoryFileSystem implements FileSystem {
     for (const inode of inodes) inode.crash(this.#random);
   }
 
-  /** The process was killed: nothing is lost, but open files are dead and operations under way never end. */
+  /** Simulates a killed process: no data is lost, but open files become stale and pending operations never complete. */
   kill(): void {
     this.#era++;
     this.#powerLost = false;
@@ -306,7 +309,7 @@ export class MemoryFileSystem implements FileSystem {
     };
   }
 
-  /** What the thread pool does: never ends when the process or the power is gone before. */
+  /** Simulates the thread pool. The operation never completes if the process is killed or the power fails first. */
   #later(run: () => void, done: IoDone): void {
     const era = this.#era;
     this.#defer(() => {
@@ -333,7 +336,7 @@ export class MemoryFileSystem implements FileSystem {
     if (!this.#stepOrLose()) throw this.#lose();
   }
 
-  /** False: the power goes during this operation. */
+  /** Returns false if the power fails during this operation. */
   #stepOrLose(): boolean {
     this.#alive();
     this.steps++;
@@ -354,10 +357,10 @@ export class MemoryFileSystem implements FileSystem {
 interface Disk {
   readonly random: Random;
   readonly faults: Faults;
-  /** Whether there was no crash since. */
+  /** Whether there has been no crash since the file was opened. */
   isCurrent(): boolean;
   read(): void;
-  /** Counts an operation; false: the power goes during it, and lose() must be called after doing part of it. */
+  /** Counts an operation. If it returns false, the power fails: the caller does part of the work and calls lose(). */
   step(): boolean;
   lose(): never;
   sync(run: () => void): void;
@@ -369,7 +372,7 @@ class Inode {
   lockedBy: MemoryFile | undefined;
   bytes = new Uint8Array(0);
   size = 0;
-  /** The sectors whose last content is not on disk, and the content that is. */
+  /** The durable content of each sector that has unsynced changes. */
   readonly #onDisk = new Map<number, Uint8Array>();
   #sizeOnDisk = 0;
 
@@ -414,7 +417,7 @@ class Inode {
     this.#sizeOnDisk = this.size;
   }
 
-  /** Remembers what the disk has of the sectors from `from` to `to`, before they change. */
+  /** Saves the durable content of the sectors from `from` to `to` before they change. */
   #touch(from: number, to: number): void {
     for (let sector = Math.floor(from / SECTOR_BYTES); sector * SECTOR_BYTES < to; sector++) {
       if (this.#onDisk.has(sector)) continue;
@@ -484,7 +487,7 @@ class MemoryFile implements File {
     this.#disk = disk;
   }
 
-  /** Not any more after a crash, or once it is closed. */
+  /** False after a crash or close. */
   get isOpen(): boolean {
     return !this.#closed && this.#disk.isCurrent();
   }
@@ -570,7 +573,7 @@ class MemoryFile implements File {
         outcome = error as Error;
       }
     };
-    // The bytes may get there at any time until the end. If the power goes meanwhile, the operation has none.
+    // The bytes may reach the disk at any time before completion. After a power loss the operation never completes.
     try {
       if (this.#disk.random.below(2) === 0) write();
     } catch {
@@ -605,7 +608,7 @@ class MemoryFile implements File {
   }
 }
 
-/** The part of a write of `bytes` that ends with a sector: what becomes of one that is cut short. */
+/** The length of a torn write: the part of `bytes` that ends on a sector boundary. */
 function wholeSectors(position: number, bytes: number): number {
   return Math.max(bytes - ((position + bytes) % SECTOR_BYTES), 0);
 }

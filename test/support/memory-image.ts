@@ -2,7 +2,7 @@
 import { concatBytes, getUint32BE, putUint32BE } from '#core/base/bytes.ts';
 import { ALL_TABLES, type BackendImage, type BackendView, type Batch, WriteBatch } from '#core/mvcc/backend.ts';
 
-/** No file of a simulated database that is open begins so: those hold a small number. */
+/** Distinguishes an image from the file of an open simulated database, which holds a small number. */
 const MAGIC = 0xff;
 
 export function imageOf(view: BackendView): BackendImage {

@@ -6,13 +6,13 @@ const TEXT_FORMAT = 'text/plain; version=0.0.4; charset=utf-8';
 
 export async function scrape(endpoint: string): Promise<Map<string, MetricFamily>> {
   const { status, body, headers } = await http(`http://${endpoint}/metrics`);
-  if (status !== 200) throw new Error(`/metrics answered ${status}: ${body}`);
+  if (status !== 200) throw new Error(`/metrics returned ${status}: ${body}`);
   const contentType = String(headers['content-type']);
   if (!contentType.startsWith(TEXT_FORMAT)) throw new Error(`not the text format: ${contentType}`);
   return parseExposition(body);
 }
 
-/** The value of one sample; 0 where it is not there. */
+/** The value of one sample, or 0 if it is absent. */
 export async function sample(
   endpoint: string,
   name: string,

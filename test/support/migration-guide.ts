@@ -1,4 +1,7 @@
-/** Carries out a page of docs, docs/migrate-from-etcd.md for instance: its code blocks, marked as steps, on addresses of the loopback network. */
+/**
+ * Runs the code blocks that a manual page, such as docs/migrate-from-etcd.md, marks as steps. It uses loopback
+ * addresses.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { closeSync, openSync, readFileSync } from 'node:fs';
@@ -17,7 +20,7 @@ const STATE = 'state.sh';
 
 export interface GuideMember {
   readonly name: string;
-  /** The last part of its address. */
+  /** The last octet of its address. */
   readonly host: number;
   readonly kind: ServerKind;
 }
@@ -30,7 +33,7 @@ export function readSteps(page: string): ReadonlyMap<string, string> {
 export function parseSteps(markdown: string): ReadonlyMap<string, string> {
   const found = [...markdown.matchAll(STEP)];
   const steps = new Map(found.map(([, name, code]) => [name ?? '', code ?? '']));
-  if (steps.size !== found.length || found.length === 0) throw new Error('steps of the guide: none, or one twice');
+  if (steps.size !== found.length || found.length === 0) throw new Error('the guide has no steps, or a duplicate step');
   return steps;
 }
 
@@ -67,13 +70,13 @@ export class MigrationGuide {
     return `${this.#network}${host}:2379`;
   }
 
-  /** Runs a step with what the steps before it set; resolves to what it printed. Rejects when a command fails. */
+  /** Runs a step with the variables of earlier steps, and resolves to its output. Rejects if a command fails. */
   run(name: string, change: (code: string) => string = (code) => code): Promise<string> {
     const helpers = this.#steps.get('helpers') ?? '';
     return this.#bash(`${helpers}\n${this.#local(change(this.#step(name)))}`);
   }
 
-  /** As `run`, again and again while what it says is a matter of time, as the guide tells. */
+  /** Repeats `run` until the output is accepted, for steps at which the guide says to wait. */
   async runUntil(name: string, isGood: (output: string) => boolean = () => true): Promise<string> {
     const deadlineMs = Date.now() + STEP_TIMEOUT_MS;
     for (;;) {
@@ -87,7 +90,7 @@ export class MigrationGuide {
     }
   }
 
-  /** The steps `who`, with these members instead of the guide's. */
+  /** Runs the steps named `who`, with these members instead of the guide's. */
   async who(old: string, { name, host }: GuideMember): Promise<void> {
     await this.run('who', (code) => {
       const changed = code.replace('OLD=e1 NEW=q1 HOST=10.0.0.11', `OLD=${old} NEW=${name} HOST=10.0.0.${host}`);
@@ -96,13 +99,13 @@ export class MigrationGuide {
     });
   }
 
-  /** The step that runs until it is ended; resolves when the server says that it serves. */
+  /** Runs a step that starts a server, and resolves when the server logs that it is ready. */
   async start(step: string, { name, kind }: GuideMember): Promise<void> {
     const code = this.#local(this.#step(step)).replace(new RegExp(`^${kind} `, 'm'), `exec ${kind} `);
     await this.#spawn(name, `source ${STATE}\n${code}`);
   }
 
-  /** A founder of the cluster that the guide begins with. */
+  /** Starts an initial member of the cluster with which the guide begins. */
   async found(member: GuideMember, all: readonly GuideMember[]): Promise<void> {
     const url = (host: number, port: number): string => `http://10.0.0.${host}:${port}`;
     const flags = [
@@ -117,7 +120,7 @@ export class MigrationGuide {
     await this.#spawn(member.name, this.#local(`exec ${member.kind} ${flags.join(' ')}`));
   }
 
-  /** A server from a data directory that is there already. */
+  /** Starts a server on an existing data directory. */
   async startRestored(member: GuideMember, dataDir: string): Promise<void> {
     const at = `http://10.0.0.${member.host}`;
     const listen = `--listen-peer-urls=${at}:2380 --listen-client-urls=${at}:2379 --advertise-client-urls=${at}:2379`;
@@ -160,7 +163,7 @@ export class MigrationGuide {
     return code.replaceAll('10.0.0.', this.#network).replaceAll(/\/var\/(lib|backups)\//g, `${this.dir}/`);
   }
 
-  /** `quorate`, `etcd` and the tools as commands. */
+  /** Writes wrapper scripts for `quorate`, `etcd` and the tools. */
   async #writeCommands(): Promise<void> {
     const bin = join(this.dir, 'bin');
     await mkdir(bin);

@@ -1,7 +1,7 @@
 /**
- * A DNS server for one test, which processes of the test ask instead of the machine's. Neither Node's resolver nor Go's takes a
- * port, so it listens on port 53 of a loopback address of its own, and such a process sees another /etc/resolv.conf: that
- * needs root and a mount namespace.
+ * A DNS server that a test's processes use instead of the machine's. Neither Node's nor Go's resolver accepts a port,
+ * so it listens on port 53 of its own loopback address, and the processes get a private /etc/resolv.conf. This needs
+ * root and a mount namespace.
  */
 import { execFile } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 import dns2 from 'dns2';
 import type { Command } from './server-process.ts';
 
-export interface SrvAnswer {
+export interface SrvRecord {
   readonly target: string;
   readonly port: number;
   readonly priority?: number;
@@ -20,10 +20,10 @@ export interface SrvAnswer {
 }
 
 interface Encoders {
-  SRV: { encode: (record: Required<SrvAnswer>, writer: { write(value: number, bits: number): void }) => void };
+  SRV: { encode: (record: Required<SrvRecord>, writer: { write(value: number, bits: number): void }) => void };
 }
 
-/** dns2 would compress the name of the target, which RFC 2782 forbids and Node's resolver does not take. */
+/** dns2 would compress the target name, which RFC 2782 forbids and Node's resolver rejects. */
 (dns2.Packet.Resource as unknown as Encoders).SRV.encode = ({ priority, weight, port, target }, writer) => {
   for (const value of [priority, weight, port]) writer.write(value, 16);
   for (const byte of dns2.Packet.Name.encode(target)) writer.write(byte, 8);
@@ -32,7 +32,7 @@ interface Encoders {
 const run = promisify(execFile);
 const MOUNT = 'mount --bind "$0" /etc/resolv.conf && exec "$@"';
 
-/** Why processes cannot be given a name server of their own here; undefined: they can. */
+/** Returns why processes cannot use a private name server on this machine, or undefined if they can. */
 export async function whyNoNameServer(): Promise<string | undefined> {
   try {
     await run('unshare', ['-m', 'sh', '-c', MOUNT, '/etc/hosts', 'true']);
@@ -42,7 +42,7 @@ export async function whyNoNameServer(): Promise<string | undefined> {
   try {
     await (await NameServer.start()).stop();
   } catch (error) {
-    return `port 53 of a loopback address is not to be had: ${String(error)}`;
+    return `cannot listen on port 53 of a loopback address: ${String(error)}`;
   }
   return undefined;
 }
@@ -51,7 +51,7 @@ export class NameServer {
   /** By name, in lower case. */
   readonly hosts = new Map<string, string>();
   /** By `_service._tcp.domain`. */
-  readonly services = new Map<string, readonly SrvAnswer[]>();
+  readonly services = new Map<string, readonly SrvRecord[]>();
   readonly #server: ReturnType<typeof dns2.createServer>;
   readonly #dir: string;
 
@@ -62,7 +62,7 @@ export class NameServer {
       handle: (request, send) => {
         const response = dns2.Packet.createResponseFromRequest(request);
         const [question] = request.questions;
-        if (question !== undefined) this.#answer(question.name.toLowerCase(), question.type, response);
+        if (question !== undefined) this.#resolve(question.name.toLowerCase(), question.type, response);
         void send(response);
       },
     });
@@ -81,8 +81,8 @@ export class NameServer {
     return server;
   }
 
-  /** The same command, asking here. */
-  seenBy({ kind, file, args }: Command): Command {
+  /** Wraps the command so that it uses this name server. */
+  wrap({ kind, file, args }: Command): Command {
     return { kind, file: 'unshare', args: ['-m', 'sh', '-c', MOUNT, this.#resolvConf, file, ...args] };
   }
 
@@ -95,7 +95,7 @@ export class NameServer {
     return join(this.#dir, 'resolv.conf');
   }
 
-  #answer(name: string, type: number, response: InstanceType<typeof dns2.Packet>): void {
+  #resolve(name: string, type: number, response: InstanceType<typeof dns2.Packet>): void {
     const common = { name, class: dns2.Packet.CLASS.IN, ttl: 60 };
     const address = this.hosts.get(name);
     const records = this.services.get(name);

@@ -1,9 +1,9 @@
-/** etcd 3.6 reads the version of the storage and opens none that is newer; 3.5 does not look. */
+/** etcd 3.6 refuses a storage version newer than its own. etcd 3.5 does not check it. */
 import type { RawClient } from './raw-client.ts';
 import { etcdSeries } from './real-etcd.ts';
 import { until } from './until.ts';
 
-/** Has quorate's cluster go down where what it saves is to open in the real etcd. */
+/** Downgrades the quorate cluster so that the installed etcd can open its data. */
 export async function lowerStorageForEtcd(client: RawClient): Promise<void> {
   if (etcdSeries() !== '3.6') return;
   await storageIs(client, '3.7.0');

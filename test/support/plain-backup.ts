@@ -18,11 +18,11 @@ export interface ReadState {
   readonly index: number;
   /** The time that a restore reports for the state. */
   readonly timeMs: number;
-  /** Those after the snapshot. */
+  /** The entries after the snapshot. */
   readonly entries: readonly Entry[];
 }
 
-/** What a restore of the chain reaches. */
+/** Returns the state that a restore of the chain produces. */
 export function readPlainChain(objects: ReadonlyMap<string, Uint8Array>, chain: Chain): ReadState {
   let { index, timeMs } = chain.snapshot.end;
   const entries: Entry[] = [];

@@ -1,4 +1,4 @@
-/** What a PromQL expression looks at. */
+/** Extracts the selectors and labels that a PromQL expression uses. */
 import { parser } from '@prometheus-io/lezer-promql';
 
 type SyntaxNode = ReturnType<typeof parser.parse>['topNode'];
@@ -10,7 +10,7 @@ export interface Selector {
 
 export interface PromqlUse {
   readonly selectors: readonly Selector[];
-  /** Of `by` and `without`. */
+  /** The labels in `by` and `without` clauses. */
   readonly groupingLabels: readonly string[];
 }
 

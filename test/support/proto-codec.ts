@@ -3,8 +3,8 @@ import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 
 /**
- * Encodes and decodes API messages by reflection over proto/, on purpose without the server's generated code: a mistake there
- * must not be made twice.
+ * Encodes and decodes API messages by reflection over proto/. It avoids the server's generated code, so that a bug
+ * there cannot hide itself.
  */
 
 const PROTO_DIR = join(dirname(fileURLToPath(import.meta.url)), '../../proto');

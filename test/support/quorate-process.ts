@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,8 +11,8 @@ import { type Command, type ServerOptions, ServerProcess } from './server-proces
 const REPO = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
 /**
- * How quorate is started: from its sources, or with the command line in QUORATE_COMMAND: words with spaces between them, for
- * instance `node dist/quorate.mjs`, or a JSON array of words. `npm test` names the bundle there.
+ * The command that starts quorate: QUORATE_COMMAND if set, otherwise the sources. The variable holds space-separated
+ * words, such as `node dist/quorate.mjs`, or a JSON array. `npm test` sets it to the bundle.
  */
 export function quorateCommand(): Command {
   const own = commandWords(process.env['QUORATE_COMMAND']);
@@ -21,11 +20,10 @@ export function quorateCommand(): Command {
   return { kind: 'quorate', file: file ?? '', args };
 }
 
-export function quorateExists(): boolean {
-  return process.env['QUORATE_COMMAND'] !== undefined || existsSync(join(REPO, 'src/main.ts'));
-}
-
-/** Without `command`, the present one; then alarms stay until somebody lifts them, as with etcd, unless a flag says otherwise. */
+/**
+ * Without `command`, starts the current version. Its alarms then stay until disarmed, as in etcd, unless a flag
+ * overrides this.
+ */
 export function startQuorate(options: ServerOptions = {}, command?: Command): Promise<ServerProcess> {
   if (command !== undefined) return ServerProcess.start(command, options);
   const flags = ['--auto-disarm=false', ...(options.flags ?? [])];
@@ -33,8 +31,8 @@ export function startQuorate(options: ServerOptions = {}, command?: Command): Pr
 }
 
 /**
- * Runs `body` with quorate started from a bundle of the present sources, as `npm start` does: that is much faster, for tests that
- * start it again and again. A QUORATE_COMMAND that is set already stays.
+ * Runs `body` with quorate started from a bundle of the current sources, which starts much faster. An existing
+ * QUORATE_COMMAND takes precedence.
  */
 export async function withBundle<T>(body: () => Promise<T>): Promise<T> {
   if (process.env['QUORATE_COMMAND'] !== undefined) return body();

@@ -3,7 +3,7 @@ import type * as api from './api-messages.ts';
 import { decode, encode, type MethodShape, methodShape, type Plain } from './proto-codec.ts';
 import { StreamInbox } from './stream-inbox.ts';
 
-/** An answer other than OK, exactly as it came over the wire. */
+/** A gRPC status other than OK, exactly as received. */
 export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly code: number;
@@ -45,7 +45,7 @@ export class ApiStream<Request, Response> extends StreamInbox<Response> {
     this.#call.cancel();
   }
 
-  /** The client takes nothing more from the connection until resume(). */
+  /** Stops reading from the connection until resume(). */
   pause(): void {
     this.#call.pause();
   }
@@ -64,9 +64,9 @@ export class RawClient {
   readonly endpoint: string;
   readonly #client: grpc.Client;
   readonly #shapes = new Map<string, MethodShape>();
-  /** Goes with every call that has none of its own: `token`, for a server with authentication on. */
+  /** Default metadata of every call, such as `token` when authentication is enabled. */
   metadata: Readonly<Record<string, string>> = {};
-  /** Of unary calls that have no other. */
+  /** The default timeout of unary calls. */
   timeoutMs = UNARY_TIMEOUT_MS;
 
   constructor(
@@ -97,7 +97,7 @@ export class RawClient {
     });
   }
 
-  /** The encoded answer to an encoded request. */
+  /** Sends an encoded request and returns the encoded response. */
   unaryBytes(path: string, request: Uint8Array, options: CallOptions = {}): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       this.#client.makeUnaryRequest(

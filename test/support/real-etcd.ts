@@ -25,12 +25,12 @@ export function etcdToolPath(tool: EtcdTool): string {
 
 let series: string | undefined;
 
-/** The series of the real etcd's version, e.g. `3.5`. Only where there is one. */
+/** The installed etcd's major and minor version, e.g. `3.5`. Requires that etcd is installed. */
 export function etcdSeries(): string {
   series ??= /^etcd Version: (\d+\.\d+)\./.exec(
     execFileSync(etcdToolPath('etcd'), ['--version'], { encoding: 'utf8' }),
   )?.[1];
-  if (series === undefined) throw new Error(`${etcdToolPath('etcd')} does not tell its version`);
+  if (series === undefined) throw new Error(`${etcdToolPath('etcd')} did not print its version`);
   return series;
 }
 

@@ -20,14 +20,14 @@ export type Release = keyof typeof COMMITS;
 export const RELEASES = ['0.1.0', '0.2.0'] as const;
 export const PREVIOUS: Release = 'previous';
 
-/** Why there is none: a shallow clone lacks the history. */
+/** Returns why the release cannot be built (a shallow clone lacks its commit), or undefined if it can. */
 export async function releaseMissing(release: Release = '0.1.0'): Promise<string | undefined> {
   const commit = COMMITS[release];
   const found = await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: REPO }).catch(() => undefined);
   return found === undefined ? `the clone does not hold commit ${commit}, the release to upgrade from` : undefined;
 }
 
-/** Those of this repository, and those that only the release needs. */
+/** Provides this repository's packages, and those that only the release needs. */
 async function bringPackages(dir: string): Promise<void> {
   const { dependencies = {} } = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as {
     dependencies?: Record<string, string>;

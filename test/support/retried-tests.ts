@@ -1,6 +1,6 @@
 import type { Reporter, TestModule } from 'vitest/node';
 
-/** Names the tests that passed only when they were tried again: Vitest says nothing of those that were quick. */
+/** Reports the tests that passed only on a retry. Vitest does not mention fast ones. */
 export class RetriedTests implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
     for (const module of modules) {

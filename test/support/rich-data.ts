@@ -1,4 +1,4 @@
-/** Data of every kind that a server keeps, and all of it read back: for what moves data from one server to another. */
+/** Writes and reads back every kind of server state, for tests that move data between servers. */
 import { AuthClient } from './auth-client.ts';
 import type { RawClient } from './raw-client.ts';
 import { until } from './until.ts';
@@ -8,11 +8,11 @@ const PASSWORDS = { root: 'secret', reader: 'known' } as const;
 export interface RichDataOptions {
   /** Users, roles and enabled authentication. */
   readonly auth?: boolean;
-  /** An alarm, under which nothing more can be put. */
+  /** Raises an alarm, after which puts fail. */
   readonly alarm?: boolean;
 }
 
-/** History, a compaction, deletions, leases, values over many pages, keys of any bytes. */
+/** Writes history, a compaction, deletions, leases, multi-page values and binary keys. */
 export async function writeRichData(
   client: RawClient,
   { auth = true, alarm = true }: RichDataOptions = {},
@@ -56,7 +56,7 @@ async function enableAuth(client: RawClient): Promise<void> {
   await loginAsRoot(client);
 }
 
-/** All later calls of this client are root's. */
+/** Authenticates all later calls of this client as root. */
 export async function loginAsRoot(client: RawClient): Promise<void> {
   const { options } = await new AuthClient(client).login('root', PASSWORDS.root);
   client.metadata = options.metadata ?? {};
@@ -64,7 +64,7 @@ export async function loginAsRoot(client: RawClient): Promise<void> {
 
 export type Everything = Awaited<ReturnType<typeof readEverything>>;
 
-/** What a client can see, but for what may differ between servers: the ids of members, times, sizes. */
+/** Reads all client-visible state, except what may differ between servers: member IDs, times and sizes. */
 export async function readEverything(client: RawClient, { auth = true }: RichDataOptions = {}) {
   // A server that was just started may not have a leader yet.
   await until('reads', async () => (auth ? loginAsRoot(client) : client.status()).then(() => true));
@@ -78,14 +78,14 @@ export async function readEverything(client: RawClient, { auth = true }: RichDat
     kvs: plain(kvs),
     hash: { hash, compact_revision },
     history: plain(await readHistory(client, compact_revision > 0n ? compact_revision : 1n, header.revision)),
-    // etcd names the keys in no order.
+    // etcd returns the keys in no particular order.
     leases: left.map(({ ID, grantedTTL, keys }) => ({ ID, grantedTTL, keys: (plain(keys) as string[]).sort() })),
     alarms: alarms.map(({ alarm }) => alarm),
     auth: auth ? await readAuth(client) : undefined,
   };
 }
 
-/** Bytes as text and all else as it is, so that answers of two servers compare. */
+/** Converts bytes to text, so that the responses of two servers can be compared. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
   if (Array.isArray(value)) return value.map(plain);
@@ -112,7 +112,7 @@ async function readHistory(client: RawClient, from: bigint, through: bigint): Pr
 
 async function readAuth(client: RawClient): Promise<unknown> {
   const root = new AuthClient(client, client.metadata['token']);
-  const strip = (answer: object): object => ({ ...answer, header: undefined });
+  const strip = (response: object): object => ({ ...response, header: undefined });
   const users = await Promise.all(
     ['root', 'reader', 'certified'].map((name) => root.call<object>('UserGet', { name }).then(strip)),
   );

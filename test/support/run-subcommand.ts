@@ -3,7 +3,7 @@ import { directoryAccess } from '#member/offline/offline-member.ts';
 
 export interface CommandResult {
   readonly exitCode: number;
-  /** Lines of stdout together, and of stderr. */
+  /** The joined lines of stdout and of stderr. */
   readonly out: string;
   readonly error: string;
 }
@@ -17,7 +17,7 @@ export async function runQuorate(...args: readonly string[]): Promise<CommandRes
   return { exitCode, out: out.join('\n'), error: errors.join('\n') };
 }
 
-/** As runQuorate, for what must succeed; resolves to stdout. */
+/** Like runQuorate, but the command must succeed. Resolves to stdout. */
 export async function quorateOutput(...args: readonly string[]): Promise<string> {
   const { exitCode, out, error } = await runQuorate(...args);
   if (exitCode !== 0) throw new Error(`quorate ${args.join(' ')} failed: ${error}`);

@@ -1,4 +1,4 @@
-/** Stands between a client and an S3 server on this machine, and does with requests and answers what networks and servers do. */
+/** A proxy in front of a local S3 server that injects network and server faults into requests and responses. */
 import { createServer, request, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -8,40 +8,40 @@ export interface PassingRequest {
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
-  /** The server's answer to it, or to what is made of it. */
-  readonly forward: (change?: Change) => Promise<Answer>;
+  /** Forwards the request, optionally modified, and returns the server's response. */
+  readonly forward: (change?: Change) => Promise<ProxyResponse>;
 }
 
 export interface Change {
   readonly url?: string;
-  /** The name of a header. */
+  /** The name of a header to remove. */
   readonly without?: string;
 }
 
-export interface Answer {
+export interface ProxyResponse {
   readonly status: number;
   readonly headers?: IncomingHttpHeaders;
   readonly body: Buffer | string;
-  /** After so many bytes of the body the connection breaks, or brings nothing more. */
+  /** The connection breaks or stalls after this many bytes of the body. */
   readonly cutAfter?: number;
   readonly silentAfter?: number;
 }
 
-/** The connection breaks without an answer. */
+/** Breaks the connection without a response. */
 export const CUT = 'cut';
-/** No answer comes, and the connection stays. */
+/** Keeps the connection open and never responds. */
 export const SILENCE = 'silence';
 
-export type Handler = (passing: PassingRequest) => Promise<Answer | typeof CUT | typeof SILENCE>;
+export type Handler = (passing: PassingRequest) => Promise<ProxyResponse | typeof CUT | typeof SILENCE>;
 
 export interface ProxyOptions {
-  /** Where it listens; 0: anywhere. */
+  /** The port to listen on; 0 for any. */
   readonly port?: number;
   readonly tls?: { readonly cert: string; readonly key: string };
 }
 
 export class S3Proxy {
-  /** What happens to requests; undefined: nothing. */
+  /** Intercepts requests. If undefined, they are forwarded unchanged. */
   handler: Handler | undefined;
   /** `PUT /bucket/name`, in order. */
   readonly seen: string[] = [];
@@ -76,19 +76,19 @@ export class S3Proxy {
     try {
       const body = await whole(incoming);
       this.seen.push(`${method} ${url}`);
-      const forward = async (change: Change = {}): Promise<Answer> =>
+      const forward = async (change: Change = {}): Promise<ProxyResponse> =>
         this.#uploads.after(method, url, await this.#forward(incoming, { url, ...change }, body));
-      const answer = await (this.handler?.({ method, url, headers, body, forward }) ?? forward());
-      if (answer === SILENCE) return;
-      if (answer === CUT) incoming.socket.destroy();
-      else send(answer, incoming, outgoing);
+      const reply = await (this.handler?.({ method, url, headers, body, forward }) ?? forward());
+      if (reply === SILENCE) return;
+      if (reply === CUT) incoming.socket.destroy();
+      else send(reply, incoming, outgoing);
     } catch {
-      // One of the two has gone: the other learns it like this.
+      // One side has disconnected, so disconnect the other.
       incoming.socket.destroy();
     }
   }
 
-  #forward(incoming: IncomingMessage, { url: path, without = '' }: Change, body: Buffer): Promise<Answer> {
+  #forward(incoming: IncomingMessage, { url: path, without = '' }: Change, body: Buffer): Promise<ProxyResponse> {
     return new Promise((resolve, reject) => {
       const { method } = incoming;
       const headers = { ...incoming.headers };
@@ -104,33 +104,33 @@ export class S3Proxy {
   }
 }
 
-/** Uploads in parts that have begun and not ended: fauxqs does not list them. */
+/** Tracks incomplete multipart uploads, which fauxqs does not list. */
 class UploadList {
-  /** Their keys, by their ids. */
+  /** Object keys by upload ID. */
   readonly #keys = new Map<string, string>();
 
-  /** What is answered to a request when the server has answered it like this. */
-  after(method: string, url: string, answer: Answer): Answer {
+  /** Returns the client's response, given the server's response to the request. */
+  after(method: string, url: string, reply: ProxyResponse): ProxyResponse {
     const { pathname, searchParams } = new URL(url, 'http://s3');
     const [, bucket = '', ...key] = pathname.split('/');
     const id = searchParams.get('uploadId');
-    if (answer.status >= 300) return answer;
+    if (reply.status >= 300) return reply;
     if (id !== null && (method === 'POST' || method === 'DELETE')) this.#keys.delete(id);
-    if (!searchParams.has('uploads')) return answer;
-    const body = answer.body.toString();
+    if (!searchParams.has('uploads')) return reply;
+    const body = reply.body.toString();
     if (method === 'POST') this.#keys.set(/<UploadId>(.*)<.UploadId>/.exec(body)?.[1] ?? '', key.join('/'));
-    if (method !== 'GET' || body.includes('<ListMultipartUploadsResult')) return answer;
+    if (method !== 'GET' || body.includes('<ListMultipartUploadsResult')) return reply;
     const begun = new Date().toISOString();
     const uploads = [...this.#keys].map(
       ([id, key]) => `<Upload><Key>${key}</Key><UploadId>${id}</UploadId><Initiated>${begun}</Initiated></Upload>`,
     );
     const list = `<Bucket>${bucket}</Bucket>${uploads.join('')}`;
-    return { ...answer, body: `<ListMultipartUploadsResult>${list}</ListMultipartUploadsResult>` };
+    return { ...reply, body: `<ListMultipartUploadsResult>${list}</ListMultipartUploadsResult>` };
   }
 }
 
 function send(
-  { status, headers = {}, body, cutAfter, silentAfter }: Answer,
+  { status, headers = {}, body, cutAfter, silentAfter }: ProxyResponse,
   { socket, method }: IncomingMessage,
   to: ServerResponse,
 ): void {

@@ -1,6 +1,6 @@
 /**
- * An S3 server on this machine, and what a client needs to know of it. fauxqs runs in this process and checks no signatures; the variable
- * VERSITYGW names the program of one that does.
+ * A local S3 server and its client settings. By default it is fauxqs, which runs in this process and does not verify
+ * signatures. VERSITYGW names the binary of a server that does.
  */
 import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
@@ -15,7 +15,7 @@ const BUCKET = 'backups';
 const ACCESS_KEY = 'test-access';
 const SECRET_KEY = 'test-secret';
 
-// Fixed keys, and no way to those of whoever runs the tests, or to the machine's. Processes that a test starts get the same.
+// Use dummy credentials, and block access to those of the user and the machine. Child processes inherit this.
 Object.assign(process.env, {
   AWS_ACCESS_KEY_ID: ACCESS_KEY,
   AWS_SECRET_ACCESS_KEY: SECRET_KEY,
@@ -36,7 +36,7 @@ export interface S3Server {
 
 let places = 0;
 
-/** A place of its own in the server's bucket. `port`: the server's, or of what stands before it. */
+/** Returns a unique prefix in the server's bucket. `port` is that of the server or of a proxy in front of it. */
 export function newS3Url(port: number): string {
   return `s3://${BUCKET}/place-${places++}?endpoint=http://127.0.0.1:${port}`;
 }
@@ -44,7 +44,7 @@ export function newS3Url(port: number): string {
 export async function startS3(): Promise<S3Server> {
   const program = process.env['VERSITYGW'];
   if (program !== undefined) return startVersitygw(program);
-  // Its own function for it listens on all addresses.
+  // fauxqs's own start function would listen on all addresses.
   const app = buildApp({ logger: false });
   const address = await app.listen({ host: '127.0.0.1', port: 0 });
   await http(`${address}/${BUCKET}`, { method: 'PUT' });
@@ -61,7 +61,7 @@ async function startVersitygw(program: string): Promise<S3Server> {
     env: { HOME: dir, AWS_EC2_METADATA_DISABLED: 'true' },
   });
   const ended = new Promise((resolve) => child.once('exit', resolve));
-  await until('versitygw answers', async () => (await http(`http://127.0.0.1:${port}/`)).status > 0);
+  await until('versitygw responds', async () => (await http(`http://127.0.0.1:${port}/`)).status > 0);
   const stop = async (): Promise<void> => {
     child.kill();
     await ended;

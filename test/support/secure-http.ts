@@ -1,20 +1,20 @@
 import { request, type RequestOptions } from 'node:https';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 
-export interface SecureAnswer {
+export interface SecureResponse {
   readonly status: number;
   readonly body: string;
   /** By its IANA name. */
   readonly cipher: string;
-  /** Of the server's certificate. */
+  /** The serial number of the server's certificate. */
   readonly serial: string;
 }
 
-/** One GET with TLS on a connection of its own. Rejects if the connection is refused, at whatever stage. */
+/** Sends one GET over a new TLS connection. Rejects if the connection is refused at any stage. */
 export function secureGet(
   url: string,
   options: RequestOptions & Pick<ConnectionOptions, 'ALPNProtocols'> = {},
-): Promise<SecureAnswer> {
+): Promise<SecureResponse> {
   return new Promise((resolve, reject) => {
     const call = request(url, { agent: false, timeout: 15_000, ...options }, (response) => {
       const socket = response.socket as TLSSocket;
@@ -26,7 +26,7 @@ export function secureGet(
       response.on('error', reject);
       response.on('end', () => resolve({ status: response.statusCode ?? 0, body, cipher, serial }));
     });
-    call.on('timeout', () => call.destroy(new Error('no answer in time')));
+    call.on('timeout', () => call.destroy(new Error('timed out waiting for a response')));
     call.on('error', reject);
     call.end();
   });

@@ -1,4 +1,4 @@
-/** Servers whose client and peer ports speak TLS, one of each kind. */
+/** Starts etcd and quorate with TLS on their client and peer ports. */
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe } from 'vitest';
 import type { Authority, Issued } from './certificates.ts';
@@ -6,11 +6,11 @@ import { freePort } from './free-port.ts';
 import { startQuorate } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
 import { etcdBinDir, NO_ETCD, startEtcd } from './real-etcd.ts';
-import { secureGet, type SecureAnswer } from './secure-http.ts';
+import { secureGet, type SecureResponse } from './secure-http.ts';
 import type { ServerProcess } from './server-process.ts';
 import { targetKinds } from './target.ts';
 
-/** Declares the same tests for each kind of server. `authority` and `flags` are asked for when the tests run. */
+/** Declares the same tests for each kind of server. `authority` and `flags` are evaluated when the tests run. */
 export function describeSecureServers(
   name: string,
   authority: () => Authority,
@@ -31,7 +31,7 @@ export function describeSecureServers(
       });
       afterAll(async () => rig?.process.stop());
       body(() => {
-        if (rig === undefined) throw new Error('the server is only there while tests run');
+        if (rig === undefined) throw new Error('the server exists only while tests run');
         return rig;
       });
     });
@@ -49,19 +49,19 @@ export class SecureServer {
     this.#authority = authority;
   }
 
-  /** For gRPC, with this certificate. */
+  /** A gRPC client that presents this certificate. */
   client(own: Issued | undefined): RawClient {
     const pair = own === undefined ? [] : [Buffer.from(own.key), Buffer.from(own.cert)];
     const credentials = grpc.credentials.createSsl(Buffer.from(this.#authority.cert), ...pair);
     return new RawClient(this.process.endpoint, {}, credentials);
   }
 
-  /** A request in HTTP. */
-  get(url: string, own: Issued | undefined, options: object = {}): Promise<SecureAnswer> {
+  /** Sends an HTTP request. */
+  get(url: string, own: Issued | undefined, options: object = {}): Promise<SecureResponse> {
     return secureGet(url, { ca: this.#authority.cert, ...(own && { cert: own.cert, key: own.key }), ...options });
   }
 
-  /** A request in gRPC. */
+  /** Sends a gRPC Range request. */
   async range(own: Issued | undefined): Promise<boolean> {
     const client = this.client(own);
     try {

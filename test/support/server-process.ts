@@ -8,7 +8,7 @@ import { freePort } from './free-port.ts';
 export type ServerKind = 'etcd' | 'quorate';
 
 export interface ServerOptions {
-  /** Flags beyond the ones every server gets, e.g. `--quota-backend-bytes=1000000`; a later one wins. */
+  /** Additional flags, e.g. `--quota-backend-bytes=1000000`. A later flag overrides an earlier one. */
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Kept after stop() when given; otherwise a temporary one that stop() removes. */
@@ -19,7 +19,7 @@ export interface ServerOptions {
   readonly readyTimeoutMs?: number;
   /** Everything that the process writes is appended here, over all its restarts. */
   readonly logPath?: string;
-  /** The client URL is https; `flags` bring the certificate. */
+  /** Uses an https client URL. `flags` must name the certificate. */
   readonly isSecure?: boolean;
 }
 
@@ -32,7 +32,7 @@ export interface Command {
 const READY_MESSAGE = '"ready to serve client requests"';
 const READY_POLL_MS = 5;
 
-/** A server under test as an operating-system process on 127.0.0.1 with ports of its own. */
+/** A server under test, as a process on 127.0.0.1 with its own ports. */
 export class ServerProcess {
   readonly kind: ServerKind;
   readonly name: string;
@@ -147,7 +147,7 @@ export class ServerProcess {
     return this.#process?.exited ?? Promise.resolve(null);
   }
 
-  /** Ends the process for good and removes a temporary data directory. */
+  /** Stops the process permanently and removes a temporary data directory. */
   async stop(): Promise<void> {
     await this.kill();
     if (this.#ownsDataDir) await rm(this.dataDir, { recursive: true, force: true });

@@ -1,6 +1,7 @@
 /**
- * Loaded before a quorate that runs from its sources (`node --import …`): it then carries out nearly every write in slices, and gives
- * nearly every revision to watchers in parts, as otherwise only those of very many keys.
+ * Preload for a quorate process that runs from source (`node --import …`). It lowers the thresholds so that nearly
+ * every write is applied in slices and nearly every revision reaches watchers in parts, as only very large ones
+ * normally do.
  */
 import { registerHooks } from 'node:module';
 
@@ -16,7 +17,7 @@ registerHooks({
     const edit = Object.entries(EDITS).find(([file]) => url.endsWith(`/${file}`))?.[1];
     if (edit === undefined || loaded.source === undefined) return loaded;
     const source = Buffer.from(loaded.source as Uint8Array).toString();
-    if (!source.includes(edit[0])) throw new Error(`${url} does not say "${edit[0]}" any more`);
+    if (!source.includes(edit[0])) throw new Error(`${url} no longer contains "${edit[0]}"`);
     return { ...loaded, source: source.replace(...edit) };
   },
 });

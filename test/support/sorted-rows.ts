@@ -29,7 +29,7 @@ export class SortedRows {
     this.#bytes = bytes;
   }
 
-  /** Of all keys and values. */
+  /** The total size of all keys and values. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -74,7 +74,7 @@ export class SortedRows {
     return { key: leaf.keys[row] as Uint8Array, value: leaf.values[row] as Uint8Array };
   }
 
-  /** Keeps both byte strings: the caller does not change them any more. */
+  /** Retains both arrays, so the caller must not modify them afterwards. */
   set(key: Uint8Array, value: Uint8Array): void {
     const at = this.#leafOf(key);
     const leaf = this.#ownLeaf(at);
@@ -115,7 +115,7 @@ export class SortedRows {
   }
 
   #ownLeaf(at: number): Leaf {
-    assert(!this.#frozen, 'change of frozen rows');
+    assert(!this.#frozen, 'frozen rows cannot be changed');
     const leaf = this.#leaves[at];
     if (leaf?.owner === this) return leaf;
     const own = { owner: this, keys: leaf?.keys.slice() ?? [], values: leaf?.values.slice() ?? [] };
@@ -130,7 +130,7 @@ export class SortedRows {
   }
 }
 
-/** A place in frozen rows. */
+/** A position in frozen rows. */
 export class RowsCursor {
   readonly #leaves: readonly Leaf[];
   #leafAt: number;

@@ -40,7 +40,7 @@ export class StoredSnapshots {
     }
   }
 
-  /** undefined where there is none. */
+  /** Returns undefined if there is no snapshot. */
   newest(): Snapshot | undefined {
     const last = this.list().at(-1);
     return last && this.read(last);

@@ -1,4 +1,4 @@
-/** Messages of one stream in the order they came, taken out by a test with a timeout instead of by callbacks. */
+/** Queues the messages of one stream, so that a test can await them with a timeout. */
 export class StreamInbox<T> {
   readonly #messages: T[] = [];
   #end: { readonly error: Error | undefined } | undefined;
@@ -19,7 +19,7 @@ export class StreamInbox<T> {
     return this.#end !== undefined;
   }
 
-  /** How many messages wait to be taken. */
+  /** The number of queued messages. */
   get size(): number {
     return this.#messages.length;
   }
@@ -77,7 +77,7 @@ export class StreamInbox<T> {
   }
 }
 
-/** JSON for people: bigints with an `n`, bytes as latin1 text. */
+/** Readable JSON: bigints with an `n`, bytes as latin1 text. */
 export function show(value: unknown): string {
   return JSON.stringify(plain(value));
 }

@@ -1,12 +1,13 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, type TestContext } from 'vitest';
-import { quorateExists, startQuorate } from './quorate-process.ts';
+import { afterAll, afterEach, beforeAll, describe, type TestContext } from 'vitest';
+import { startQuorate } from './quorate-process.ts';
 import { RawClient } from './raw-client.ts';
 import { etcdBinDir, NO_ETCD, startEtcd } from './real-etcd.ts';
 import type { ServerKind, ServerOptions, ServerProcess } from './server-process.ts';
 
 /**
- * One server that a suite runs against. The same test bodies run on a real etcd and on quorate; where etcd's versions differ,
- * the expectation follows the version the target reports; its kind counts only for the few differences that quorate wants.
+ * One server that a suite runs against. The same tests run on etcd and on quorate. Where etcd's versions differ, the
+ * expectation depends on the version that the target reports. Its kind matters only for quorate's few intentional
+ * differences.
  */
 export class Target {
   readonly kind: ServerKind;
@@ -58,7 +59,10 @@ export class Target {
     return true;
   }
 
-  /** A real etcd of `minimum` or later: where quorate answers as earlier ones on purpose (docs/compatibility.md says why). */
+  /**
+   * True for a real etcd server of `minimum` or later. For cases in which quorate deliberately behaves like earlier
+   * versions (see docs/compatibility.md).
+   */
   isEtcdSince(minimum: string): boolean {
     return this.kind === 'etcd' && this.atLeast(minimum);
   }
@@ -77,9 +81,6 @@ export class Target {
   }
 }
 
-/** What quorate says of a flag of etcd's that it knows and does not have yet. */
-const UNSUPPORTED_FLAG = /flag --\S+ is not supported yet/;
-
 export type TargetGetter = () => Target;
 
 /** The servers named by TARGET (etcd, quorate or both; both when unset). */
@@ -90,16 +91,16 @@ export function targetKinds(): ServerKind[] {
   return ['etcd', 'quorate'];
 }
 
-/** Why servers of `kind` cannot be run here although nobody named them; undefined when they can. */
+/** Returns why servers of `kind` must be skipped, or undefined if they can run or TARGET requires them. */
 function missing(kind: ServerKind): string | undefined {
   if (process.env['TARGET'] === kind) return undefined;
   if (kind === 'etcd') return etcdBinDir() === undefined ? NO_ETCD : undefined;
-  return quorateExists() ? undefined : 'src/main.ts does not exist';
+  return undefined;
 }
 
 /**
- * Declares the same tests for every target. Each target gets one fresh server per call, so tests of one file share it and keep
- * apart by key prefix; `options` are for servers that need other flags.
+ * Declares the same tests for every target. Each call starts one server per target, with `options`. The tests share
+ * that server and isolate themselves by key prefix.
  */
 export function describeTargets(name: string, body: (target: TargetGetter) => void, options: ServerOptions = {}): void {
   for (const kind of targetKinds()) {
@@ -107,18 +108,8 @@ export function describeTargets(name: string, body: (target: TargetGetter) => vo
     if (reason !== undefined) console.info(`skipped: ${name} on ${kind}: ${reason}`);
     describe.skipIf(reason !== undefined)(`${name} [${kind}]`, () => {
       let started: Target | undefined;
-      let unsupported: string | undefined;
       beforeAll(async () => {
-        try {
-          started = await Target.start(kind, options);
-        } catch (error) {
-          unsupported = kind === 'quorate' ? UNSUPPORTED_FLAG.exec(String(error))?.[0] : undefined;
-          if (unsupported === undefined) throw error;
-          console.info(`skipped: ${name} on ${kind}: ${unsupported}`);
-        }
-      });
-      beforeEach((context) => {
-        if (unsupported !== undefined) context.skip(unsupported);
+        started = await Target.start(kind, options);
       });
       let ended = false;
       afterEach((context) => {
@@ -130,7 +121,7 @@ export function describeTargets(name: string, body: (target: TargetGetter) => vo
         await started?.stop();
       });
       body(() => {
-        if (!started) throw new Error('the target is only there while tests run');
+        if (!started) throw new Error('the target exists only while tests run');
         return started;
       });
     });

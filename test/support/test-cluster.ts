@@ -19,7 +19,7 @@ export interface ClusterMember {
   readonly id: bigint;
 }
 
-export interface Founder {
+export interface MemberIdentity {
   readonly kind: ServerKind;
   readonly name: string;
   readonly peerUrl: string;
@@ -41,7 +41,7 @@ export interface ClusterOptions {
   /** Flags for members of one kind. */
   readonly flagsOf?: (kind: ServerKind) => readonly string[];
   /** Creates and returns the data directory of an initial member. The caller removes it. */
-  readonly prepare?: (founder: Founder, initialCluster: string) => Promise<string | undefined>;
+  readonly prepare?: (identity: MemberIdentity, initialCluster: string) => Promise<string | undefined>;
 }
 
 /** A cluster of quorate and etcd processes on loopback. */
@@ -67,14 +67,14 @@ export class TestCluster extends Cluster<ClusterMember> {
     options: ClusterOptions = {},
   ): Promise<TestCluster> {
     const cluster = new TestCluster(flags, options);
-    const founders: Founder[] = [];
-    for (const kind of kinds) founders.push(await cluster.#founder(kind));
-    const initial = initialCluster(founders);
+    const initialMembers: MemberIdentity[] = [];
+    for (const kind of kinds) initialMembers.push(await cluster.#newInitialMember(kind));
+    const initial = initialCluster(initialMembers);
     return cluster.bootstrap(async () => {
       const started = await Promise.allSettled(
-        founders.map(async (founder) => {
-          const dataDir = await options.prepare?.(founder, initial);
-          return cluster.#start(founder, initial, 'new', dataDir);
+        initialMembers.map(async (identity) => {
+          const dataDir = await options.prepare?.(identity, initial);
+          return cluster.#start(identity, initial, 'new', dataDir);
         }),
       );
       for (const result of started) if (result.status === 'fulfilled') cluster.members.push(result.value);
@@ -106,13 +106,13 @@ export class TestCluster extends Cluster<ClusterMember> {
 
   /** Starts a member that has already been added. */
   async join(kind: ServerKind, peerUrl: string, dataDirOf?: (name: string) => string): Promise<ClusterMember> {
-    const founder: Founder = { kind, name: `m${++this.#names}`, peerUrl };
+    const identity: MemberIdentity = { kind, name: `m${++this.#names}`, peerUrl };
     const known = this.members.map(({ name, peerUrl: url }) => ({ name, peerUrl: url }));
     const member = await this.#start(
-      founder,
-      initialCluster([...known, founder]),
+      identity,
+      initialCluster([...known, identity]),
       'existing',
-      dataDirOf?.(founder.name),
+      dataDirOf?.(identity.name),
     );
     this.members.push(member);
     return member;
@@ -125,7 +125,7 @@ export class TestCluster extends Cluster<ClusterMember> {
     await member.server.stop();
   }
 
-  /** All clients log in with this token from now on; undefined: with none. */
+  /** Makes all clients send this token from now on, or none if it is undefined. */
   useToken(token: string | undefined): void {
     this.#metadata = token === undefined ? {} : { token };
     for (const { client } of this.members) client.metadata = this.#metadata;
@@ -149,12 +149,12 @@ export class TestCluster extends Cluster<ClusterMember> {
     return Promise.all(this.running.map(async ({ client }) => (await client.hashKv(revision)).hash));
   }
 
-  async #founder(kind: ServerKind): Promise<Founder> {
+  async #newInitialMember(kind: ServerKind): Promise<MemberIdentity> {
     return { kind, name: `m${++this.#names}`, peerUrl: await this.newPeerUrl() };
   }
 
   async #start(
-    { kind, name, peerUrl }: Founder,
+    { kind, name, peerUrl }: MemberIdentity,
     initial: string,
     state: 'new' | 'existing',
     dataDir?: string,
@@ -197,7 +197,7 @@ async function atRevision(client: RawClient, revision: bigint): Promise<void> {
   throw new Error(`a member did not reach revision ${revision}`);
 }
 
-/** Writes one key after the other until told to stop, and remembers which writes were acknowledged. */
+/** Writes keys sequentially until stopped, and records which writes were acknowledged. */
 export class Writer {
   readonly acknowledged: string[] = [];
   readonly #prefix: string;
@@ -221,7 +221,7 @@ export class Writer {
     return this.acknowledged;
   }
 
-  /** Writes that were acknowledged when this was called and that `client` does not find. */
+  /** Returns the writes acknowledged so far that `client` cannot find. */
   async missing(client: RawClient): Promise<string[]> {
     const acknowledged = [...this.acknowledged];
     const { kvs } = await client.range({ key: this.#prefix, range_end: `${this.#prefix}~` });

@@ -1,4 +1,4 @@
-/** Settings for TlsEndpoint as a test needs them. */
+/** TlsEndpoint settings for tests. */
 import type { NamedFile, TlsSettings } from '#core/ports/tls-settings.ts';
 import type { Issued } from './certificates.ts';
 
@@ -6,7 +6,7 @@ export function named(flag: string, path: string): NamedFile {
   return { flag: `--${flag}`, path };
 }
 
-/** Mutual TLS: shows `own`, and wants a certificate by the authority in `caFile`. */
+/** Mutual TLS: presents `own`, and requires a certificate issued by the CA in `caFile`. */
 export function mutualTls(own: Issued, caFile: string, changes: Partial<TlsSettings> = {}): TlsSettings {
   const pair = { certificate: named('cert-file', own.certFile), key: named('key-file', own.keyFile) };
   return {

@@ -1,8 +1,8 @@
-/** An OpenTelemetry collector for one test: takes what is exported to it over gRPC, and keeps the spans. */
+/** An OpenTelemetry collector for tests, which stores the spans that it receives over gRPC. */
 import * as grpc from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 
-/** The parts of opentelemetry.proto that are looked at; other fields are skipped. */
+/** The parts of opentelemetry.proto that tests inspect. Other fields are skipped. */
 const PROTO = `
 syntax = "proto3";
 message AnyValue { oneof value { string string_value = 1; bool bool_value = 2; int64 int_value = 3; double double_value = 4; } }
@@ -27,7 +27,7 @@ type Attributes = Readonly<Record<string, unknown>>;
 
 export interface CollectedSpan {
   readonly name: string;
-  /** In hexadecimal; empty: none. */
+  /** Hexadecimal, or empty if absent. */
   readonly traceId: string;
   readonly spanId: string;
   readonly parentSpanId: string;
@@ -67,7 +67,7 @@ export class TraceCollector {
   readonly spans: CollectedSpan[] = [];
   port = 0;
   readonly #server = new grpc.Server();
-  /** Exports are taken, and never answered. */
+  /** If true, the collector accepts exports but never responds. */
   isStuck = false;
 
   static async start(): Promise<TraceCollector> {
@@ -82,10 +82,10 @@ export class TraceCollector {
       responseSerialize: identity,
       responseDeserialize: identity,
     } as const;
-    const handler: grpc.handleUnaryCall<Buffer, Buffer> = ({ request }, answer) => {
+    const handler: grpc.handleUnaryCall<Buffer, Buffer> = ({ request }, respond) => {
       if (collector.isStuck) return;
       collector.#take(request);
-      answer(null, Buffer.alloc(0));
+      respond(null, Buffer.alloc(0));
     };
     collector.#server.addService({ Export: definition }, { Export: handler });
     collector.port = await new Promise<number>((resolve, reject) => {
@@ -140,7 +140,7 @@ function attributesOf(attributes: readonly DecodedAttribute[] = []): Attributes 
   return Object.fromEntries(attributes.map(({ key, value }) => [key, Object.values(value ?? {})[0]]));
 }
 
-/** From an array of bytes. */
+/** Formats a byte array. */
 function hex(bytes: unknown): string {
   return Array.isArray(bytes) ? Buffer.from(bytes as number[]).toString('hex') : '';
 }

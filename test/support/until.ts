@@ -1,6 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Waits until `condition` is true; for hooks and helpers, where expect.poll cannot be used. What it throws counts as false. */
+/**
+ * Waits until `condition` is true; an exception counts as false. For hooks and helpers, where expect.poll is
+ * unavailable.
+ */
 export async function until(what: string, condition: () => Promise<boolean>, timeoutMs = 30_000): Promise<void> {
   const deadlineMs = Date.now() + timeoutMs;
   let last: unknown;

@@ -1,4 +1,4 @@
-/** Writes an object of three parts, `large`, into the place that the first argument names. */
+/** Uploads the three-part object `large` to the destination in the first argument. */
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 
 const MEGABYTE = new Uint8Array(1024 * 1024);

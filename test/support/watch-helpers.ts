@@ -3,7 +3,7 @@ import type { ApiStream, RawClient } from './raw-client.ts';
 
 export type WatchStream = ApiStream<WatchRequest, WatchResponse>;
 
-/** Opens a stream with one watch on it; resolves after its `created` answer. */
+/** Opens a stream with one watch, and resolves after the `created` response. */
 export async function openWatch(
   client: RawClient,
   request: WatchCreateRequest,
@@ -16,7 +16,7 @@ export async function openWatch(
 export async function addWatch(stream: WatchStream, request: WatchCreateRequest): Promise<WatchResponse> {
   stream.send({ create_request: request });
   const created = await stream.next();
-  if (!created.created) throw new Error('expected the answer to a create request');
+  if (!created.created) throw new Error('expected the response to a create request');
   return created;
 }
 

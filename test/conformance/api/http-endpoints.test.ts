@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
 import { describeTargets } from '../../support/target.ts';
-import { http, type HttpAnswer } from '../../support/http.ts';
+import { http, type HttpResponse } from '../../support/http.ts';
 
 describeTargets('HTTP endpoints', (target) => {
-  const get = (path: string, method = 'GET'): Promise<HttpAnswer> => http(target().server.clientUrl + path, { method });
+  const get = (path: string, method = 'GET'): Promise<HttpResponse> =>
+    http(target().server.clientUrl + path, { method });
   const alarm = (action: 'ACTIVATE' | 'DEACTIVATE', type: 'NOSPACE' | 'CORRUPT'): Promise<unknown> =>
     target().client.alarm({ action, memberID: target().memberId, alarm: type });
 

@@ -1,7 +1,7 @@
 /** The same HTTP requests to a real etcd and to quorate: the answers are the same, byte for byte, but for ids and dates. */
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { http, type HttpAnswer } from '../../support/http.ts';
+import { http, type HttpResponse } from '../../support/http.ts';
 import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
 
@@ -278,7 +278,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
   });
 });
 
-function shown(target: Target, { status, headers, body }: HttpAnswer): string {
+function shown(target: Target, { status, headers, body }: HttpResponse): string {
   const noted = Object.entries(headers).filter(([name]) => NOTED_HEADERS.test(name));
   const lines = noted.map(([name, value]) => `${name}: ${String(value)}`).sort();
   return ids(target, [`${status}`, ...lines, '', body].join('\n'));

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { request as httpRequest, type ClientRequest } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { http, type HttpAnswer } from '../../support/http.ts';
+import { http, type HttpResponse } from '../../support/http.ts';
 import { describeTargets, type TargetGetter } from '../../support/target.ts';
 import { OPEN_END, under } from '../../support/values.ts';
 
@@ -14,7 +14,7 @@ function post(
   path: string,
   body: string,
   headers: Record<string, string> = {},
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   return http(target().server.clientUrl + path, { method: 'POST', body, headers });
 }
 
@@ -81,7 +81,7 @@ describeTargets('the JSON gateway', (target) => {
   });
 
   it('refuses what is too large, and goes on serving', async () => {
-    const put = (bytes: number): Promise<HttpAnswer> =>
+    const put = (bytes: number): Promise<HttpResponse> =>
       post(target, '/v3/kv/put', `{"key":"AA==","value":"${'A'.repeat(bytes)}"}`);
     expect(await put(2_200_000)).toMatchObject({ status: 400, body: expect.stringContaining('request is too large') });
     expect(await put(2_900_000)).toMatchObject({ status: 429, body: expect.stringContaining('larger than max') });
@@ -133,7 +133,7 @@ describeTargets(
   'the JSON gateway with --max-concurrent-streams',
   (target) => {
     it('lets so many calls go on at a time, and the others wait for their turn', async () => {
-      const range = (headers: Record<string, string> = {}): Promise<HttpAnswer> =>
+      const range = (headers: Record<string, string> = {}): Promise<HttpResponse> =>
         post(target, '/v3/kv/range', '{"key":"YQ=="}', headers);
       const calls = [1, 2].map(() => begin(target, '/v3/watch', '{"create_request":{"key":"YQ=="}}'));
       await Promise.all(calls.map((call) => once(call, 'response')));

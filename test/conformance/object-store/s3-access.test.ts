@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
-import { S3Proxy, type Answer, type ProxyOptions } from '../../support/s3-proxy.ts';
+import { S3Proxy, type ProxyResponse, type ProxyOptions } from '../../support/s3-proxy.ts';
 import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
 
 const folder = new CertificateFolder();
@@ -51,7 +51,7 @@ test('a certificate of a private authority', async () => {
 });
 
 /** The key with which each request came; it grows. `answer`: to some of them, in place of the server's. */
-function watchKeys(proxy: S3Proxy, answer: (body: string) => Answer | undefined = () => undefined): string[] {
+function watchKeys(proxy: S3Proxy, answer: (body: string) => ProxyResponse | undefined = () => undefined): string[] {
   const keys: string[] = [];
   proxy.handler = (passing) => {
     const own = answer(passing.body.toString());
@@ -98,7 +98,7 @@ test.skipIf(checksSignatures)('keys of a role are had for a token, and others be
 });
 
 /** As Amazon's token service answers; they expire in four minutes, and are renewed from five minutes before. */
-function keysFor(token: string): Answer {
+function keysFor(token: string): ProxyResponse {
   const keys = `<AccessKeyId>key-for-${token}</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>session</SessionToken>`;
   const expiration = new Date(Date.now() + 4 * 60_000).toISOString();
   const result = `<Credentials>${keys}<Expiration>${expiration}</Expiration></Credentials>`;

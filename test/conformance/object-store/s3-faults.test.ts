@@ -12,7 +12,14 @@ import { removeLeftUploads, s3StoreOpener } from '#adapters/backup/s3/store.ts';
 import { PART_BYTES } from '#adapters/backup/s3/upload.ts';
 import { S3Requests } from '#adapters/backup/s3/requests.ts';
 import { readS3Settings } from '#adapters/backup/s3/settings.ts';
-import { CUT, S3Proxy, SILENCE, type Answer, type Handler, type PassingRequest } from '../../support/s3-proxy.ts';
+import {
+  CUT,
+  S3Proxy,
+  SILENCE,
+  type ProxyResponse,
+  type Handler,
+  type PassingRequest,
+} from '../../support/s3-proxy.ts';
 import { checksSignatures, newS3Url, startS3, type S3Server } from '../../support/s3-server.ts';
 import { bytesOf, call, chunksOf, namesOf, textOf } from './objects.ts';
 
@@ -167,7 +174,7 @@ test('a download that breaks, or stands still, goes on where it was', async () =
   await becomeImpatient();
   const bytes = randomBytes(3_000_000);
   await store.create('x', chunksOf(bytes), call);
-  const faults: Partial<Answer>[] = [{ cutAfter: 1_000_000 }, { cutAfter: 0 }, { silentAfter: 500_000 }];
+  const faults: Partial<ProxyResponse>[] = [{ cutAfter: 1_000_000 }, { cutAfter: 0 }, { silentAfter: 500_000 }];
   proxy.handler = async (passing) => ({ ...(await passing.forward()), ...faults.shift() });
   expect((await bytesOf(store, 'x')).equals(bytes)).toBe(true);
   expect(faults).toEqual([]);
@@ -189,7 +196,11 @@ test.skipIf(checksSignatures)('pages that are empty, or come again, or without a
   const names = ['first', ...Array.from({ length: 5 }, (_, i) => `name-${i}`)];
   for (const name of names.slice(1)) await store.create(name, chunksOf('x'), call);
   /** Three names behind `after`, and the word that more follow, with the token `next`. */
-  const page = async ({ url: asked, forward }: PassingRequest, after: string, next?: string): Promise<Answer> => {
+  const page = async (
+    { url: asked, forward }: PassingRequest,
+    after: string,
+    next?: string,
+  ): Promise<ProxyResponse> => {
     const from = `${new URL(url).pathname.slice(1)}/${after}`;
     const answer = await forward({
       url: `${asked.replace(/&?continuation-token=[^&]*/, '')}&max-keys=3&start-after=${from}`,
@@ -198,7 +209,7 @@ test.skipIf(checksSignatures)('pages that are empty, or come again, or without a
     const body = answer.body.toString().replace(/<(IsTruncated|NextContinuationToken)>.*<.\1>/g, '');
     return { ...answer, body: body.replace('</ListBucketResult>', `${more}</ListBucketResult>`) };
   };
-  const pages: Readonly<Record<string, (passing: PassingRequest) => Promise<Answer>>> = {
+  const pages: Readonly<Record<string, (passing: PassingRequest) => Promise<ProxyResponse>>> = {
     '': (passing) => page(passing, '', 'again'),
     again: (passing) => page(passing, '', 'empty'),
     empty: (passing) => page(passing, 'zzz', 'rest'),
@@ -331,7 +342,7 @@ function atFirst(is: (passing: PassingRequest) => boolean, fault: Handler): Hand
 const isPut = ({ method }: PassingRequest): boolean => method === 'PUT';
 const isCompletion = ({ method, url }: PassingRequest): boolean => method === 'POST' && url.includes('uploadId=');
 
-function refusal(status: number, code: string): Promise<Answer> {
+function refusal(status: number, code: string): Promise<ProxyResponse> {
   const body = `<?xml version="1.0" encoding="UTF-8"?><Error><Code>${code}</Code><Message>Not now.</Message></Error>`;
   return Promise.resolve({ status, headers: { 'content-type': 'application/xml' }, body });
 }

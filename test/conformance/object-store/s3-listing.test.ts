@@ -1,7 +1,7 @@
 /** Listings of a versioned bucket that is full of delete markers. */
 import { afterEach, expect, test } from 'vitest';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
-import { S3Proxy, type Answer } from '../../support/s3-proxy.ts';
+import { S3Proxy, type ProxyResponse } from '../../support/s3-proxy.ts';
 import { newS3Url } from '../../support/s3-server.ts';
 import { call } from './objects.ts';
 
@@ -17,7 +17,7 @@ interface Behaviour {
   /** As SeaweedFS 4.18: ListObjectsV2 reads one page of each directory, delete markers included, and then moves on. */
   readonly dropsTails: boolean;
   /** Replaces the response to ListObjectVersions. */
-  readonly versions?: Answer;
+  readonly versions?: ProxyResponse;
 }
 
 function entries(prefix: string, deleted: number, live: number): Entry[] {
@@ -37,15 +37,15 @@ const BACKUP = [
 ];
 const LIVE = BACKUP.filter(({ isDeleted }) => !isDeleted).map(({ name }) => name);
 
-function xml(root: string, content: string, status = 200): Answer {
+function xml(root: string, content: string, status = 200): ProxyResponse {
   return { status, body: `<${root}>${content}</${root}>` };
 }
 
-function refusal(status: number, code: string): Answer {
+function refusal(status: number, code: string): ProxyResponse {
   return xml('Error', `<Code>${code}</Code><Message>${code}</Message>`, status);
 }
 
-function objectsPage(all: readonly Entry[], query: URLSearchParams, { dropsTails }: Behaviour): Answer {
+function objectsPage(all: readonly Entry[], query: URLSearchParams, { dropsTails }: Behaviour): ProxyResponse {
   const directoryOf = ({ name }: Entry): string => name.slice(0, name.lastIndexOf('/') + 1);
   if (query.has('delimiter')) {
     const directories = [...new Set(all.map(directoryOf))];
@@ -64,7 +64,7 @@ function objectsPage(all: readonly Entry[], query: URLSearchParams, { dropsTails
   );
 }
 
-function versionsPage(all: readonly Entry[], query: URLSearchParams): Answer {
+function versionsPage(all: readonly Entry[], query: URLSearchParams): ProxyResponse {
   if (query.has('delimiter')) return xml('ListVersionsResult', '');
   const versions = all.flatMap(({ name, isDeleted }) => [
     ...(isDeleted ? [{ name, id: 'a', tag: 'DeleteMarker', isLatest: true }] : []),

@@ -13,7 +13,7 @@ import { FrameWriter } from '#adapters/rpc/h2/frame-writer.ts';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
-import { POOL, piecesOf } from '../../support/blocks.ts';
+import { POOL, segmentsOf } from '../../support/blocks.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
 import { answerOf, grpcFrame, openCall } from './raw-http2.ts';
 
@@ -60,7 +60,7 @@ function answerAll(calls: readonly TransportCall[], bytes: number) {
   const field = Uint8Array.from({ length: 1009 }, (_, at) => at % 251);
   for (let at = 0; at < bytes; at += field.length) writer.field(0x12, field, at % 7, field.length);
   const blocks = writer.finish();
-  const pieces = [Uint8Array.of(1, 2, 3), ...piecesOf(blocks), Uint8Array.of(4, 5)];
+  const pieces = [Uint8Array.of(1, 2, 3), ...segmentsOf(blocks), Uint8Array.of(4, 5)];
   const answer = { body: grpcFrame(Buffer.concat(pieces)), blocksOut: blocks.length };
   for (const block of blocks) {
     shareAmong(block, calls.length);

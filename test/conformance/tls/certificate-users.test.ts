@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
-import type { HttpAnswer } from '../../support/http.ts';
+import type { HttpResponse } from '../../support/http.ts';
 import { http2 } from '../../support/http2.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { describeSecureServers, type SecureServer } from '../../support/secure-server.ts';
@@ -88,7 +88,7 @@ describeSecureServers(
 
     test('the gateway serves who has a token, whatever name the certificate has; etcd does not', async () => {
       const tls = { ca: authority.cert, cert: users['alice']?.cert, key: users['alice']?.key };
-      const ask = (path: string, body: object, authorization?: string): Promise<HttpAnswer> =>
+      const ask = (path: string, body: object, authorization?: string): Promise<HttpResponse> =>
         http2(`${rig().process.clientUrl}/v3/${path}`, {
           tls,
           body: JSON.stringify(body),

@@ -64,7 +64,7 @@ function damageFile({ victim: { server }, random, disks }: InjectDeps): { text: 
   if (kind === 'bit flip') flipBit(path, offset, random.below(8));
   else if (kind === 'zeroed block') zeroBlock(path, offset);
   else if (kind === 'truncation') truncateSync(path, offset);
-  else disks.spoil(path, offset);
+  else disks.injectBadSector(path, offset);
   const lastGroup = records?.findLast(({ type }) => type === CRC_RECORD);
   const lastByte = kind === 'bit flip' ? offset : blockStart(offset) + PAGE_BYTES - 1;
   const isInLastGroup = !isEtcd && kind !== 'truncation' && lastGroup?.path === path && lastByte >= lastGroup.offset;

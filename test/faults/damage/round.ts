@@ -7,7 +7,7 @@ import { sample } from '../../support/metrics.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { Supervisor } from '../../support/supervisor.ts';
-import { TestCluster, type ClusterMember, type Founder } from '../../support/test-cluster.ts';
+import { TestCluster, type ClusterMember, type MemberIdentity } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import type { FaultType, Round } from '../campaign.ts';
 import { saveSnapshot } from '../initial-snapshot.ts';
@@ -99,7 +99,7 @@ export class DamageFaults implements FaultType {
 
   #start({ number, directory }: Round, disks: FaultyDisks, isRestored: boolean): Promise<TestCluster> {
     const { kind, members = number % 5 === 3 ? 1 : 3 } = this.#options;
-    const prepare = async ({ name, peerUrl }: Founder, initial: string): Promise<string> => {
+    const prepare = async ({ name, peerUrl }: MemberIdentity, initial: string): Promise<string> => {
       const dataDir = disks.dataDir(name);
       const flags = [`--name=${name}`, `--initial-cluster=${initial}`, `--initial-advertise-peer-urls=${peerUrl}`];
       if (isRestored) await quorateOutput('snapshot', 'restore', this.#snapshot, `--data-dir=${dataDir}`, ...flags);

@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { etcdctl, parseEndpointStatus, RunningTool, type ToolOptions } from '../../support/etcdctl.ts';
-import { quorateExists } from '../../support/quorate-process.ts';
 import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
 
@@ -79,8 +78,7 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
 
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'etcdctl-test-'));
-    const kinds =
-      quorateExists() && process.env['TARGET'] !== 'etcd' ? (['etcd', 'quorate'] as const) : (['etcd'] as const);
+    const kinds = process.env['TARGET'] !== 'etcd' ? (['etcd', 'quorate'] as const) : (['etcd'] as const);
     for (const target of await Promise.all(kinds.map((kind) => Target.start(kind)))) sessions.push(new Session(target));
   });
 

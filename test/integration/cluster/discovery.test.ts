@@ -110,7 +110,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
         `--discovery-srv=${DOMAIN}`,
         `--discovery-srv-name=${suffix}`,
       ];
-      return { command: names.seenBy(commandOf(kind)), name, flags, url };
+      return { command: names.wrap(commandOf(kind)), name, flags, url };
     });
   }
 
@@ -171,7 +171,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
       '--initial-advertise-peer-urls=http://127.0.0.1:2',
     ];
     for (const kind of hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate'] as const)) {
-      const { code, out } = await outputOf(names.seenBy(commandOf(kind)), flags);
+      const { code, out } = await outputOf(names.wrap(commandOf(kind)), flags);
       // Go's resolver names the server that said so.
       expect(out.replaceAll('\\"', '"').replace(/ on [\d.]+:53/g, ''), kind).toMatch(error);
       expect(code, kind).toBe(1);
@@ -204,15 +204,15 @@ describe('through another etcd', () => {
     return { server, client };
   }
 
-  interface Founder {
+  interface MemberIdentity {
     readonly command: Command;
     readonly name: string;
     readonly flags: readonly string[];
     readonly url: string;
   }
 
-  async function founders(kinds: readonly ServerKind[], discovery: readonly string[]): Promise<Founder[]> {
-    const all: Founder[] = [];
+  async function founders(kinds: readonly ServerKind[], discovery: readonly string[]): Promise<MemberIdentity[]> {
+    const all: MemberIdentity[] = [];
     for (const [i, kind] of kinds.entries()) {
       const url = `http://127.0.0.1:${await freePort()}`;
       const flags = [
@@ -252,7 +252,7 @@ describe('through another etcd', () => {
       await servers[0]?.restart();
       expect(servers[0]?.running).toBe(true);
       await client.put({ key: sizeKey, value: '3' });
-      const begin = async (member: Founder | undefined, name: string) =>
+      const begin = async (member: MemberIdentity | undefined, name: string) =>
         outputOf(member?.command ?? quorateCommand(), [
           ...(member?.flags ?? []),
           `--name=${name}`,

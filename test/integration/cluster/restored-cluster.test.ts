@@ -12,7 +12,7 @@ import { etcdBinDir, etcdIsAtLeast, etcdToolPath, NO_ETCD, startEtcd } from '../
 import { releasedQuorate, releaseMissing } from '../../support/released-quorate.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerKind, ServerProcess } from '../../support/server-process.ts';
-import { TestCluster, type ClusterMember, type Founder } from '../../support/test-cluster.ts';
+import { TestCluster, type ClusterMember, type MemberIdentity } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
 const KEYS = 20;
@@ -56,7 +56,7 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 async function restore(
   tool: Tool,
-  { name, peerUrl }: Founder,
+  { name, peerUrl }: MemberIdentity,
   initialCluster: string,
   file = snapshot,
 ): Promise<string> {

@@ -16,7 +16,7 @@ import { samplesOf } from '../../support/exposition.ts';
 import { freePort } from '../../support/free-port.ts';
 import { http } from '../../support/http.ts';
 import { scrape } from '../../support/metrics.ts';
-import { quorateExists, startQuorate } from '../../support/quorate-process.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
 import {
   etcdBinDir,
   etcdIsAtLeast,
@@ -28,7 +28,7 @@ import {
 } from '../../support/real-etcd.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
-const available = etcdBinDir() !== undefined && quorateExists();
+const available = etcdBinDir() !== undefined;
 if (!available) console.info(`skipped: compatibility: ${NO_ETCD}`);
 
 describe.skipIf(!available)('on both servers', () => {

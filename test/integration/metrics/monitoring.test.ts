@@ -7,7 +7,6 @@ import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { type MetricFamily, samplesOf } from '../../support/exposition.ts';
 import { sample, sampleSum, scrape } from '../../support/metrics.ts';
 import { promqlUse, type Selector } from '../../support/promql.ts';
-import { quorateExists } from '../../support/quorate-process.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { openWatch } from '../../support/watch-helpers.ts';
@@ -50,7 +49,7 @@ describe('the parser', () => {
   });
 });
 
-describe.skipIf(!quorateExists())('monitoring', () => {
+describe('monitoring', () => {
   withBundleForFile();
 
   describe('one member', () => {

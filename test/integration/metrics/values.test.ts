@@ -1,7 +1,6 @@
 /** What single operations add to the counters: on a real etcd and on quorate the same. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http } from '../../support/http.ts';
-import { quorateExists } from '../../support/quorate-process.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { scrape } from '../../support/metrics.ts';
 import { samplesOf } from '../../support/exposition.ts';
@@ -9,7 +8,7 @@ import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
 import { openWatch, takeEvents } from '../../support/watch-helpers.ts';
 
-const available = etcdBinDir() !== undefined && quorateExists();
+const available = etcdBinDir() !== undefined;
 if (!available) console.info(`skipped: values of metrics: ${NO_ETCD}`);
 
 /** What an operation changes for certain, and by so much. Times and bytes on disk are not of that kind. */

@@ -1,7 +1,7 @@
 /** /debug/vars beside a real etcd's, and Node's profiles below /debug/pprof/. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http } from '../../support/http.ts';
-import { quorateExists, startQuorate } from '../../support/quorate-process.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { describeTargets } from '../../support/target.ts';
 
@@ -49,7 +49,7 @@ interface CpuProfile {
   readonly endTime: number;
 }
 
-describe.skipIf(!quorateExists())('profiles', () => {
+describe('profiles', () => {
   let server: ServerProcess;
   const get = (path: string) => http(`http://${server.endpoint}/debug/pprof${path}`);
 

@@ -2,13 +2,13 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { http } from '../../support/http.ts';
-import { quorateExists, startQuorate } from '../../support/quorate-process.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
 const DEBUG = '{"level":"debug"}';
 
-describe.skipIf(!quorateExists())('/log/level', () => {
+describe('/log/level', () => {
   let server: ServerProcess;
   afterEach(() => server.stop());
 

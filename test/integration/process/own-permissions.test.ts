@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { expectError } from '../../support/expect-error.ts';
-import { quorateExists, startQuorate } from '../../support/quorate-process.ts';
+import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient, type CallOptions } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
@@ -10,7 +10,7 @@ function prefixEnd(prefix: string): string {
   return `${prefix.slice(0, -1)}0`;
 }
 
-describe.skipIf(!quorateExists())('users with more permissions than etcd gives', () => {
+describe('users with more permissions than etcd gives', () => {
   let server: ServerProcess;
   let client: RawClient;
   let saver: CallOptions;

@@ -279,7 +279,7 @@ describe('a single member', () => {
     const member = await startSingle(false, [], { quorate: sectors.command });
     await terminate(member.server);
     const { path, offset } = pageOf(member.server, 'rev', 'value', `value ${DAMAGED};`);
-    sectors.spoil(path, offset);
+    sectors.injectBadSector(path, offset);
     await member.server.restart();
     await member.client.ready();
     await expect(member.client.range({ key: keyOf(DAMAGED) })).rejects.toThrow();

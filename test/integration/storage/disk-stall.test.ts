@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, it, type ExpectStatic, type TestContext } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { FaultyDisks, faultyDisksUnavailable } from '../../support/faulty-disk.ts';
-import { http, type HttpAnswer } from '../../support/http.ts';
+import { http, type HttpResponse } from '../../support/http.ts';
 import { sample, sampleSum, scrape } from '../../support/metrics.ts';
 import { promqlUse } from '../../support/promql.ts';
 import type { RawClient } from '../../support/raw-client.ts';
@@ -248,7 +248,7 @@ async function keepAlive(context: TestContext, client: RawClient): Promise<() =>
   };
 }
 
-function gateway({ server }: ClusterMember, path: string, request: object): Promise<HttpAnswer> {
+function gateway({ server }: ClusterMember, path: string, request: object): Promise<HttpResponse> {
   return http(`${server.clientUrl}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) });
 }
 

@@ -87,7 +87,7 @@ describe('reads that fail', () => {
     const { disks, members } = await startOnFaultyDisks(1, skip);
     const [member] = members as [ClusterMember];
     const { path, offset } = pageOf(member.server, 'rev', 'value', `value ${DAMAGED};`);
-    disks.spoil(path, offset);
+    disks.injectBadSector(path, offset);
     member.server.signal('SIGUSR2');
     expect(await member.server.exited()).toBe(1);
     expect(member.server.logTail()).toMatch(/quorate-2.mdb: the database is unreadable: EIO.*Check the disk/);

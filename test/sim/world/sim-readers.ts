@@ -14,7 +14,7 @@ import type { WorkerRead } from '#server/api/large-reads.ts';
 import type { WorkerResponse, PinnedBackend, Readers, SnapshotChunk } from '#server/state/readers.ts';
 import { SnapshotStreamJob } from '#adapters/storage/bbolt/snapshot-stream-job.ts';
 import { encodeHistory, type EncodedHistory, type HistoryQuery } from '#core/watch/encoded-history.ts';
-import { POOL, piecesOf } from '../../support/blocks.ts';
+import { POOL, segmentsOf } from '../../support/blocks.ts';
 import type { Scheduler } from './scheduler.ts';
 
 const STEP_MS_MAX = 4;
@@ -178,7 +178,7 @@ class SimRead implements WorkerRead<WorkerResponse> {
 
   result(): WorkerResponse {
     const { builder, count, more, cut } = this.#job.result();
-    return { segments: piecesOf(builder.finish()), count, more, cut };
+    return { segments: segmentsOf(builder.finish()), count, more, cut };
   }
 
   close(): void {

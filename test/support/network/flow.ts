@@ -4,7 +4,7 @@ import { Queue } from '#core/base/queue.ts';
 import type { Random } from '#core/base/random.ts';
 
 export interface LinkCondition {
-  /** `hold`: nothing passes until it is lifted. `drop`: what is sent meanwhile is lost, and with it the connection in the end. */
+  /** `hold` delays all bytes until it is lifted. `drop` loses the bytes, which eventually breaks the connection. */
   readonly blocked?: 'hold' | 'drop';
   readonly delayMs?: number;
   /** The maximum random extra delay of a chunk. Chunks stay in order. */
@@ -20,7 +20,7 @@ export const CLEAR: LinkCondition = {};
 /** Above this many undelivered bytes the sender has to wait, as for TCP's window. */
 const WINDOW_BYTES = 1024 * 1024;
 /** Linux grows the window on a link with latency, by default up to about this size. */
-const DISTANT_WINDOW_BYTES = 4 * 1024 * 1024;
+const HIGH_LATENCY_WINDOW_BYTES = 4 * 1024 * 1024;
 const RETRANSMIT_MS = 200;
 const RETRANSMIT_JITTER_MS = 400;
 
@@ -56,7 +56,9 @@ export class Flow {
   }
 
   get windowBytes(): number {
-    return this.#distanceMs > 0 && this.#condition.bytesPerSecond === undefined ? DISTANT_WINDOW_BYTES : WINDOW_BYTES;
+    return this.#distanceMs > 0 && this.#condition.bytesPerSecond === undefined
+      ? HIGH_LATENCY_WINDOW_BYTES
+      : WINDOW_BYTES;
   }
 
   /** Carries the bytes of `source` to `sink`, and its end. A dialer's first bytes wait for TCP's handshake. */

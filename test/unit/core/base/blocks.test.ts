@@ -6,7 +6,7 @@ import { BLOCK_BYTES, FramedBlock, PAYLOAD_BYTES } from '#core/base/framed-block
 import { SegmentWriter } from '#core/base/segment-writer.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { releaseShared, reuseAfterwards, shareAmong } from '#core/base/shared-memory.ts';
-import { piecesOf } from '../../../support/blocks.ts';
+import { segmentsOf } from '../../../support/blocks.ts';
 
 const TAG = 0x12;
 const BYTES = Uint8Array.from({ length: 2 * BLOCK_BYTES }, (_, at) => at % 251);
@@ -26,7 +26,7 @@ function expectSameMessage(lengths: readonly number[]): void {
     if (i % 3 === 0) blocks.push(...writer.takeComplete());
   }
   blocks.push(...writer.finish());
-  expect(Buffer.concat(piecesOf(blocks)).equals(Buffer.concat(expected.finish())), lengths.join()).toBe(true);
+  expect(Buffer.concat(segmentsOf(blocks)).equals(Buffer.concat(expected.finish())), lengths.join()).toBe(true);
   for (const block of blocks) expect(block.buffer.byteLength).toBeLessThanOrEqual(2 * block.length);
 }
 
