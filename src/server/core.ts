@@ -28,6 +28,7 @@ import type { RequestIds } from './raft/request-ids.ts';
 import type { Readers } from './state/readers.ts';
 import type { StorageWorker } from './state/storage-worker.ts';
 import type { VolumeGuard } from './state/volume-guard.ts';
+import { may } from './status.ts';
 
 /**
  * How much larger an empty database is than etcd's, because it has more tables. The quota excludes this overhead, which
@@ -109,7 +110,8 @@ export class ServerCore {
 
   /** Whether clients are sent to other members because the disk is stalled. Those of a sole voter have nowhere to go, and wait. */
   get isUnavailable(): boolean {
-    return this.#deps.disk.isStalled && !this.#deps.node.isSoleVoter;
+    const { disk, node } = this.#deps;
+    return !may({ isStalled: disk.isStalled, isSoleVoter: node.isSoleVoter }, 'serve');
   }
 
   /** Builds a response header. `revision` must be the revision at which the request read or wrote. */

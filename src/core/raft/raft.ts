@@ -87,9 +87,9 @@ export class Raft {
     this.#state.mayLead = false;
   }
 
-  /** Whether the state machine is complete, and neverLead() has not been called. */
-  get isTrusted(): boolean {
-    return this.#state.mayLead && !this.#state.log.awaitsSnapshot;
+  /** False once neverLead() has been called. */
+  get mayLead(): boolean {
+    return this.#state.mayLead;
   }
 
   /** Whether the log holds a membership change that has not been applied. */
@@ -105,6 +105,11 @@ export class Raft {
   get isRejoining(): boolean {
     const { rejoining, newcomer, log } = this.#state;
     return rejoining !== undefined || newcomer !== undefined || log.durable < this.#rejoinedIndex;
+  }
+
+  /** Whether the loss is certain, so that the rules of rejoining.ts apply. Implies `isRejoining`. */
+  get hasLostLog(): boolean {
+    return this.#state.rejoining !== undefined;
   }
 
   /** Sets this member's role as its peers report it; see RaftOptions.onRollback. */

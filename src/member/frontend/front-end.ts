@@ -99,7 +99,7 @@ export class FrontEnd {
     this.usage = new UsageMonitor(member.server, config.prefixQuotas, config.kubernetesPrefixes);
     const quotas = makeQuotas(deps, this.usage);
     const kv = new KvApi({ ...member.server, quotas }, member.compactor, held, new ReadDurations(metrics));
-    const source = new ServerHealth(member.server, kv);
+    const source = new ServerHealth(member.server, kv, () => member.status());
     this.#queue = new KeyQueue({
       core: member.core,
       logger: member.server.logger,

@@ -7,6 +7,7 @@ import type { HealthSource } from '#adapters/http/health-source.ts';
 import { SELF } from '#server/callers/caller.ts';
 import type { Server } from '#server/core.ts';
 import type { KvApi } from '#server/api/kv-api.ts';
+import { may, type MemberStatus } from '#server/status.ts';
 
 const PROBE_KEY = new Uint8Array([0x00]);
 
@@ -14,11 +15,13 @@ type ServerHealthDeps = Pick<Server, 'alarms' | 'cluster' | 'core' | 'disk' | 'm
 
 export class ServerHealth implements HealthSource {
   readonly #server: ServerHealthDeps;
-  readonly #kv: KvApi;
+  readonly #kv: Pick<KvApi, 'range'>;
+  readonly #status: () => MemberStatus;
 
-  constructor(server: ServerHealthDeps, kv: KvApi) {
+  constructor(server: ServerHealthDeps, kv: Pick<KvApi, 'range'>, status: () => MemberStatus) {
     this.#server = server;
     this.#kv = kv;
+    this.#status = status;
   }
 
   alarms(): readonly string[] {
@@ -46,19 +49,26 @@ export class ServerHealth implements HealthSource {
     return this.#server.disk.isStalled ? undefined : this.#read(true);
   }
 
-  /** Readiness. Fails as soon as the disk is stalled, also on a sole voter. */
+  /** Readiness. A stall fails it at once, even while the read is waiting. */
   async linearizableRead(): Promise<unknown> {
-    const { disk } = this.#server;
-    if (disk.isStalled) throw diskStalled();
-    const stalled = Promise.withResolvers<never>();
-    const unsubscribe = disk.onChange(() => {
-      if (disk.isStalled) stalled.reject(diskStalled());
+    const refusal = this.#refusal();
+    if (refusal !== undefined) throw refusal;
+    const refused = Promise.withResolvers<never>();
+    const unsubscribe = this.#server.disk.onChange(() => {
+      const later = this.#refusal();
+      if (later !== undefined) refused.reject(later);
     });
     try {
-      return await Promise.race([stalled.promise, this.#read(false)]);
+      return await Promise.race([refused.promise, this.#read(false)]);
     } finally {
       unsubscribe();
     }
+  }
+
+  #refusal(): Error | undefined {
+    const status = this.#status();
+    if (may(status, 'reportReady')) return undefined;
+    return status.isStalled ? diskStalled() : new Error('the member is restarting to repair damaged data');
   }
 
   async #read(serializable: boolean): Promise<unknown> {

@@ -14,11 +14,19 @@ export function makeAgreement(
   summaries: StateSummaries,
   logger: Logger,
 ): Agreement {
+  const { cluster, disk, memberId, transport } = server;
   const agreement = new Agreement({
-    ...server,
+    cluster,
+    disk,
+    memberId,
+    transport,
     logger,
     summaries,
-    record: { ...state.directory.marker('agreement'), read: () => state.markers.agreement },
+    record: {
+      read: () => state.markers.agreement,
+      write: (record) => state.directory.write('agreement', record),
+      remove: () => state.directory.remove('agreement'),
+    },
     hash: async (revision) => {
       const { appliedIndex } = server.applyLoop;
       const { hash } = await hashKv(server, revision);

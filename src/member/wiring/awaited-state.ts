@@ -9,6 +9,7 @@ import { mayResume } from '../bootstrap/repair/repair-record.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import type { Raft } from '#core/raft/raft.ts';
 import type { Server } from '#server/core.ts';
+import type { Restart, StateWait } from '#server/integrity/integrity.ts';
 import type { ReceivedNote } from '#server/integrity/notes.ts';
 import type { PeerSources } from '#server/integrity/peer-sources.ts';
 import { StateRequest } from '#server/integrity/state-request.ts';
@@ -20,7 +21,7 @@ const VERIFY_PAUSE_MS_MIN = 3000;
 const VERIFY_SHARE = 0.2;
 
 export interface AwaitedStateDeps {
-  readonly server: Server;
+  readonly server: Pick<Server, 'clock' | 'disk' | 'memberId' | 'transport'>;
   readonly raft: Raft;
   readonly state: MemberState;
   /** The log continues from a state at this index or a later one. */
@@ -29,11 +30,11 @@ export interface AwaitedStateDeps {
   readonly verifier: Verifier | undefined;
   readonly logger: Logger;
   readonly askPeers: () => Promise<PeerSources>;
-  /** Calls `record`, and restarts the member, whose start then continues the repair. */
-  readonly restart: (reason: string, record?: () => void) => void;
+  readonly restart: Restart;
 }
 
-export class AwaitedState {
+export class AwaitedState implements StateWait {
+  readonly indexMin: number;
   readonly #deps: AwaitedStateDeps;
   readonly #request: StateRequest;
   /** The monotonic time of the next verification; Infinity while one is running. */
@@ -43,10 +44,12 @@ export class AwaitedState {
 
   constructor(deps: AwaitedStateDeps) {
     const { server, raft, state, indexMin, logger } = deps;
+    this.indexMin = indexMin;
     this.#deps = deps;
     this.#verifyAtMs = server.clock.monotonicMs() + VERIFY_PAUSE_MS_MIN;
     this.#request = new StateRequest({
-      ...server,
+      memberId: server.memberId,
+      transport: server.transport,
       logger,
       indexMin,
       differing: deps.differing,
@@ -68,7 +71,6 @@ export class AwaitedState {
     this.#request.receive(note);
   }
 
-  /** Call once a state has been stored, or the member stops. */
   end(): void {
     this.#hasEnded = true;
   }

@@ -1,6 +1,7 @@
 /** Step 3 of building a member: the flusher, the compactor and database snapshots. */
 import { assert } from '#core/base/assert.ts';
 import { storedStorageVersion } from '#core/membership/versions.ts';
+import type { Integrity } from '#server/integrity/integrity.ts';
 import { Compactor } from '#server/state/compactor.ts';
 import { streamSnapshot } from '#server/state/worker-snapshot.ts';
 import { WorkerJob } from '#server/state/worker-job.ts';
@@ -9,7 +10,7 @@ import { handOver } from '#server/api/leadership.ts';
 import { DatabaseSnapshots } from '#adapters/storage/bbolt/database-snapshots.ts';
 import { appliedRows, stampApplied } from '#server/state/applied-state.ts';
 import { appliedNow } from './consensus.ts';
-import type { Integrity, IntegrityDeps } from './integrity.ts';
+import type { EarlierSteps } from './integrity.ts';
 import type { MemberDeps } from './member-deps.ts';
 import { compactionMetrics } from './metrics/metrics.ts';
 import type { Services } from './services.ts';
@@ -28,7 +29,7 @@ export interface Database {
   readonly snapshots: DatabaseSnapshots;
 }
 
-export function makeDatabase(made: IntegrityDeps, integrity: Integrity): Database {
+export function makeDatabase(made: EarlierSteps, integrity: Integrity): Database {
   const { deps, state, consensus, services } = made;
   const { config, clock, logger, metrics, platform } = deps;
   const { store, buffer, cluster } = state;
@@ -70,7 +71,7 @@ export function makeDatabase(made: IntegrityDeps, integrity: Integrity): Databas
   };
 }
 
-function makeFlusher({ deps, state, consensus, services }: IntegrityDeps, integrity: Integrity): Flusher {
+function makeFlusher({ deps, state, consensus, services }: EarlierSteps, integrity: Integrity): Flusher {
   const { config, clock, metrics, onFatal } = deps;
   const { backend, buffer, cluster, store } = state;
   const { applyLoop, logCompactor } = consensus;

@@ -19,6 +19,8 @@ import type { Server, ServerCore } from '#server/core.ts';
 import type { SlowDiskDetector } from '#server/disk/slow-disk-detector.ts';
 import { StallFailover } from '#server/disk/stall-failover.ts';
 import type { Flusher } from '#server/state/flusher.ts';
+import type { Integrity } from '#server/integrity/integrity.ts';
+import { statusOf, type MemberStatus } from '#server/status.ts';
 import type { JobRunner } from '#server/job-runner.ts';
 import { handOver } from '#server/api/leadership.ts';
 import type { LeaseApi } from '#server/api/lease-api.ts';
@@ -33,7 +35,7 @@ import { makeConsensus, type Consensus } from './consensus.ts';
 import { makeDatabase, type Database } from './database.ts';
 import { makeEntryHandler } from './entry-handler.ts';
 import { FollowedVersion } from './followed-version.ts';
-import { Integrity } from './integrity.ts';
+import { makeIntegrity } from './integrity.ts';
 import type { MemberDeps } from './member-deps.ts';
 import { openMemberState, type MemberState, type StateDeps } from '../bootstrap/member-state.ts';
 import { makePeerExchange, type PeerExchange } from './peer-exchange.ts';
@@ -98,12 +100,12 @@ export class LocalMember {
   private constructor(deps: MemberDeps, auth: AuthPlatform, state: MemberState) {
     const consensus = makeConsensus(deps, state);
     const services = makeServices(deps, auth, state, consensus);
-    const integrity = new Integrity({ deps, state, consensus, services });
+    const integrity = makeIntegrity({ deps, state, consensus, services }, () => this.status());
     const database = makeDatabase({ deps, state, consensus, services }, integrity);
     const version = new FollowedVersion(state.cluster, deps, consensus.logCompactor);
     const made = { deps, state, consensus, services, database, version, integrity };
     this.integrity = integrity;
-    this.#exchange = makePeerExchange(made);
+    this.#exchange = makePeerExchange(made, () => this.status());
     this.#entryHandler = makeEntryHandler({ ...made, stopping: this.#stopping.signal });
     this.#failover = new StallFailover({
       ...services.server,
@@ -168,6 +170,11 @@ export class LocalMember {
   /** For inspection only. Only the member's own components may change it. */
   get raft(): Raft {
     return this.#consensus.raft;
+  }
+
+  status(): MemberStatus {
+    const { node, disk } = this.server;
+    return statusOf({ raft: this.raft, node, disk, admission: this.#exchange.admission, integrity: this.integrity });
   }
 
   /** Replays the log, waits for a leader and publishes this member. Resolves when requests can be served. */

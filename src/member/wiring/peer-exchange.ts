@@ -12,7 +12,8 @@ import { appliedNow, type Consensus } from './consensus.ts';
 import type { Database } from './database.ts';
 import { DatabaseImages } from '../snapshot/database-images.ts';
 import type { FollowedVersion } from './followed-version.ts';
-import type { Integrity } from './integrity.ts';
+import type { Integrity } from '#server/integrity/integrity.ts';
+import { isCatchingUp, type MemberStatus } from '#server/status.ts';
 import { checkIdentity } from '../migrate/foreign-data.ts';
 import { handleConflict } from '../bootstrap/history-conflict.ts';
 import { commitIncoming, discardIncoming, incomingMembers, storeIncoming } from '../snapshot/incoming-snapshot.ts';
@@ -30,6 +31,8 @@ import { membersIn } from '#server/raft/members-in-log.ts';
 export interface PeerExchange {
   /** Handles the requests of peers. */
   readonly service: PeerService;
+  /** undefined if this member need not check its peers. */
+  readonly admission: PeerAdmission | undefined;
   readonly partners: RaftNodePartners;
   readonly logFeed: LogFeed;
   readonly snapshotDispatch: SnapshotDispatch;
@@ -46,7 +49,7 @@ export interface PeerExchangeDeps {
   readonly integrity: Integrity;
 }
 
-export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
+export function makePeerExchange(made: PeerExchangeDeps, status: () => MemberStatus): PeerExchange {
   const { deps, state, consensus, services, database, integrity } = made;
   const { config, clock, logger, onFatal } = deps;
   const { memberId, cluster, log, lessor, store, backend } = state;
@@ -106,25 +109,27 @@ export function makePeerExchange(made: PeerExchangeDeps): PeerExchange {
     timeoutError: (startMs) => timeouts.errorFor(startMs),
   };
   const installer = makeSnapshotInstaller(made);
+  const { storeSnapshot, onSnapshotTaken } = snapshotStore(made, installer);
   const service = new PeerService({
     server,
     cluster: clusterApi,
     leases: leaseApi,
     peerAdmission: admission,
     streams,
-    historyGuard: makeHistoryGuard(made),
+    historyGuard: makeHistoryGuard(made, status),
     onMessage: (message) => consensus.rejoining.heardFrom(message),
     onNote: (note) => integrity.receive(note, (to) => snapshotDispatch.supply(to)),
-    conditions: () => integrity.conditions,
+    conditions: () => integrity.peerConditions,
     wantedIndexMin: () => integrity.wantedIndexMin,
     imageForm: backend.imageForm,
-    ...snapshotStore(made, installer),
+    storeSnapshot,
+    onSnapshotTaken,
     onRemoved: () => membership.leave(),
   });
-  return { service, partners, logFeed, snapshotDispatch, installer };
+  return { service, admission, partners, logFeed, snapshotDispatch, installer };
 }
 
-function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps): HistoryGuard {
+function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps, status: () => MemberStatus): HistoryGuard {
   const { clock, onFatal } = deps;
   const { memberId, clusterId, cluster, hardState } = state;
   const { raft, node, transport, calls } = consensus;
@@ -137,7 +142,7 @@ function makeHistoryGuard({ deps, state, consensus }: PeerExchangeDeps): History
     transport,
     calls,
     isReplaying: () => raft.appliedIndex < hardState.commit && !raft.awaitsSnapshot,
-    isCatchingUp: () => raft.isRejoining || raft.awaitsSnapshot,
+    isCatchingUp: () => isCatchingUp(status()),
     onConflict: (conflict) => {
       const error = handleConflict({ directory: state.directory, self: state, logger }, conflict);
       if (error !== undefined) onFatal('stopping: this member has diverged from its cluster', error);
@@ -185,10 +190,12 @@ function makeSnapshotInstaller(made: PeerExchangeDeps): SnapshotInstaller {
   const { backend, log, databaseDir } = state;
   const { node, applyLoop } = consensus;
   const { flusher, compactor } = database;
+  const { open, importDatabase } = importTools(platform);
   return new SnapshotInstaller({
     files: platform.files,
     dir: databaseDir,
-    ...importTools(platform),
+    open,
+    importDatabase,
     backend,
     log,
     node,

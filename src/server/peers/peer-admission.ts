@@ -78,7 +78,7 @@ export class PeerAdmission {
   readonly #dataLossCheck: DataLossCheck;
   /** The peers that may be admitted while `#isNew` is false. */
   #trusted: ReadonlySet<bigint> = new Set();
-  #isChecking = false;
+  #isPolling = false;
   #nextCheckMs = 0;
   #nextWarningMs = 0;
 
@@ -89,6 +89,16 @@ export class PeerAdmission {
     for (const id of deps.others.keys()) {
       this.#others.set(id, { isAdmitted: false, held: [], comparison: undefined, nextMs: 0 });
     }
+  }
+
+  /** See Conditions. */
+  get isChecking(): boolean {
+    return !this.#isNew;
+  }
+
+  /** See Conditions. */
+  get isUnconfirmed(): boolean {
+    return this.#deps.isRestored && !this.#hasEnded();
   }
 
   /** Delivers, holds or drops a peer's message. */
@@ -112,7 +122,7 @@ export class PeerAdmission {
 
   /** On a restored member, filters out the MsgApps to peers that are not known to hold the restored data. */
   sendable(messages: readonly Message[]): readonly Message[] {
-    if (!this.#deps.isRestored || this.#hasEnded()) return messages;
+    if (!this.isUnconfirmed) return messages;
     return messages.filter(({ type, to }) => type !== MessageType.MsgApp || this.#unadmitted(to) === undefined);
   }
 
@@ -149,10 +159,10 @@ export class PeerAdmission {
 
   async #checkDataLoss(): Promise<void> {
     const { clock } = this.#deps;
-    if (this.#isChecking || clock.monotonicMs() < this.#nextCheckMs) return;
-    this.#isChecking = true;
+    if (this.#isPolling || clock.monotonicMs() < this.#nextCheckMs) return;
+    this.#isPolling = true;
     const finding = await this.#dataLossCheck.poll(new Map([...this.#deps.others, ...this.#later]));
-    this.#isChecking = false;
+    this.#isPolling = false;
     this.#nextCheckMs = clock.monotonicMs() + UNDECIDED_RETRY_MS;
     this.#onFinding(finding);
   }

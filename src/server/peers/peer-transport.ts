@@ -163,7 +163,7 @@ export interface PeerMembers {
 }
 
 /**
- * Why a member is no source for a repair. `no-log`, `no-database`: it has lost that, or cannot read it.
+ * Why a member is no source for a repair. `no-log`, `no-database`: it cannot promise that (status.ts).
  * `reconfiguring`: its log holds a membership change that it has not applied.
  */
 export const PEER_CONDITIONS = ['no-log', 'no-database', 'reconfiguring'] as const;
