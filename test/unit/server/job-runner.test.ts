@@ -3,7 +3,7 @@ import type { Job } from '#core/ports/job.ts';
 import { JobRunner } from '#server/job-runner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
-/** Needs `units` units of work; tells what it did. */
+/** A job that needs `units` units of work, and logs each step. */
 class CountingJob implements Job<string> {
   readonly name: string;
   readonly log: string[];
@@ -33,7 +33,7 @@ class CountingJob implements Job<string> {
 }
 
 describe('JobRunner', () => {
-  it('ends a small job within the call, and closes it', async () => {
+  it('completes and closes a small job synchronously', async () => {
     const runner = new JobRunner(new ManualClock(), () => false);
     const job = new CountingJob('small', 10);
     const result = runner.run(job);
@@ -41,7 +41,7 @@ describe('JobRunner', () => {
     expect(await result).toBe('small done');
   });
 
-  it('lets long jobs take turns, a slice each', async () => {
+  it('alternates between long jobs, one time slice each', async () => {
     const clock = new ManualClock();
     clock.costMs = 1;
     const runner = new JobRunner(clock, () => false);
@@ -54,7 +54,7 @@ describe('JobRunner', () => {
     expect(changes).toBeGreaterThan(4);
   });
 
-  it('closes what is under way when it stops, and whatever comes later', async () => {
+  it('rejects and closes running jobs on stop, and any job submitted later', async () => {
     const clock = new ManualClock();
     clock.costMs = 1;
     const runner = new JobRunner(clock, () => false);
@@ -69,8 +69,8 @@ describe('JobRunner', () => {
     expect(jobs[1].left).toBe(10);
   });
 
-  it('makes slices shorter while others are waiting', () => {
-    const turns = (areOthersWaiting: boolean): number => {
+  it('shortens its time slices while other work is waiting', () => {
+    const countSlices = (areOthersWaiting: boolean): number => {
       const clock = new ManualClock();
       clock.costMs = 0.05;
       let count = 0;
@@ -83,8 +83,8 @@ describe('JobRunner', () => {
       clock.advance(10_000);
       return count;
     };
-    expect(turns(true)).toBeGreaterThan(3 * turns(false));
-    expect(turns(false)).toBeGreaterThan(10);
+    expect(countSlices(true)).toBeGreaterThan(3 * countSlices(false));
+    expect(countSlices(false)).toBeGreaterThan(10);
   });
 
   it('rejects with what a job throws, and closes it once', async () => {
@@ -94,7 +94,7 @@ describe('JobRunner', () => {
     expect(job.closed).toBe(1);
   });
 
-  it('leaves a blocked job alone and goes on with others', async () => {
+  it('skips a blocked job and continues with the others', async () => {
     const clock = new ManualClock();
     clock.costMs = 1;
     const runner = new JobRunner(clock, () => false);
@@ -114,7 +114,7 @@ describe('JobRunner', () => {
     const clock = new ManualClock();
     const runner = new JobRunner(clock, () => false);
     void runner.run(new CountingJob('waiting', 500), () => true);
-    // Each step takes a whole slice.
+    // Each step uses up a complete slice.
     let steps = 0;
     const step = (): boolean => {
       clock.nowMs += 1;

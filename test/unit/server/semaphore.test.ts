@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { Semaphore } from '#server/semaphore.ts';
 
-test('so many run at a time, in order, and one that fails hands on its turn', async () => {
-  const turns = new Semaphore(2);
+test('runs a limited number of tasks at a time, in order, and frees the slot of a failed task', async () => {
+  const semaphore = new Semaphore(2);
   const begun: number[] = [];
   const ends: (() => void)[] = [];
   const all = [0, 1, 2, 3, 4].map((n) =>
-    turns.run(async () => {
+    semaphore.run(async () => {
       begun.push(n);
       await new Promise<void>((resolve) => ends.push(resolve));
       if (n === 1) throw new Error('failed');
@@ -23,5 +23,5 @@ test('so many run at a time, in order, and one that fails hands on its turn', as
   expect(counts).toEqual([2, 3, 4, 5, 5]);
   expect(begun).toEqual([0, 1, 2, 3, 4]);
   expect((await results).map(({ status }) => status === 'fulfilled')).toEqual([true, false, true, true, true]);
-  expect(await turns.run(() => Promise.resolve('again'))).toBe('again');
+  expect(await semaphore.run(() => Promise.resolve('again'))).toBe('again');
 });

@@ -1,4 +1,4 @@
-/** Whether a member joined by the log alone is read from the log's first file, which may be on its way out. */
+/** joinedByLog() reads the first WAL segment, which may be deleted concurrently. */
 import { expect, test, vi } from 'vitest';
 import { compareOnce, isKnownWhole, joinedByLog } from '#member/bootstrap/compared-data.ts';
 import { encodeConfChange, EntryType } from '#core/gen/raftpb.ts';
@@ -7,32 +7,32 @@ import { BOOTSTRAP_TERM } from '#server/raft/bootstrap.ts';
 import { readFileBytes, writeFileAtomic } from '#adapters/storage/atomic-files.ts';
 import { DATA_DIR, DataDirectory, WAL_DIR } from './data-directory.ts';
 
-async function founded(founder: bigint): Promise<DataDirectory> {
+async function bootstrappedBy(initialMember: bigint): Promise<DataDirectory> {
   const directory = new DataDirectory();
-  const data = encodeConfChange({ nodeId: founder });
+  const data = encodeConfChange({ nodeId: initialMember });
   const entry = { type: EntryType.EntryConfChange, term: BOOTSTRAP_TERM, index: 1, data };
   await directory.writeLog({ term: BOOTSTRAP_TERM, vote: 0n, commit: 1 }, [], [entry]);
   return directory;
 }
 
-test('a member joined by the log where others founded the cluster in it', async () => {
-  const { files } = await founded(7n);
-  const place = { files, dataDir: DATA_DIR, walDir: WAL_DIR };
-  expect(joinedByLog(place, 1n)).toBe(true);
-  expect(joinedByLog(place, 7n)).toBe(false);
+test('joinedByLog is true if the WAL begins with other initial members, and false for an initial member', async () => {
+  const { files } = await bootstrappedBy(7n);
+  const location = { files, dataDir: DATA_DIR, walDir: WAL_DIR };
+  expect(joinedByLog(location, 1n)).toBe(true);
+  expect(joinedByLog(location, 7n)).toBe(false);
 });
 
-test('a first file that is deleted while it is looked for tells nothing, and is no error', async () => {
-  const { files } = await founded(7n);
+test('joinedByLog returns false instead of throwing if the first WAL segment is deleted concurrently', async () => {
+  const { files } = await bootstrappedBy(7n);
   const names = files.list(WAL_DIR);
-  const place = { files, dataDir: DATA_DIR, walDir: WAL_DIR };
+  const location = { files, dataDir: DATA_DIR, walDir: WAL_DIR };
   for (const name of names) files.remove(`${WAL_DIR}/${name}`);
   files.list = () => names;
-  expect(joinedByLog(place, 1n)).toBe(false);
+  expect(joinedByLog(location, 1n)).toBe(false);
 });
 
-test('a damaged first file does not stop the start, and leads to a comparison', async () => {
-  const { files } = await founded(7n);
+test('joinedByLog returns true instead of throwing if the first WAL segment is damaged, which forces a data comparison', async () => {
+  const { files } = await bootstrappedBy(7n);
   const path = `${WAL_DIR}/${files.list(WAL_DIR).find((name) => name.endsWith('.wal'))}`;
   const bytes = readFileBytes(files, path);
   bytes[24]! ^= 1;
@@ -50,7 +50,7 @@ test.each([
   expect(isKnownWhole(startedEmpty, version)).toBe(isSkipped);
 });
 
-test('two members that lack data wait for the silent third, and ask each other only once', async () => {
+test('two members that lack data wait for the unreachable third member, and query each other only once', async () => {
   const asked: string[] = [];
   const hashKv = ([url = '']: string[]): Promise<unknown> => {
     asked.push(url);

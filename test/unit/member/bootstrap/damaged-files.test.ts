@@ -1,4 +1,4 @@
-/** What a repair, a restore and a conversion keep. */
+/** The files that a repair, a restore and a conversion keep. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { DATABASE_DIR, DataDirectory } from './data-directory.ts';
 const [OLD, NEW] = [1, 2];
 
 test.each(['kill', 'crash'] as const)(
-  'a replaced database is kept without hard links, also after a %s',
+  'a replaced database is kept on a file system without hard links, even after a %s',
   async (crash) => {
     const outcomes = new Set<string>();
     for (let step = 1, isComplete = false; !isComplete; step++) {
@@ -39,7 +39,7 @@ test.each(['kill', 'crash'] as const)(
   },
 );
 
-test('a restore at start keeps a renamed folder with a database', () => {
+test('a restore at startup moves a renamed database folder aside instead of deleting it', () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'quorate-clear-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
   mkdirSync(join(dataDir, 'member/snap.bak'), { recursive: true });

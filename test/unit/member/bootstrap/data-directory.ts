@@ -1,4 +1,4 @@
-/** A member's data directory in memory, with log and database, as one process after the other finds it. */
+/** An in-memory data directory, with WAL and database, that successive member processes can open. */
 import { putUint64BE } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { stampApplied } from '#server/state/applied-state.ts';
@@ -36,7 +36,7 @@ export function confStateOf(...voters: bigint[]): ConfState {
 
 export class DataDirectory {
   readonly files: MemoryFileSystem;
-  /** The databases that there were, each behind a file that holds its number: removed, it takes the database with it. */
+  /** Every database created so far. A database file holds an index into this array. */
   readonly #databases: MemoryBackend[] = [];
 
   constructor(seed = 1) {
@@ -52,7 +52,7 @@ export class DataDirectory {
     };
   }
 
-  /** Writes a log: entries of these terms from index 1 on, then `more`. */
+  /** Writes a WAL with entries of the given terms from index 1, followed by `more`. */
   async writeLog(
     hardState: HardState,
     terms: readonly number[],
@@ -69,7 +69,7 @@ export class DataDirectory {
     await new Promise<void>((resolve) => wal.close(() => resolve()));
   }
 
-  /** Writes a database that holds the log up to there; the patch version of the cluster says so too. */
+  /** Writes a database applied up to the given index. The cluster's patch version is set to that index too. */
   async writeDatabase(index: number, term: number, confState: ConfState): Promise<void> {
     const backend = this.#openBackend(DATABASE);
     const buffer = new WriteBuffer(backend);
@@ -82,7 +82,7 @@ export class DataDirectory {
     backend.close();
   }
 
-  /** What a process that starts now makes of it. */
+  /** Opens the directory as a starting process would. */
   open(
     flags: readonly string[] = [],
     network: PeerNetwork = NO_PEERS,
@@ -100,7 +100,7 @@ export class DataDirectory {
     });
   }
 
-  /** Runs `work` until it ends or the power goes; undefined in the latter case. */
+  /** Runs `work`. Returns undefined if a power loss interrupts it. */
   async untilPowerLoss<T>(work: () => Promise<T>): Promise<T | undefined> {
     let outcome: { value: T } | { error: unknown } | undefined;
     work().then(
@@ -157,7 +157,7 @@ export class DataDirectory {
     });
   }
 
-  /** A database that came as a file: it is one like the others from now on. */
+  /** Registers a database that arrived as a file. */
   #unpack(path: string, image: Uint8Array): number {
     const at = this.#databases.push(MemoryBackend.ofImage(image)) - 1;
     const file = this.files.open(path, 'write');
@@ -167,7 +167,7 @@ export class DataDirectory {
   }
 }
 
-/** Closes what was opened, as a process that ends in order. */
+/** Closes the state as a graceful shutdown would. */
 export async function closeState(state: MemberState): Promise<void> {
   await new Promise<void>((resolve) => state.log.close(() => resolve()));
   state.buffer.close();
@@ -175,7 +175,7 @@ export async function closeState(state: MemberState): Promise<void> {
   state.unlock();
 }
 
-/** A leader's snapshot: what it says of itself, and its database, where the minor version of the cluster says it too. */
+/** A leader's snapshot: its metadata and its database, whose cluster version encodes the index. */
 export function leaderSnapshot(metadata: SnapshotMetadata & { confState: ConfState }): {
   metadata: SnapshotMetadata;
   database: Uint8Array;
@@ -197,7 +197,7 @@ export function leaderSnapshot(metadata: SnapshotMetadata & { confState: ConfSta
   return { metadata, database: files.bytesOf('/db') };
 }
 
-/** The bytes as they come from a socket. */
+/** Yields the bytes in chunks, as a socket would. */
 export async function* inPieces(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) {
     await Promise.resolve();

@@ -23,13 +23,13 @@ test.each([
   [1, 1],
   [7, 1],
   [8, 0],
-])('a threshold of %d MiB where 7 MiB would be freed: %d times', async (threshold, times) => {
+])('with a threshold of %d MiB and 7 MiB reclaimable, defragments %d times', async (threshold, times) => {
   const { state, fake } = backend();
   await defragAtStart(fake, threshold, silentLogger);
   expect(state.times).toBe(times);
 });
 
-test('a failure does not end the start', async () => {
+test('a failed defragmentation does not abort the start', async () => {
   const { fake } = backend(new Error('no space'));
   await expect(defragAtStart(fake, 1, silentLogger)).resolves.toBeUndefined();
 });

@@ -102,7 +102,7 @@ function joinRespelled(addresses: Record<string, string>): ReturnType<typeof joi
   return join({ members: () => listing(...known) }, Infinity, { address });
 }
 
-test('peer URLs match if they resolve alike', async () => {
+test('differently spelled peer URLs match if they resolve to the same address', async () => {
   const { outcome } = await joinRespelled({ a: 'fd00::1', b: '10.0.0.2', 'b.example': '10.0.0.2' });
   expect(outcome).toBe('joined as 1');
 });
@@ -112,12 +112,12 @@ test('the member fails at once if peer URLs resolve differently', async () => {
   expect([outcome, elapsedMs]).toEqual([expect.stringContaining('no match found for existing member (2,'), 0]);
 });
 
-test('the member does not guess its ID if two members resolve alike', async () => {
+test('the member refuses to join if the peer URLs of two members resolve to the same address', async () => {
   const { outcome } = await joinRespelled({ a: 'fd00::1', b: 'fd00::1', 'b.example': 'fd00::1' });
   expect(outcome).toContain('no match found');
 });
 
-test('a failed lookup is retried', async () => {
+test('a failed DNS lookup of a peer URL is retried for 60 s', async () => {
   const { outcome } = await joinRespelled({ a: 'fd00::1', b: '10.0.0.2' });
   expect(outcome).toContain('lookup b.example: no such host; gave up after 60 s');
 });

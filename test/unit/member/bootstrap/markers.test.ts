@@ -39,7 +39,7 @@ test.each<[string, string, Markers]>([
   ['automatic-restore', '{"importCopy":"etcd-original"}\n', { automaticRestore: { importCopy: 'etcd-original' } }],
   ['supersedes-backup', '{"generations":"all"}\n', { superseded: 'all' }],
   ['supersedes-backup', '{"generations":{"g":4}}\n', { superseded: { g: 4 } }],
-])('%s holds %j', (file, text, markers) => {
+])('the marker file %s is encoded as %j', (file, text, markers) => {
   const { files, directory } = setUp();
   directory.writeMarkers(markers);
   if (file !== 'running') files.crash();
@@ -56,7 +56,7 @@ test.each<[string, string, object]>([
   ['peers', '?', {}],
   ['automatic-restore', '{"importCopy":"member"}', { automaticRestore: {} }],
   ['supersedes-backup', 'null', { superseded: {} }],
-])('%s with the malformed text %j has its safe meaning', (file, text, markers) => {
+])('the marker %s with the malformed content %j is read as its safe default', (file, text, markers) => {
   const { files, directory } = setUp();
   writeFileAtomic(files, `/data/member/${file}`, Buffer.from(text));
   expect(directory.readMarkers()).toEqual(markers);

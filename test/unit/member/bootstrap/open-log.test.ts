@@ -1,4 +1,4 @@
-/** Where a member's log comes from: founded, joined, or opened again. */
+/** How a member obtains its log: by bootstrapping, joining or reopening. */
 import { describe, expect, test } from 'vitest';
 import type { MemberState } from '#member/bootstrap/member-state.ts';
 import { ConfChangeType, decodeConfChange, encodeConfChange, type EntryInit } from '#core/gen/raftpb.ts';
@@ -14,8 +14,8 @@ const THREE = [
 ];
 const JOINING = [...THREE, '--initial-cluster-state=existing'];
 
-/** A network whose members answer the question for the members like this. */
-function answering(
+/** A network whose peers respond to member list requests with `members()`. */
+function respondingWith(
   members: () => Promise<PeerMembers>,
   { cluster = '3.6.0' }: { cluster?: string | undefined } = {},
 ): PeerNetwork & { asked: string[][] } {
@@ -32,8 +32,8 @@ function answering(
   return { ...NO_PEERS, calls: () => calls, asked };
 }
 
-const silent = (): PeerNetwork & { asked: string[][] } =>
-  answering(() => Promise.reject(new PeerCallError('nobody answers')));
+const unreachable = (): PeerNetwork & { asked: string[][] } =>
+  respondingWith(() => Promise.reject(new PeerCallError('connection refused')));
 
 function member(id: bigint, name: string, clientURLs: string[] = []) {
   return { id, name, peerURLs: [`http://${name || 'a'}:2380`], clientURLs, isLearner: false };
@@ -52,18 +52,18 @@ function addition(index: number, id: bigint, term = 1): EntryInit {
   return { type: 1, term, index, data: encodeConfChange({ id: 0n, type, nodeId: id, context }) };
 }
 
-/** What is known of a lost log, without what is to be done when it becomes certain. */
+/** The rejoining state without its callback. */
 function lossIn({ rejoining }: MemberState): object | undefined {
   return rejoining && { ...rejoining, onCertain: undefined };
 }
 
 describe('bootstrapping a cluster', () => {
-  test('begins the log with its members, committed, the same on each of them', async () => {
+  test('starts the log with committed conf changes that are identical on every initial member', async () => {
     const states = await Promise.all(
       ['a', 'b'].map(async (name) => {
         const [, initialCluster = ''] = THREE;
         const flags = [`--name=${name}`, initialCluster, `--initial-advertise-peer-urls=http://${name}:2380`];
-        const state = await new DataDirectory().open(flags, silent());
+        const state = await new DataDirectory().open(flags, unreachable());
         await closeState(state);
         return state;
       }),
@@ -77,40 +77,40 @@ describe('bootstrapping a cluster', () => {
     expect(ids).toContain(a.memberId);
   });
 
-  test('is the same after a loss of power at any step', async () => {
+  test('produces the same state after a power loss at any step', async () => {
     const directory = new DataDirectory();
-    const whole = await directory.open(THREE, silent());
-    await closeState(whole);
+    const uninterrupted = await directory.open(THREE, unreachable());
+    await closeState(uninterrupted);
     let wasLost = true;
     for (let step = 1; wasLost; step++) {
       for (const seed of [1, 2, 3]) {
         const interrupted = new DataDirectory(seed);
         interrupted.files.faults.powerLossAtStep = interrupted.files.steps + step;
-        const opened = await interrupted.untilPowerLoss(() => interrupted.open(THREE, silent()));
+        const opened = await interrupted.untilPowerLoss(() => interrupted.open(THREE, unreachable()));
         wasLost = interrupted.files.powerLost;
         if (opened !== undefined) {
           await closeState(opened);
           break;
         }
         interrupted.files.crash();
-        const state = await interrupted.open(THREE, silent());
+        const state = await interrupted.open(THREE, unreachable());
         const { memberId, clusterId, hardState, entries } = state;
         expect({ memberId, clusterId, hardState, entries }, `step ${step}, seed ${seed}`).toEqual({
-          memberId: whole.memberId,
-          clusterId: whole.clusterId,
-          hardState: whole.hardState,
-          entries: whole.entries,
+          memberId: uninterrupted.memberId,
+          clusterId: uninterrupted.clusterId,
+          hardState: uninterrupted.hardState,
+          entries: uninterrupted.entries,
         });
         await closeState(state);
       }
     }
   });
 
-  test('is refused where the others know this member with its data', async () => {
+  test('is refused if the peers report that this member has already run', async () => {
     const directory = new DataDirectory();
-    const first = await directory.open(THREE, silent());
+    const first = await directory.open(THREE, unreachable());
     await closeState(first);
-    const known = answering(() =>
+    const known = respondingWith(() =>
       Promise.resolve({
         clusterId: first.clusterId,
         members: [member(first.memberId, 'a', ['http://a:2379'])],
@@ -120,19 +120,19 @@ describe('bootstrapping a cluster', () => {
       `member ${first.memberId.toString(16)} has already been bootstrapped`,
     );
     expect(known.asked.flat().sort()).toEqual(['http://b:2380', 'http://c:2380']);
-    // The data are there: nobody needs to be asked.
+    // A member that has data does not query its peers.
     const again = await directory.open(THREE, known);
     expect(again.memberId).toBe(first.memberId);
     await closeState(again);
   });
 
-  test('and one that began with other flags but was never used is refused, and left as it was', async () => {
+  test('refuses an unused WAL that was created with other flags, and leaves it unchanged', async () => {
     const directory = new DataDirectory();
     await directory.writeLog({ term: 0, vote: 0n, commit: 0 }, []);
     const names = (): string[][] =>
       [DATA_DIR, `${DATA_DIR}/member`, DATABASE_DIR].map((dir) => directory.files.list(dir));
     const before = names();
-    expect(await failure(directory.open(THREE, silent()))).toContain('was begun with other flags, and never used');
+    expect(await failure(directory.open(THREE, unreachable()))).toContain('was begun with other flags, and never used');
     expect(names()).toEqual(before);
   });
 });
@@ -140,8 +140,8 @@ describe('bootstrapping a cluster', () => {
 describe('joining a cluster', () => {
   const others = [member(2n, 'b', ['http://b:2379']), member(3n, 'c')];
 
-  test('takes its id from it, and begins with an empty log', async () => {
-    const network = answering(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), ...others] }));
+  test('takes the member ID and cluster ID from the peers, and starts with an empty log', async () => {
+    const network = respondingWith(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), ...others] }));
     const directory = new DataDirectory();
     for (let start = 0; start < 2; start++) {
       const state = await directory.open(JOINING, network);
@@ -151,34 +151,34 @@ describe('joining a cluster', () => {
     }
   });
 
-  test('asks the next member where one is behind, or does not answer', async () => {
-    const answers = [
+  test('queries the next peer if one is behind or does not respond', async () => {
+    const responses = [
       () => Promise.resolve({ clusterId: 77n, members: [] }),
       () => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), ...others] }),
     ];
-    for (const first of [() => Promise.reject(new PeerCallError('nobody answers')), answers[0]]) {
-      const left = [first, answers[1]];
-      const network = answering(() => (left.shift() ?? answers[1])!());
+    for (const first of [() => Promise.reject(new PeerCallError('connection refused')), responses[0]]) {
+      const left = [first, responses[1]];
+      const network = respondingWith(() => (left.shift() ?? responses[1])!());
       const state = await new DataDirectory().open(JOINING, network);
       expect([state.memberId, network.asked.slice(0, 2)]).toEqual([5n, [['http://b:2380'], ['http://c:2380']]]);
       await closeState(state);
     }
   });
 
-  test('is not to vote at first where somebody knows this member with data, also after another start', async () => {
+  test('starts without a vote if any peer reports that this member has run before, also after a restart', async () => {
     const knows = (clientURLs: string[]) => () =>
       Promise.resolve({ clusterId: 77n, members: [member(5n, '', clientURLs), ...others] });
-    for (const [answers, expected] of [
+    for (const [responses, expected] of [
       [[knows([]), knows([])], { isCertain: false, isLearner: false, otherOfTwo: undefined }],
       [[knows(['http://a:2379']), knows([])], { isCertain: true, isLearner: false, otherOfTwo: undefined }],
       [[knows([]), knows(['http://a:2379'])], { isCertain: true, isLearner: false, otherOfTwo: undefined }],
     ] as const) {
-      const left = [...answers, ...answers];
+      const left = [...responses, ...responses];
       const directory = new DataDirectory();
       for (let start = 0; start < 2; start++) {
         const state = await directory.open(
           JOINING,
-          answering(() => (left.shift() ?? answers[1])()),
+          respondingWith(() => (left.shift() ?? responses[1])()),
         );
         expect(lossIn(state)).toEqual(expected);
         await closeState(state);
@@ -186,7 +186,7 @@ describe('joining a cluster', () => {
     }
   });
 
-  test('is told that more vote by now, by whom the first to answer has not heard it from', async () => {
+  test('learns of a third voter from a later response if the first peer lists it as a learner', async () => {
     const list = (isLearner: boolean) => () =>
       Promise.resolve({
         clusterId: 77n,
@@ -195,13 +195,13 @@ describe('joining a cluster', () => {
     const left = [list(true), list(false)];
     const state = await new DataDirectory().open(
       JOINING,
-      answering(() => (left.shift() ?? list(false))()),
+      respondingWith(() => (left.shift() ?? list(false))()),
     );
     expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
     await closeState(state);
   });
 
-  test('believes who has come furthest about how many vote', async () => {
+  test('takes the number of voters from the peer with the highest applied index', async () => {
     const list = (isLearner: boolean, appliedIndex: number) => () =>
       Promise.resolve({
         clusterId: 77n,
@@ -215,44 +215,44 @@ describe('joining a cluster', () => {
       const left = [list(false, three), list(true, two)];
       const state = await new DataDirectory().open(
         JOINING,
-        answering(() => (left.shift() ?? list(true, two))()),
+        respondingWith(() => (left.shift() ?? list(true, two))()),
       );
       expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo });
       await closeState(state);
     }
   });
 
-  test('takes the ID of the newest list, not that of a removed member at the same URL', async () => {
+  test('takes its ID from the newest member list, not from a removed member with the same URL', async () => {
     const list = (id: bigint, appliedIndex: number) => ({
       clusterId: 77n,
       members: [member(id, ''), ...others],
       progress: { logTerm: 3, appliedIndex },
     });
     const left = [list(4n, 10)];
-    const network = answering(() => Promise.resolve(left.shift() ?? list(5n, 12)));
+    const network = respondingWith(() => Promise.resolve(left.shift() ?? list(5n, 12)));
     const state = await new DataDirectory().open(JOINING, network);
     expect(state.memberId).toBe(5n);
     await closeState(state);
   });
 
-  test('is not to vote at first where it founded the cluster', async () => {
-    const founded = await new DataDirectory().open(THREE, silent());
-    await closeState(founded);
-    const members = [{ ...member(founded.memberId, 'a'), peerURLs: ['http://a:2380'] }, ...others];
-    const network = answering(() => Promise.resolve({ clusterId: founded.clusterId, members }));
+  test('starts without a vote if it was an initial member of that cluster', async () => {
+    const bootstrapped = await new DataDirectory().open(THREE, unreachable());
+    await closeState(bootstrapped);
+    const members = [{ ...member(bootstrapped.memberId, 'a'), peerURLs: ['http://a:2380'] }, ...others];
+    const network = respondingWith(() => Promise.resolve({ clusterId: bootstrapped.clusterId, members }));
     const state = await new DataDirectory().open(JOINING, network);
     expect(lossIn(state)).toEqual({ isCertain: true, isLearner: false, otherOfTwo: undefined });
     await closeState(state);
   });
 
-  test('is refused where the flags and the cluster differ, and leaves nothing behind', async () => {
-    const fewer = answering(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), member(2n, 'b')] }));
+  test('is refused if --initial-cluster differs from the cluster, and creates no WAL', async () => {
+    const fewer = respondingWith(() => Promise.resolve({ clusterId: 77n, members: [member(5n, ''), member(2n, 'b')] }));
     const directory = new DataDirectory();
     expect(await failure(directory.open(JOINING, fewer))).toContain(
       'member count is unequal: --initial-cluster has 3, the cluster 2',
     );
     expect(directory.files.list(WAL_DIR)).toEqual([]);
-    const moved = answering(() =>
+    const moved = respondingWith(() =>
       Promise.resolve({ clusterId: 77n, members: [{ ...member(5n, ''), peerURLs: ['http://x:1'] }, ...others] }),
     );
     expect(await failure(new DataDirectory().open(JOINING, moved))).toBe(
@@ -264,33 +264,33 @@ describe('joining a cluster', () => {
 
   test('is refused by a cluster of a later version', async () => {
     const directory = new DataDirectory();
-    const network = answering(() => Promise.resolve(known), { cluster: '3.9.0' });
+    const network = respondingWith(() => Promise.resolve(known), { cluster: '3.9.0' });
     const text = 'incompatible with current running cluster: its members say 3.9.0, 3.9.0, this one supports up to 3.8';
     expect(await failure(directory.open(JOINING, network))).toContain(text);
     expect(directory.files.list(WAL_DIR)).toEqual([]);
   });
 
   test('is accepted by a cluster of etcd 3.8', async () => {
-    const network = answering(() => Promise.resolve(known), { cluster: '3.8.0' });
+    const network = respondingWith(() => Promise.resolve(known), { cluster: '3.8.0' });
     expect(await failure(new DataDirectory().open(JOINING, network))).toBe('opened');
   });
 
   test('does not wait for the cluster to agree on a version, which may need this member', async () => {
-    const network = answering(() => Promise.resolve(known), { cluster: '' });
+    const network = respondingWith(() => Promise.resolve(known), { cluster: '' });
     expect(await failure(new DataDirectory().open(JOINING, network))).toBe('opened');
   });
 
-  test('is refused where there are more learners than the flags allow', async () => {
+  test('is refused if the cluster has more learners than --max-learners allows', async () => {
     const members = [member(5n, ''), ...others].map((each) => ({ ...each, isLearner: each.id !== 2n }));
-    const network = answering(() => Promise.resolve({ clusterId: 77n, members }));
+    const network = respondingWith(() => Promise.resolve({ clusterId: 77n, members }));
     expect(await failure(new DataDirectory().open(JOINING, network))).toBe('too many learner members in cluster: 2');
     const allowed = await new DataDirectory().open([...JOINING, '--max-learners=2'], network);
     await closeState(allowed);
   });
 });
 
-describe('opening again', () => {
-  test('a database says whose it is, and a log of another member is refused', async () => {
+describe('reopening a data directory', () => {
+  test('refuses a WAL whose member ID differs from the one in the database', async () => {
     const directory = new DataDirectory();
     await directory.writeLog({ term: 2, vote: 3n, commit: 2 }, [1, 2]);
     await directory.writeDatabase(2, 2, confStateOf(1n));
@@ -307,17 +307,17 @@ describe('opening again', () => {
     );
   });
 
-  test('does not look at what the flags say of the cluster', async () => {
+  test('ignores the initial cluster flags', async () => {
     const directory = new DataDirectory();
     await directory.writeLog({ term: 2, vote: 3n, commit: 2 }, [1, 2]);
     await directory.writeDatabase(2, 2, confStateOf(1n));
-    const state = await directory.open(THREE, silent());
+    const state = await directory.open(THREE, unreachable());
     expect([state.memberId, state.clusterId, state.applied.index]).toEqual([1n, 9n, 2]);
     expect(state.hardState).toEqual({ term: 2, vote: 3n, commit: 2 });
     await closeState(state);
   });
 
-  test('leaves a change of the members that is not applied to be applied', async () => {
+  test('returns unapplied conf changes as log entries, without applying them', async () => {
     const directory = new DataDirectory();
     await directory.writeLog({ term: 1, vote: 1n, commit: 3 }, [1, 1], [addition(3, 2n), addition(4, 3n)]);
     await directory.writeDatabase(2, 1, confStateOf(1n));
@@ -331,7 +331,7 @@ describe('opening again', () => {
     await closeState(state);
   });
 
-  test('the database may be ahead of the commit index that was written, not of the log', async () => {
+  test('accepts a database ahead of the stored commit index, but not one ahead of the log', async () => {
     const ahead = new DataDirectory();
     await ahead.writeLog({ term: 1, vote: 1n, commit: 1 }, [1, 1, 1]);
     await ahead.writeDatabase(3, 1, confStateOf(1n));
@@ -345,7 +345,7 @@ describe('opening again', () => {
     expect(await failure(beyond.open())).toContain('ends at index 3');
   });
 
-  test('a database without its log, and a log of which the beginning is gone, are refused in one line', async () => {
+  test('refuses a database without a WAL, and a WAL whose beginning is missing, with a one-line error', async () => {
     const alone = new DataDirectory();
     await alone.writeDatabase(3, 1, confStateOf(1n));
     expect(await failure(alone.open())).toBe('the database in /data is there, but its WAL in /data/member/wal is not');

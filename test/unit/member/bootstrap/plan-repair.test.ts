@@ -70,20 +70,36 @@ test.each<[string, RepairStep, Facts[]]>([
   ['a stored snapshot', 'open', [waiting(150), { hasSnapshot: true }]],
   ['a stored snapshot beside damage', 'await-state', [DAMAGED, { hasSnapshot: true }]],
   ['a sound database that was set aside', 'resume', [waiting(150)]],
-  ['the same among etcd members', 'resume', [waiting(150), ETCD]],
-  ['the same, outvoted', 'await-state', [waiting(150), { wasOutvoted: true }]],
-  ['the same, behind the WAL', 'await-state', [waiting(99)]],
-  ['the same, ahead of the WAL', 'await-state', [waiting(201)]],
+  ['a sound database that was set aside, among etcd members', 'resume', [waiting(150), ETCD]],
+  [
+    'a database that was set aside because it differs from the quorum',
+    'await-state',
+    [waiting(150), { wasOutvoted: true }],
+  ],
+  ['a database that was set aside and is behind the WAL', 'await-state', [waiting(99)]],
+  ['a database that was set aside and is ahead of the WAL', 'await-state', [waiting(201)]],
   ['a damaged index that was set aside', 'rebuild-indexes', [BAD_INDEX_ASIDE]],
-  ['the same, outvoted', 'await-state', [BAD_INDEX_ASIDE, { wasOutvoted: true }]],
-  ['the same after a failed rebuild', 'await-state', [BAD_INDEX_ASIDE, NO_SPACE]],
+  [
+    'a damaged index that was set aside and differs from the quorum',
+    'await-state',
+    [BAD_INDEX_ASIDE, { wasOutvoted: true }],
+  ],
+  ['a damaged index that was set aside, after a failed rebuild', 'await-state', [BAD_INDEX_ASIDE, NO_SPACE]],
   ['an unreadable replacement and no healthy peer', 'await-peers', [waiting(), UNREADABLE, NO_PEER]],
   ['damage and an etcd leader', 'discard-log', [waiting(), ETCD]],
   ['an unreadable database and only an etcd leader', 'await-state', [waiting(undefined, true), ETCD, ONE_PEER]],
   ['an unreadable database and an etcd quorum', 'discard-log', [waiting(undefined, true), ETCD, QUORUM]],
   ['WAL damage among the applied entries', 'restart-wal', [{ wal: 'damaged' }, ALONE]],
-  ['WAL damage after them, and a quorum', 'discard-log', [{ wal: 'damaged', database: at(99) }, QUORUM]],
-  ['WAL damage after them, and one peer', 'await-peers', [{ wal: 'damaged', database: at(99) }, ONE_PEER]],
+  [
+    'WAL damage after the applied entries, and a healthy quorum',
+    'discard-log',
+    [{ wal: 'damaged', database: at(99) }, QUORUM],
+  ],
+  [
+    'WAL damage after the applied entries, and only one healthy peer',
+    'await-peers',
+    [{ wal: 'damaged', database: at(99) }, ONE_PEER],
+  ],
   ['a lost log', 'ask-peers', [LOST_LOG]],
   ['a lost log and a quorum', 'replace-lost-log', [LOST_LOG, QUORUM]],
   ['a lost log and one peer', 'await-peers', [LOST_LOG, ONE_PEER]],
@@ -94,11 +110,11 @@ test.each<[string, RepairStep, Facts[]]>([
   ['a lost log in a copy', 'replace-lost-log', [LOST_LOG, ALONE, { mode: 'copy' }]],
   ['a damaged database in a copy', 'refuse-no-source', [DAMAGED, { mode: 'copy' }]],
   ['damage and --auto-repair=false', 'refuse-disabled', [BAD_INDEX, { mode: 'report' }]],
-])('%s: %s', (_, step, parts) => {
+])('given %s, the next repair step is %s', (_, step, parts) => {
   expect(planRepair(merged(parts))).toBe(step);
 });
 
-describe('in every combination', () => {
+describe('for every combination of facts', () => {
   const dimensions: Facts[][] = [
     [
       {},
@@ -125,12 +141,12 @@ describe('in every combination', () => {
   const stepsWith = (facts: Facts): RepairStep[] =>
     [...new Set(all.map((parts) => planRepair(merged([...parts, facts]))))].sort();
 
-  test('no file changes while a read failure is recent, or concerns the storage', () => {
+  test('no file is changed after a recent read failure or a failure of the whole storage', () => {
     expect(stepsWith({ readFailure: 'recent' })).toEqual(['retry-read']);
     expect(stepsWith({ readFailure: 'storage' })).toEqual(['refuse-unreadable', 'retry-read']);
   });
 
-  test('no log is given up without a quorum of the others', () => {
+  test('the log is discarded or replaced only if the other members form a quorum', () => {
     expect(stepsWith(ONE_PEER).filter((step) => step.endsWith('-log'))).toEqual([]);
     expect(stepsWith(QUORUM).filter((step) => step.endsWith('-log'))).toEqual(['discard-log', 'replace-lost-log']);
   });

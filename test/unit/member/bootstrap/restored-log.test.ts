@@ -1,4 +1,4 @@
-/** A log that begins with a restored snapshot: its entries do not give what the snapshot held. */
+/** A log that begins at a restored snapshot cannot rebuild the contents of that snapshot. */
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import type { MemberState } from '#member/bootstrap/member-state.ts';
@@ -13,16 +13,16 @@ const FLAGS = [
   '--initial-cluster=a=http://a:2380,b=http://b:2380',
   '--initial-advertise-peer-urls=http://a:2380',
 ];
-const GONE = /the database in \/data is gone, .* remove this member from the cluster, and add it again/;
+const DATABASE_MISSING = /the database in \/data is gone, .* remove this member from the cluster, and add it again/;
 
-function founding(): Bootstrap {
+function initialCluster(): Bootstrap {
   const members = ['a', 'b'].map((name) => ({ name, peerURLs: [`http://${name}:2380`] }));
   return bootstrap((bytes) => createHash('sha1').update(bytes).digest(), members, 'etcd-cluster', 'a');
 }
 
-/** As `snapshot restore` does, in a small file. */
+/** Writes the WAL that `snapshot restore` would write, in a small segment. */
 async function writeRestoredLog({ files }: DataDirectory): Promise<void> {
-  const { self, clusterId, entries, hardState, members } = founding();
+  const { self, clusterId, entries, hardState, members } = initialCluster();
   const options = { fs: files, dir: WAL_DIR, clock: new ManualClock(), logger: silentLogger, segmentBytes: 1 << 16 };
   const wal = createWal(options, { nodeID: self.id, clusterID: clusterId });
   const confState = confStateOf(...members.map(({ id }) => id));
@@ -33,10 +33,10 @@ async function writeRestoredLog({ files }: DataDirectory): Promise<void> {
   await new Promise<void>((resolve) => wal.close(() => resolve()));
 }
 
-/** What `snapshot restore` leaves, taken over; then `count` entries, of which all but the last are in the database. */
+/** A restored and migrated directory with `count` further entries, all but the last of which are applied. */
 async function restored(count: number): Promise<DataDirectory> {
   const directory = new DataDirectory();
-  const first = founding();
+  const first = initialCluster();
   await writeRestoredLog(directory);
   const confState = confStateOf(...first.members.map(({ id }) => id));
   await directory.writeDatabase(2, 1, confState);
@@ -57,7 +57,7 @@ function append({ log }: MemberState, from: number, count: number): Promise<void
 }
 
 describe('a log that begins with a restored snapshot', () => {
-  test('starts there, at the first opening and later', async () => {
+  test('starts at the snapshot index, on the first open and after further entries', async () => {
     for (const count of [0, 1, 5]) {
       const state = await (await restored(count)).open(FLAGS);
       expect([state.logStart, state.isRestored]).toEqual([{ index: 2, term: 1 }, true]);
@@ -66,26 +66,26 @@ describe('a log that begins with a restored snapshot', () => {
     }
   });
 
-  test('does not make up for a database that is gone, and stays as it was', async () => {
+  test('refuses to start if the database is missing, and creates no new database', async () => {
     for (const count of [0, 5]) {
       const directory = await restored(count);
       const { files } = directory;
       for (const name of files.list(DATABASE_DIR)) files.remove(`${DATABASE_DIR}/${name}`);
-      for (let start = 0; start < 2; start++) await expect(directory.open(FLAGS)).rejects.toThrow(GONE);
+      for (let start = 0; start < 2; start++) await expect(directory.open(FLAGS)).rejects.toThrow(DATABASE_MISSING);
       expect(files.list(DATABASE_DIR)).toEqual([]);
     }
   });
 
-  test('nor for one that is there and holds nothing', async () => {
+  test('refuses to start if the database is empty', async () => {
     const directory = new DataDirectory();
     await writeRestoredLog(directory);
     await directory.writeDatabase(0, 0, confStateOf());
-    await expect(directory.open(FLAGS)).rejects.toThrow(GONE);
+    await expect(directory.open(FLAGS)).rejects.toThrow(DATABASE_MISSING);
   });
 });
 
 describe('a log that goes back to the first entry', () => {
-  test('makes up for a database that is gone, also with marks of its own', async () => {
+  test('can rebuild a missing database, even if it contains snapshot records', async () => {
     const directory = new DataDirectory();
     const state = await directory.open(FLAGS);
     const mark = { index: 2, term: 1, confState: confStateOf(1n, 2n) };

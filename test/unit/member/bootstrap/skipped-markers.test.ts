@@ -1,4 +1,4 @@
-/** A start whose markers stay unreadable. */
+/** A start during which marker files stay unreadable. */
 import { expect, test, vi } from 'vitest';
 import { must } from '#core/base/assert.ts';
 import type { MemberState } from '#member/bootstrap/member-state.ts';
@@ -26,7 +26,7 @@ function open(directory: CheckedDirectory, isOverdue: boolean): Promise<MemberSt
   return directory.open([], undefined, { isOverdue, clock: new NodeClock() });
 }
 
-test('a sound member starts without them after the retries, and rewrites them', async () => {
+test('a healthy member starts without its unreadable markers after the retries, and rewrites them', async () => {
   const { directory, heal } = await prepare('killed', /(peers|agreement|running)$/);
   await expect(open(directory, false)).rejects.toThrow('EIO');
   const deps = { clock: new NodeClock(), logger: silentLogger, config: { ...config([]), readRetryMs: 100 } };
@@ -45,10 +45,13 @@ test.each([
   ['a truncated WAL, with peers', 'peers'],
   ['rejoining', 'rejoining'],
   ['stopped', 'repairs'],
-])('%s: the start needs %s, and changes no marker', async (state, marker) => {
-  const { directory, heal } = await prepare(state, new RegExp(`(${marker}|agreement)$`));
-  await expect(open(directory, true)).rejects.toThrow('EIO');
-  heal();
-  const untouched = await prepare(state, /^$/);
-  expect(directory.real.readMarkers()).toEqual(untouched.directory.real.readMarkers());
-});
+])(
+  'in the state "%s", the start fails if the marker %s is unreadable, and changes no marker',
+  async (state, marker) => {
+    const { directory, heal } = await prepare(state, new RegExp(`(${marker}|agreement)$`));
+    await expect(open(directory, true)).rejects.toThrow('EIO');
+    heal();
+    const untouched = await prepare(state, /^$/);
+    expect(directory.real.readMarkers()).toEqual(untouched.directory.real.readMarkers());
+  },
+);

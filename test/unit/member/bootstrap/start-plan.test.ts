@@ -68,7 +68,7 @@ async function* crashedStarts(row: StartCase): AsyncGenerator<[CheckedDirectory,
   }
 }
 
-describe.each(Object.entries(START_STATES))('%s', (_name, row) => {
+describe.each(Object.entries(START_STATES))('a start from the directory state "%s"', (_name, row) => {
   test(`takes the steps: ${row.steps}`, async () => {
     const steps: unknown[] = [];
     const logger: Logger = {
@@ -80,7 +80,7 @@ describe.each(Object.entries(START_STATES))('%s', (_name, row) => {
     expect(steps.join(' ')).toBe(row.steps);
   });
 
-  test("keeps the operator's copies", async () => {
+  test("keeps the operator's own copies of database and WAL files", async () => {
     const directory = await prepare(row);
     const { files } = directory;
     const copies = OPERATOR_COPIES.filter((path) => files.exists(dirname(path)));
@@ -101,7 +101,7 @@ describe.each(Object.entries(START_STATES))('%s', (_name, row) => {
   });
 });
 
-test('an interrupted --force-new-cluster gives no vote in the old cluster to a start without the flag', async () => {
+test('after an interrupted --force-new-cluster, a start without the flag does not vote in the old cluster', async () => {
   const row = START_STATES['forced while rejoining'] as StartCase;
   let voting = 0;
   for await (const [directory, label] of crashedStarts(row)) {
@@ -149,7 +149,7 @@ function combinations<T extends object>(choices: { readonly [Key in keyof T]: re
   ) as T[];
 }
 
-test('no combination of facts and flags replaces data, skips a repair, or forces twice', () => {
+test('no combination of directory state and flags replaces data, skips a repair, or forces a new cluster twice', () => {
   const both = [false, true];
   const repairs = { detections: 1, recentMs: [], repairs: {}, pending: { file: 'wal', fault: '' } } as const;
   const states = combinations<StartState>({

@@ -20,7 +20,7 @@ beforeEach(async () => {
 
 afterEach(() => listeners.close());
 
-/** A client that has said enough for the server to know what it speaks. */
+/** Connects a client that has sent enough for the server to detect its protocol. */
 async function client(): Promise<Socket> {
   const socket = connect(listeners.clientPorts[0] ?? 0, '127.0.0.1');
   await once(socket, 'connect');
@@ -37,24 +37,24 @@ function open(): Socket[] {
   return accepted;
 }
 
-// Found by `npm run faults -- --seed 2 --round 15`: connections to a member that was about to start were reset.
-test('a client that resets its connection before the server serves ends nothing', async () => {
+// Regression test: connections to a member that was still starting were reset.
+test('a connection reset during startup causes no uncaught exception, and other clients are still served', async () => {
   const uncaught: unknown[] = [];
   const note = (error: unknown): void => void uncaught.push(error);
   process.prependOnceListener('uncaughtException', note);
-  const gone = await client();
-  const patient = await client();
-  gone.resetAndDestroy();
+  const reset = await client();
+  const remaining = await client();
+  reset.resetAndDestroy();
   await sleep(100);
   process.off('uncaughtException', note);
   expect(uncaught).toEqual([]);
   const accepted = open();
-  expect(accepted.map(({ remotePort }) => remotePort)).toEqual([patient.localPort]);
+  expect(accepted.map(({ remotePort }) => remotePort)).toEqual([remaining.localPort]);
   for (const socket of accepted) expect(socket.listenerCount('error')).toBe(0);
-  patient.destroy();
+  remaining.destroy();
 });
 
-test('what arrives while the server starts is served when it does', async () => {
+test('a request that arrives during startup is served once the member is ready', async () => {
   const waiting = await client();
   const accepted = open();
   expect(accepted).toHaveLength(1);

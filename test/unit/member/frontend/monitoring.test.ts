@@ -58,7 +58,7 @@ async function statusOf(path: string): Promise<number> {
 
 const PATHS = ['/livez', '/health?serializable=true', '/metrics', '/health', '/readyz', '/ui/'];
 
-test('while its data are opened a member is alive and not ready, and then as it says itself', async () => {
+test('a member is live but not ready while it opens its data, and then reports its real health', async () => {
   expect(await Promise.all(PATHS.map(statusOf))).toEqual([200, 200, 200, 503, 503, 404]);
   monitoring.follow(MEMBER, (routes) => routes.prefix('/ui/', async () => ({ status: 200, headers: {}, body: '' })));
   expect(await Promise.all(PATHS.map(statusOf))).toEqual([200, 200, 200, 200, 200, 200]);

@@ -7,11 +7,11 @@ test.each([
   ['--discovery-password SECRET --name a', '--discovery-password *** --name a'],
   ['--discovery-password=SECRET a', '--discovery-password=*** a'],
   ['--discovery-endpoints=https://id:SECRET@h', '--discovery-endpoints=https://***@h'],
-])('%s is served as %s', (line, served) => {
+])('the command line %s is redacted to %s', (line, served) => {
   expect(redactArguments(line.split(' ')).join(' ')).toBe(served);
 });
 
-test('other arguments are unchanged', () => {
+test('arguments without credentials are unchanged', () => {
   const argv = ['/lib/@scope/quorate', '--name=a@b', '--initial-cluster', 'a=http://h:2380,b=http://i:2380'];
   expect(redactArguments(argv)).toEqual(argv);
 });

@@ -1,4 +1,4 @@
-/** etcd's data directory is taken over whole or not at all, whatever happens on the way. */
+/** The migration of an etcd data directory is atomic under any failure. */
 import { expect, describe, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -50,7 +50,7 @@ interface DatabaseShape {
   readonly term?: number;
 }
 
-/** What an etcd's database file holds: a key with many versions, members, and how far it is. */
+/** Builds an etcd database file: one key with many versions, the members and the consistent index. */
 function databaseOf(shape: DatabaseShape): Uint8Array {
   const { index, confState, learners = [], members, version = '3.5.0', removed = [], term = 1 } = shape;
   const files = new MemoryFileSystem();
@@ -94,12 +94,12 @@ function change(index: number, type: number, nodeId: bigint): EntryInit {
 }
 
 const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode } = ConfChangeType;
-const FOUNDED = [change(1, ConfChangeAddNode, 1n), change(2, ConfChangeAddNode, 2n)];
+const BOOTSTRAP_ENTRIES = [change(1, ConfChangeAddNode, 1n), change(2, ConfChangeAddNode, 2n)];
 const LATER = Array.from({ length: 6 }, (_, at) => ({ type: 0, term: 1, index: at + 3, data: utf8Encode(`e${at}`) }));
 /** The database is behind the log, as after a kill. */
 const BEHIND = databaseOf({ index: 5, confState: confStateOf(1n, 2n), members: [1n, 2n] });
 
-async function prepared(seed = 1, database = BEHIND, entries: readonly EntryInit[] = [...FOUNDED, ...LATER]) {
+async function prepared(seed = 1, database = BEHIND, entries: readonly EntryInit[] = [...BOOTSTRAP_ENTRIES, ...LATER]) {
   const directory = new DataDirectory(seed);
   await directory.writeLog({ term: 1, vote: 1n, commit: entries.length - 1 }, [], entries);
   writeFile(directory, DATABASE, database);
@@ -116,12 +116,12 @@ function writeFile({ files }: DataDirectory, path: string, bytes: Uint8Array): v
 
 const RECEIVED = databaseOf({ index: 10, confState: confStateOf(1n, 2n, 3n), members: [1n, 2n, 3n] });
 
-/** The log says that a snapshot at index 10 has taken its place; the database is at index 2. */
+/** The WAL records a received snapshot at index 10, while the database is still at index 2. */
 async function withReceivedSnapshot(): Promise<DataDirectory> {
   const directory = await prepared(
     1,
     databaseOf({ index: 2, confState: confStateOf(1n, 2n), members: [1n, 2n] }),
-    FOUNDED,
+    BOOTSTRAP_ENTRIES,
   );
   const options = { fs: directory.files, dir: WAL_DIR, clock: new ManualClock(), logger: silentLogger };
   const mark = { index: 10, term: 3, confState: confStateOf(1n, 2n, 3n) };
@@ -154,7 +154,7 @@ async function warningsOf(directory: DataDirectory): Promise<string> {
   return warnings.join('\n');
 }
 
-/** Every file of the directory, as text that shows a difference. */
+/** The contents of every file in the directory, as comparable text. */
 function contentsOf({ files }: DataDirectory): Map<string, string> {
   const found = new Map<string, string>();
   for (const dir of [DATABASE_DIR, WAL_DIR]) {
@@ -167,7 +167,7 @@ function digest(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('base64');
 }
 
-function expectTaken(state: MemberState, label = ''): void {
+function expectMigrated(state: MemberState, label = ''): void {
   expect([state.applied.index, state.store.currentRev, state.store.keyCount], label).toEqual([5, ROWS + 2, 0]);
   expect(state.applied.confState.voters, label).toEqual([1n, 2n]);
   expect(
@@ -179,8 +179,8 @@ function expectTaken(state: MemberState, label = ''): void {
   expect(state.store.versionAt(utf8Encode('k'), 7), label).toMatchObject({ main: 7, createRevision: 2, version: 6 });
 }
 
-/** A copy that etcd could start on, and nothing of it where it was. */
-function expectAside({ files }: DataDirectory, log: string, label = ''): void {
+/** Expects a copy that etcd could start on, and none of etcd's files at their old paths. */
+function expectOriginalKept({ files }: DataDirectory, log: string, label = ''): void {
   expect(digest(files.bytesOf(`${ASIDE}/member/snap/db`)), label).toBe(digest(BEHIND));
   expect(files.list(`${ASIDE}/member/snap`).length, label).toBe(2);
   const [segment = ''] = files.list(`${ASIDE}/member/wal`);
@@ -194,20 +194,20 @@ function logOf({ files }: DataDirectory): string {
   return digest(files.bytesOf(`${WAL_DIR}/${segment}`));
 }
 
-describe('a data directory of etcd', () => {
-  test('is migrated once, with the log behind the database, and set aside', async () => {
+describe('an etcd data directory', () => {
+  test('is migrated once, including unapplied log entries, and the original is set aside', async () => {
     const directory = await prepared();
     const log = logOf(directory);
     for (let start = 0; start < 3; start++) {
       const state = await directory.open();
-      expectTaken(state, `start ${start}`);
-      expectAside(directory, log);
+      expectMigrated(state, `start ${start}`);
+      expectOriginalKept(directory, log);
       await closeState(state);
     }
   });
 
   test.each(['power loss', 'kill'] as const)(
-    'is there whole or taken over whole after a %s at any step',
+    'is either untouched or completely migrated after a %s at any step',
     async (how) => {
       const outcomes = { before: 0, after: 0 };
       for (let step = 1, wasLost = true; wasLost; step++) {
@@ -223,15 +223,15 @@ describe('a data directory of etcd', () => {
           if (!wasLost) break;
           if (how === 'kill') files.kill();
           else files.crash();
-          const isTaken = files.exists(`${DATABASE_DIR}/${DATABASE_FILE}`);
-          outcomes[isTaken ? 'after' : 'before']++;
-          if (!isTaken) for (const [path, bytes] of before) expect(digest(files.bytesOf(path)), label).toBe(bytes);
-          // An etcd that starts now finds all that there was, or the guard.
+          const isMigrated = files.exists(`${DATABASE_DIR}/${DATABASE_FILE}`);
+          outcomes[isMigrated ? 'after' : 'before']++;
+          if (!isMigrated) for (const [path, bytes] of before) expect(digest(files.bytesOf(path)), label).toBe(bytes);
+          // An etcd member that starts now finds either all its files or the guard.
           if (!isGuard(files, DATABASE))
             expect([digest(files.bytesOf(DATABASE)), logOf(directory)]).toEqual([digest(BEHIND), log]);
           const state = await directory.open();
-          expectTaken(state, label);
-          expectAside(directory, log, label);
+          expectMigrated(state, label);
+          expectOriginalKept(directory, log, label);
           await closeState(state);
         }
       }
@@ -240,9 +240,9 @@ describe('a data directory of etcd', () => {
     },
   );
 
-  test('gets its members from the log: from the conf changes up to where the database ends', async () => {
+  test('gets its members from the conf changes in the log, up to the applied index', async () => {
     const entries = [
-      ...FOUNDED,
+      ...BOOTSTRAP_ENTRIES,
       change(3, ConfChangeAddLearnerNode, 3n),
       change(4, ConfChangeAddNode, 3n),
       change(5, ConfChangeRemoveNode, 2n),
@@ -261,7 +261,7 @@ describe('a data directory of etcd', () => {
     await closeState(state);
   });
 
-  test('of an etcd that died while it took over a snapshot from its leader: the database is the one that it had received', async () => {
+  test('is migrated from the received snapshot if etcd crashed while installing it', async () => {
     const directory = await withReceivedSnapshot();
     writeFile(directory, `${DATABASE_DIR}/000000000000000a.snap.db`, RECEIVED);
     const state = await directory.open();
@@ -271,10 +271,10 @@ describe('a data directory of etcd', () => {
     await closeState(state);
   });
 
-  test('does not count an addition that etcd rejected', async () => {
-    const entries = [...FOUNDED, change(3, ConfChangeAddNode, 3n), ...LATER.slice(1)];
+  test('does not count a member addition that etcd rejected', async () => {
+    const entries = [...BOOTSTRAP_ENTRIES, change(3, ConfChangeAddNode, 3n), ...LATER.slice(1)];
     const state = await (await prepared(1, BEHIND, entries)).open();
-    expectTaken(state);
+    expectMigrated(state);
     await closeState(state);
   });
 
@@ -290,7 +290,7 @@ describe('a data directory of etcd', () => {
   test('causes a warning only if it has v2 keys, in the log or in the .snap file', async () => {
     const withPut = (path: string): Promise<DataDirectory> => {
       const data = encodeRequest({ method: 'PUT', path, val: '/1/' });
-      return prepared(1, BEHIND, [...FOUNDED, ...LATER, { type: 0, term: 1, index: 9, data }]);
+      return prepared(1, BEHIND, [...BOOTSTRAP_ENTRIES, ...LATER, { type: 0, term: 1, index: 9, data }]);
     };
     const withStore = async (keys: object): Promise<DataDirectory> => {
       const directory = await prepared();
@@ -325,17 +325,17 @@ describe('a data directory of etcd', () => {
     await closeState(state);
   });
 
-  test('comes after one that was set aside before', async () => {
+  test('is set aside under a new name if etcd-original already exists', async () => {
     const directory = await prepared();
     directory.files.makeDir(ASIDE, 0o700);
     const state = await directory.open();
-    expectTaken(state);
+    expectMigrated(state);
     expect(directory.files.list(`${ASIDE}-2/member/snap`).sort()).toContain('db');
     await closeState(state);
   });
 });
 
-describe('a data directory that cannot be migrated stays as it is, and the error is one line', () => {
+describe('a failed migration leaves the directory unchanged and reports a one-line error', () => {
   async function refusal(directory: DataDirectory): Promise<string> {
     const before = contentsOf(directory);
     const text = await directory.open().then(
@@ -353,7 +353,7 @@ describe('a data directory that cannot be migrated stays as it is, and the error
     return text;
   }
 
-  test('a file that is no database, or ends early', async () => {
+  test('a database file that is invalid or truncated', async () => {
     expect(await refusal(await prepared(1, new Uint8Array(0)))).toContain(`the database ${DATABASE} is damaged`);
     expect(await refusal(await prepared(1, utf8Encode('x'.repeat(20_000))))).toContain('no valid meta page');
     for (let pages = 1; pages * PAGE_BYTES < BEHIND.length; pages += 3) {
@@ -361,11 +361,13 @@ describe('a data directory that cannot be migrated stays as it is, and the error
     }
   });
 
-  test('a log that is not there, ends before the database, or is damaged', async () => {
+  test('a WAL that is missing, damaged, or behind the database', async () => {
     const gone = await prepared();
     for (const name of gone.files.list(WAL_DIR)) gone.files.remove(`${WAL_DIR}/${name}`);
     expect(await refusal(gone)).toContain(`its WAL in ${WAL_DIR} is not`);
-    expect(await refusal(await prepared(1, BEHIND, FOUNDED))).toMatch(/ends at index 2, .*: start etcd on this/);
+    expect(await refusal(await prepared(1, BEHIND, BOOTSTRAP_ENTRIES))).toMatch(
+      /ends at index 2, .*: start etcd on this/,
+    );
     const damaged = await prepared();
     const [segment = ''] = damaged.files.list(WAL_DIR);
     const file = damaged.files.open(`${WAL_DIR}/${segment}`, 'write');
@@ -389,18 +391,18 @@ describe('a data directory that cannot be migrated stays as it is, and the error
     expect(await refusal(directory)).toContain('the members of the cluster cannot be determined');
   });
 
-  test('an older database than the log goes on from', async () => {
+  test('a database that is older than the start of the log', async () => {
     const text = await refusal(await withReceivedSnapshot());
     expect(text).toContain(`the log goes on from 10: ${DATABASE_DIR}/000000000000000a.snap.db is missing`);
   });
 
-  test('a cluster of a later version, also if only the log says so', async () => {
+  test('a newer cluster version, even if only the log records it', async () => {
     const members = { index: 5, confState: confStateOf(1n, 2n), members: [1n, 2n] };
     const text = 'invalid downgrade; server version is lower than determined cluster version: ';
     expect(await refusal(await prepared(1, databaseOf({ ...members, version: '3.99.0' })))).toContain(text);
     const data = encodeInternalRaftRequest({ clusterVersionSet: { ver: '4.0.0' } });
     const raised = { type: 0, term: 1, index: 9, data };
-    expect(await refusal(await prepared(1, BEHIND, [...FOUNDED, ...LATER, raised]))).toContain(text);
+    expect(await refusal(await prepared(1, BEHIND, [...BOOTSTRAP_ENTRIES, ...LATER, raised]))).toContain(text);
   });
 
   test('a full disk', async () => {
@@ -410,20 +412,20 @@ describe('a data directory that cannot be migrated stays as it is, and the error
       expect(await refusal(directory)).toContain('ENOSPC');
       directory.files.faults.write = undefined;
       const state = await directory.open();
-      expectTaken(state);
+      expectMigrated(state);
       await closeState(state);
     }
   });
 
   test(
-    'bits that flipped anywhere: refused, or no difference in what the file says of itself',
+    'random bit flips in the database are either reported as damage or do not prevent the migration',
     { timeout: 120_000 },
     async () => {
       const refused = new Set<string>();
       for (let seed = 0; seed < 300; seed++) {
         const random = new SeededRandom(seed);
         const bytes = BEHIND.slice();
-        // Behind the metas, of which one is enough.
+        // Skip the two meta pages: one valid meta page is enough.
         const at = 2 * PAGE_BYTES + random.below(bytes.length - 2 * PAGE_BYTES);
         bytes[at] = (bytes[at] ?? 0) ^ (1 << random.below(8));
         const text = await refusal(await prepared(1, bytes));
@@ -445,6 +447,6 @@ test.each([3, 4, 5])('a WAL whose first files were purged is migrated, with a sn
   const metadata = { index: mark, term: 1, confState: confStateOf(1n, 2n) };
   writeSnapFile(directory.files, DATABASE_DIR, { metadata, data: utf8Encode('{}') });
   const state = await directory.open();
-  expectTaken(state);
+  expectMigrated(state);
   await closeState(state);
 });

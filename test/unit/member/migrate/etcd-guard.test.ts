@@ -1,4 +1,4 @@
-/** No etcd ever starts on a directory of quorate's: from before the log's first byte there is a file that it refuses. */
+/** etcd must never start on a quorate directory: a guard file that etcd rejects exists before the WAL does. */
 import { expect, describe, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { DatabaseWriter } from '#adapters/storage/bbolt/database-writer.ts';
@@ -16,7 +16,7 @@ import { DATABASE_FILE, FORMAT_1_FILE } from '#adapters/storage/database-files.t
 
 const GUARD = `${DATABASE_DIR}/db`;
 
-/** What an etcd of 3.5 makes before it asks for the log: its buckets, or not even those. */
+/** The database that etcd 3.5 creates before it opens the WAL, with or without buckets. */
 function etcdDatabase(buckets: readonly string[], row?: string): Uint8Array {
   const files = new MemoryFileSystem();
   const writer = new DatabaseWriter(files.open('/db', 'create'));
@@ -45,17 +45,17 @@ async function ofFirstRelease(beside?: Uint8Array, seed = 1): Promise<DataDirect
 const bytesOfLog = ({ files }: DataDirectory): string[] =>
   files.list(WAL_DIR).map((name) => `${name} ${Buffer.from(files.bytesOf(`${WAL_DIR}/${name}`)).toString('base64')}`);
 
-test('the guard says what to do to whoever reads it', () => {
+test('the guard file contains instructions for the operator', () => {
   const text = Buffer.from(guardBytes()).toString('latin1');
   expect(text).toMatch(/belongs to quorate[^]*DO NOT DELETE[^]*quorate to-etcd --data-dir/);
 });
 
-describe('the guard is on disk before the log changes', () => {
+describe('the guard file is durable before the WAL changes, after a power loss at any step', () => {
   test.each([
     ['a new directory', () => Promise.resolve(new DataDirectory())],
-    ['one of the first release', () => ofFirstRelease()],
-    ['one beside whose database an etcd left an empty one', () => ofFirstRelease(etcdDatabase(['key', 'meta']))],
-    ['one in which an etcd made a file and no more', () => ofFirstRelease(new Uint8Array(0))],
+    ['a directory of the first release', () => ofFirstRelease()],
+    ['a directory in which etcd left an empty database', () => ofFirstRelease(etcdDatabase(['key', 'meta']))],
+    ['a directory in which etcd left a zero-length file', () => ofFirstRelease(new Uint8Array(0))],
   ])('%s', async (_name, make) => {
     let crashes = 0;
     for (let step = 1, wasLost = true; wasLost; step++) {
@@ -78,7 +78,7 @@ describe('the guard is on disk before the log changes', () => {
   });
 });
 
-test('a database that an etcd has filled beside our own is kept, and ours goes on', async () => {
+test("a non-empty etcd database beside quorate's database is set aside, and quorate's database is used", async () => {
   const theirs = etcdDatabase(['key', 'meta'], 'row');
   for (let step = 1, wasLost = true; wasLost; step++) {
     const directory = await ofFirstRelease(theirs, step);
@@ -98,7 +98,7 @@ test('a database that an etcd has filled beside our own is kept, and ours goes o
   }
 });
 
-test('the guard alone is nothing to migrate: the member goes on from its log', async () => {
+test('the guard file is not migrated as an etcd database: the member rebuilds its state from its log', async () => {
   const directory = new DataDirectory();
   const first = await directory.open();
   await closeState(first);

@@ -125,7 +125,7 @@ describe.each([false, true])('with a stored snapshot: %s', (hasSnapshot) => {
   });
 });
 
-test('a new directory has a durable guard before its database exists', async () => {
+test('a new directory has a durable format guard before its database exists', async () => {
   let databases = 0;
   for (let step = 1; databases < 5; step++) {
     const directory = new DataDirectory(step);

@@ -1,4 +1,4 @@
-/** A snapshot from the leader is stored, and the next start goes on from it, whatever happens on the way. */
+/** A stored snapshot from the leader is used by the next start, under any failure. */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { commitIncoming, incomingMetadata, storeIncoming } from '#member/snapshot/incoming-snapshot.ts';
@@ -30,7 +30,7 @@ interface Situation {
 const SITUATIONS: [string, Situation][] = [
   ['behind', { hardState: { term: 1, vote: 2n, commit: 4 }, entries: [1, 1, 1, 1], applied: 4, kept: [] }],
   [
-    'with entries of a former leader that nobody else has, beyond the snapshot',
+    'with uncommitted entries of a former leader beyond the snapshot index',
     {
       hardState: { term: 2, vote: 1n, commit: 4 },
       entries: [1, 1, 1, 1, ...Array<number>(10).fill(2)],
@@ -39,7 +39,7 @@ const SITUATIONS: [string, Situation][] = [
     },
   ],
   [
-    'that was brought up by the log meanwhile',
+    'that has meanwhile caught up through the log',
     {
       hardState: { term: 3, vote: 2n, commit: 11 },
       entries: [1, 1, 1, 1, 1, 1, 1, 1, 3, 3, 3, 3],
@@ -70,8 +70,8 @@ async function store({ files }: DataDirectory, { metadata, database } = SNAPSHOT
 }
 
 /**
- * Checks that it is a state to go on from, and which: the one before, or that of a log which begins at the snapshot while the
- * database is still the old one.
+ * Checks that the state is consistent. Returns 'old' for the state before the snapshot, and 'new' if the log begins at
+ * the snapshot while the database is still the old one.
  */
 function expectUsable(state: MemberState, situation: Situation, label: string): 'old' | 'new' {
   const { applied, awaited, hardState, logStart, entries } = state;
@@ -82,7 +82,7 @@ function expectUsable(state: MemberState, situation: Situation, label: string): 
   expect(applied.confState.voters, label).toEqual(OLD.voters);
   expect(hardState.commit, label).toBeGreaterThanOrEqual(applied.index);
   expect(hardState.term, label).toBeGreaterThanOrEqual(situation.hardState.term);
-  // A vote given in a term is given for all of it.
+  // A vote stays valid for its entire term.
   if (hardState.term === situation.hardState.term) expect(hardState.vote, label).toBe(situation.hardState.vote);
   const raft = new Raft({
     id: 1n,
@@ -115,16 +115,16 @@ function expectUsable(state: MemberState, situation: Situation, label: string): 
   return isNew ? 'new' : 'old';
 }
 
-/** Opens it until that works without the power going; at most the one loss that was asked for comes in between. */
-async function openSurely(directory: DataDirectory): Promise<MemberState> {
+/** Opens the directory, and retries once if the scheduled power loss interrupts that. */
+async function openDespitePowerLoss(directory: DataDirectory): Promise<MemberState> {
   const first = await directory.untilPowerLoss(() => directory.open());
   if (first !== undefined) return first;
   directory.files.crash();
   return directory.open();
 }
 
-describe.each(SITUATIONS)('a member %s', (_, situation) => {
-  test('goes on from the snapshot at every start, until the database has followed', async () => {
+describe.each(SITUATIONS)('a stored snapshot on a member %s', (_, situation) => {
+  test('is used at every start until the database has caught up with it', async () => {
     const directory = await prepared(situation, 1);
     await store(directory);
     for (let start = 0; start < 3; start++) {
@@ -140,7 +140,7 @@ describe.each(SITUATIONS)('a member %s', (_, situation) => {
     await closeState(state);
   });
 
-  test('has the old state or the new one after a loss of power at any step', async () => {
+  test('leaves either the old or the new state after a power loss at any step', async () => {
     const outcomes = { old: 0, new: 0 };
     let wasLost = true;
     for (let step = 1; wasLost; step++) {
@@ -152,13 +152,13 @@ describe.each(SITUATIONS)('a member %s', (_, situation) => {
         wasLost = directory.files.powerLost;
         if (wasLost) directory.files.crash();
         const isStored = !wasLost;
-        const state = await openSurely(directory);
+        const state = await openDespitePowerLoss(directory);
         wasLost ||= directory.files.faults.powerLossAtStep === undefined;
         const outcome = expectUsable(state, situation, label);
         if (isStored) expect(outcome, label).toBe('new');
         outcomes[outcome]++;
         await closeState(state);
-        // What an interruption leaves behind is in nobody's way.
+        // Files left by the interruption do not block a later snapshot.
         if (outcome === 'old') {
           await store(directory);
           const again = await directory.open();
@@ -172,7 +172,7 @@ describe.each(SITUATIONS)('a member %s', (_, situation) => {
   });
 });
 
-describe('a snapshot that is not stored', () => {
+describe('an incoming snapshot is discarded', () => {
   const situation = SITUATIONS[0]?.[1] as Situation;
 
   async function refused(
@@ -193,7 +193,7 @@ describe('a snapshot that is not stored', () => {
     return text;
   }
 
-  test('its sender goes away', async () => {
+  test('if the sender disconnects', async () => {
     const { database } = SNAPSHOT;
     async function* cut(): AsyncGenerator<Uint8Array> {
       yield* inPieces(database.subarray(0, 5000), 1000);
@@ -202,7 +202,7 @@ describe('a snapshot that is not stored', () => {
     expect(await refused(cut())).toBe('Error: the sender is gone');
   });
 
-  test('it ends early, is of another index, or no database at all', async () => {
+  test('if it is truncated, has the wrong index, or is not a database', async () => {
     const { database } = SNAPSHOT;
     expect(await refused(inPieces(database.subarray(0, database.length - 4096), 1000))).toContain('DatabaseError');
     const other = leaderSnapshot({ index: 11, term: 3, confState: NEW });
@@ -211,7 +211,7 @@ describe('a snapshot that is not stored', () => {
     expect(await refused(inPieces(new Uint8Array(0), 1000))).toContain('DatabaseError');
   });
 
-  test('the disk is full or fails', async () => {
+  test('if the disk is full or fails', async () => {
     const { database } = SNAPSHOT;
     const full = await refused(inPieces(database, 1000), ({ files }) => {
       files.faults.write = { code: 'ENOSPC', afterBytes: 3000 };
@@ -223,7 +223,7 @@ describe('a snapshot that is not stored', () => {
     expect(failing).toContain('EIO');
   });
 
-  test('a later one takes the place of one that waits', async () => {
+  test('if a newer snapshot arrives before it is installed', async () => {
     const directory = await prepared(situation, 1);
     await store(directory);
     const later = leaderSnapshot({ index: 20, term: 4, confState: NEW });

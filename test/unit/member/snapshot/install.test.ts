@@ -1,4 +1,4 @@
-/** A running member gets a snapshot from its leader: what it promises, and what it holds after a loss of power at any step. */
+/** A running member installs a snapshot: what it acknowledges, and what it holds after a power loss at any step. */
 import { describe, expect, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { commitIncoming, storeIncoming } from '#member/snapshot/incoming-snapshot.ts';
@@ -33,7 +33,7 @@ class Process {
   handler: PeerHandler | undefined;
   sent: Message[] = [];
   failure: Error | undefined;
-  /** Once it is dead, nothing that it does counts. */
+  /** Once this is false, the process's timers and callbacks are ignored. */
   isAlive = true;
 
   private constructor(member: LocalMember) {
@@ -75,7 +75,7 @@ class Process {
     });
     const process = new Process(member);
     made.process = process;
-    // It never comes to serve: the leader does not take proposals.
+    // The member never becomes ready, because this leader accepts no proposals.
     member.start().catch(ignore);
     await new Promise((resolve) => setImmediate(resolve));
     process.handler = made.handler;
@@ -90,7 +90,7 @@ class Process {
     return this.member.state.cluster.version;
   }
 
-  /** Resolves when the leader gets its answer. */
+  /** Resolves when the leader gets the response. */
   receive(index: number): Promise<void> {
     const { metadata, database } = leaderSnapshot({ index, term: TERM, confState: NEW });
     const message = { ...newMessage(MessageType.MsgSnap, 1n), from: 2n, term: TERM };
@@ -109,7 +109,7 @@ class Process {
     this.handler?.process({ ...message, index: from - 1, logTerm: TERM, entries, commit });
   }
 
-  /** The highest index that it told the leader it has. */
+  /** The highest index that the member has acknowledged to the leader. */
   get acknowledged(): number {
     const accepted = this.sent.filter(({ type, reject }) => type === MessageType.MsgAppResp && !reject);
     return Math.max(0, ...accepted.map(({ index }) => index));
@@ -158,20 +158,20 @@ async function memberBehind(seed: number): Promise<DataDirectory> {
   return directory;
 }
 
-/** Or what was being made of one. */
+/** Whether a stored snapshot or a partial import of one exists. */
 function hasSnapshot({ files }: DataDirectory): boolean {
   return files.list(DATABASE_DIR).some((name) => name.startsWith('incoming') || name.startsWith('taken'));
 }
 
 async function until(condition: () => boolean): Promise<void> {
-  for (let turns = 0; !condition(); turns++) {
-    if (turns > 20_000) throw new Error('not within its time');
-    await new Promise((resolve) => setTimeout(resolve, turns < 50 ? 0 : 1));
+  for (let iterations = 0; !condition(); iterations++) {
+    if (iterations > 20_000) throw new Error('timed out waiting for the condition');
+    await new Promise((resolve) => setTimeout(resolve, iterations < 50 ? 0 : 1));
   }
 }
 
 describe('a snapshot for a running member', () => {
-  test('takes the place of its database, and the entries after it follow', async () => {
+  test('replaces the database, and later entries are applied on top of it', async () => {
     const directory = await memberBehind(1);
     const process = await Process.start(directory);
     const { store } = process.member.state;
@@ -185,7 +185,7 @@ describe('a snapshot for a running member', () => {
     await process.member.stop();
   });
 
-  test('entries that wait for it do not stay in memory, and are applied all the same', async () => {
+  test('entries that arrive during the installation are evicted from memory, and are still applied', async () => {
     const directory = await memberBehind(1);
     const process = await Process.start(directory);
     const released = Promise.withResolvers<void>();
@@ -206,7 +206,7 @@ describe('a snapshot for a running member', () => {
     await process.member.stop();
   });
 
-  test('one that comes while another is installed takes its place', async () => {
+  test('supersedes a snapshot that is still being installed', async () => {
     const directory = await memberBehind(1);
     const process = await Process.start(directory);
     await process.receive(10);
@@ -218,7 +218,7 @@ describe('a snapshot for a running member', () => {
     await process.member.stop();
   });
 
-  test('one that a release before 0.2 has stored, under its name for it, is installed at the next start', async () => {
+  test('is installed at the next start if a release before 0.2 stored it under the old file name', async () => {
     const directory = await memberBehind(1);
     const { files } = directory;
     const { metadata, database } = leaderSnapshot({ index: 10, term: TERM, confState: NEW });
@@ -232,7 +232,7 @@ describe('a snapshot for a running member', () => {
   });
 });
 
-test('after a loss of power at any step the member has what it had, or goes on from the snapshot', async () => {
+test('leaves either the old state or the snapshot after a power loss at any step', async () => {
   const outcomes = { before: 0, after: 0 };
   let wasLost = true;
   for (let step = 1; wasLost; step++) {
@@ -240,10 +240,10 @@ test('after a loss of power at any step the member has what it had, or goes on f
     const directory = await memberBehind(step);
     const process = await Process.start(directory);
     directory.files.faults.powerLossAtStep = directory.files.steps + step;
-    let isAnswered = false;
+    let hasResponded = false;
     process.receive(10).then(() => {
       if (directory.files.powerLost) return;
-      isAnswered = true;
+      hasResponded = true;
       process.append(11, 12);
     }, ignore);
     const { files } = directory;
@@ -256,12 +256,12 @@ test('after a loss of power at any step the member has what it had, or goes on f
 
     const next = await Process.start(directory);
     await until(() => !next.member.raft.awaitsSnapshot);
-    if (isAnswered) expect(next.member.raft.committed, label).toBeGreaterThanOrEqual(10);
+    if (hasResponded) expect(next.member.raft.committed, label).toBeGreaterThanOrEqual(10);
     expect(next.member.raft.lastIndex, label).toBeGreaterThanOrEqual(acknowledged);
     const isAfter = next.member.raft.committed >= 10;
     outcomes[isAfter ? 'after' : 'before']++;
     expect(next.version, label).toBe(isAfter ? '3.0.10' : '3.0.4');
-    // Whatever was left behind is in nobody's way.
+    // Leftover files do not block a later snapshot.
     if (!isAfter) await next.receive(10);
     await until(() => {
       // A message that comes before the start is lost.

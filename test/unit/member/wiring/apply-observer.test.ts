@@ -9,7 +9,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const command = (kind: string, request: object): Command => ({ kind, request }) as unknown as Command;
 const PUT = command('put', { key: bytes('k"1'), value: bytes('secret') });
 
-test('a slow apply is logged with its numbers, one that is quick enough is not', () => {
+test('a slow apply is logged with its duration and request, and a fast one is not', () => {
   const lines: unknown[] = [];
   const logger = { ...silentLogger, warn: (...line: unknown[]) => lines.push(line) };
   const observer = new ApplyObserver(createEtcdMetrics(new MetricRegistry()), logger, 100);
@@ -29,9 +29,9 @@ test.each([
   [command('leaseGrant', { TTL: 60, ID: 255n }), 'lease_grant:<ttl:60-second id:ff >'],
   [command('leaseRevoke', { ID: 255n }), 'lease_revoke:<id:ff >'],
   [command('authUserAdd', { name: 'root', password: 'secret' }), 'authUserAdd'],
-])('%o', (given, text) => expect(requestText(given)).toBe(text));
+])('requestText formats %o for the log', (given, text) => expect(requestText(given)).toBe(text));
 
-test('long keys are cut', () => {
+test('long keys are truncated in the log', () => {
   const text = requestText(command('put', { key: bytes('k'.repeat(1000)), value: bytes('') }));
   expect(text).toBe(`put:<key:"${'k'.repeat(128)}"... key_size:1000 value_size:0 >`);
 });

@@ -6,31 +6,31 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 
 const SECOND_MS = 1000;
 
-function turn(): Promise<void> {
+function nextIteration(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve));
 }
 
-test('a backup that cannot be read is said to be so, and the reason is for the log', async () => {
+test('an unreadable backup is reported as unreadable, and the cause is only logged', async () => {
   const lines: unknown[] = [];
   const logger = { ...silentLogger, warn: (...line: unknown[]) => void lines.push(line) };
   const overview = new BackupOverview(() => Promise.reject(new Error('nowhere')), new ManualClock(), logger);
   expect(overview.view).toEqual({ snapshots: [] });
   await expect.poll(() => overview.view).toEqual({ snapshots: [], isUnreadable: true });
-  // Asked again and again, it looks once in a while.
+  // Repeated reads of the view do not list the backup again.
   expect(lines).toEqual([['cannot list the backup for the dashboard', { error: 'Error: nowhere' }]]);
   overview.close();
 });
 
-test('one without anything in it has nothing to restore', async () => {
+test('an empty backup lists no snapshots', async () => {
   const overview = new BackupOverview(() => Promise.resolve([]), new ManualClock(), silentLogger);
   for (let i = 0; i < 3; i++) {
     expect(overview.view).toEqual({ snapshots: [] });
-    await turn();
+    await nextIteration();
   }
   overview.close();
 });
 
-test('a place that does not answer is asked once, however long and by how many', async () => {
+test('an unresponsive destination gets only one listing request, however often the overview is read', async () => {
   const clock = new ManualClock();
   const listings: PromiseWithResolvers<readonly Generation[]>[] = [];
   const list: ListBackup = () => {
@@ -42,15 +42,15 @@ test('a place that does not answer is asked once, however long and by how many',
   for (let second = 0; second < 300; second++) {
     for (let page = 0; page < 3; page++) expect(overview.view.isUnreadable).toBe(second >= 20 ? true : undefined);
     clock.advance(SECOND_MS);
-    await turn();
+    await nextIteration();
   }
   expect(listings).toHaveLength(1);
-  // It is asked again when the place answers at last, and then says what it holds.
+  // Once the destination responds, it is listed again and its contents are shown.
   listings[0]?.resolve([]);
-  await turn();
+  await nextIteration();
   expect(overview.view.isUnreadable).toBe(true);
   listings[1]?.resolve([]);
-  await turn();
+  await nextIteration();
   expect(overview.view).toEqual({ snapshots: [] });
   overview.close();
 });

@@ -1,4 +1,4 @@
-/** What is said at the start about the place of the backup. */
+/** Startup warnings about the backup destination. */
 import { mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { MetricRegistry } from '#adapters/observability/metric-registry.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** A file system of its own on nearly every Linux. */
+/** A separate file system on nearly every Linux system. */
 const MEMORY_DISK = '/dev/shm';
 
 let dir: string;
@@ -42,7 +42,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(dir, { recursive: true }));
 
-/** Starts a member whose data are in `dir`, and gives what it has said when the place has been looked at. */
+/** Starts a member with its data in `dir`, and returns the warnings logged once the destination was checked. */
 async function warningsFor(backupDir: string): Promise<string[]> {
   const command = parseCommandLine(
     [`--data-dir=${dir}`, `--backup-to=${pathToFileURL(backupDir).href}`],
@@ -54,14 +54,14 @@ async function warningsFor(backupDir: string): Promise<string[]> {
   const clock = new ManualClock();
   const backup = await openBackup(command.config, { clock, logger, registry: new MetricRegistry() });
   const writer = backup?.makeWriter(follower);
-  // The archive answers in the order in which it is asked.
+  // The archive responds in request order.
   await backup?.list(new AbortController().signal).catch(() => []);
   await new Promise((resolve) => void setTimeout(resolve, 20));
   await writer?.stop();
   return warnings;
 }
 
-test('warns of a backup on the disk that has the data, where its folder is there and where it is not yet', async () => {
+test('warns if the backup is on the same disk as the data, whether or not its folder exists yet', async () => {
   const warning = expect.stringContaining('is its volume mounted?') as string;
   const mountPoint = join(dir, 'mnt');
   mkdirSync(mountPoint);
@@ -69,7 +69,7 @@ test('warns of a backup on the disk that has the data, where its folder is there
   expect(await warningsFor(join(mountPoint, 'prod'))).toEqual([warning, warning]);
 });
 
-test('says nothing of one on another disk', async (context) => {
+test('does not warn if the backup is on another disk', async (context) => {
   const isApart = statSync(MEMORY_DISK, { throwIfNoEntry: false })?.dev !== statSync(dir).dev;
   if (!isApart) context.skip();
   const other = mkdtempSync(join(MEMORY_DISK, 'backup-place-'));
@@ -80,6 +80,6 @@ test('says nothing of one on another disk', async (context) => {
   }
 });
 
-test('says nothing of a place that cannot be looked at: the writer will', async () => {
+test('does not warn about an inaccessible destination, which the backup writer reports', async () => {
   expect(await warningsFor(join(dir, 'no', 'such'))).toEqual([]);
 });

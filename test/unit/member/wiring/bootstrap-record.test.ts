@@ -21,11 +21,11 @@ let data: Record<string, string> | undefined;
 let refusals = 0;
 
 beforeAll(async () => {
-  const authority = await account.authority('cluster');
-  account.write('ca.crt', authority.cert);
+  const ca = await account.authority('cluster');
+  account.write('ca.crt', ca.cert);
   account.write('token', 'secret\n');
   account.write('namespace', 'shop');
-  const { cert, key } = await authority.issue('apiserver');
+  const { cert, key } = await ca.issue('apiserver');
   api = createServer({ cert, key }, (request, response) => {
     void (request.method === 'PATCH' ? json(request) : Promise.resolve(undefined)).then((patch) => {
       const isKnown = request.url === '/api/v1/namespaces/shop/configmaps/record';
@@ -92,7 +92,7 @@ test('the pods that a changed member count adds cannot form a second cluster', a
   expect(await member(1, 3).record.initialClusterState()).toBe('existing');
 });
 
-test('an API server that fails is not taken for an empty record', async () => {
+test('an API server error is not treated as an empty record', async () => {
   await bootstrapped(0, 3);
   refusals = 2;
   expect(await member(0, 3).record.initialClusterState()).toBe('existing');
@@ -114,7 +114,7 @@ test('a member with data starts without the API server, and is recorded later', 
   await expect.poll(() => data, { timeout: 15_000 }).toHaveProperty('pod-0');
 });
 
-test('a running member fills an emptied record again, also with the peers that have served', async () => {
+test('a running member restores a deleted record, including the peers that have already run', async () => {
   const { record, log } = member(0, 3, [], 10);
   const members = log.members.map((each) => ({ ...each, clientURLs: each.name === 'pod-1' ? ['url'] : [] }));
   await record.add({ ...log, cluster: { members: () => members } });
@@ -126,7 +126,7 @@ test('outside a pod, the error names the cause', () => {
   expect(() => new ConfigMap('record', {})).toThrow('KUBERNETES_SERVICE_HOST is not set');
 });
 
-test('the flag cannot be combined with discovery', () => {
+test('--bootstrap-configmap cannot be combined with discovery', () => {
   const command = parseCommandLine(['--bootstrap-configmap=a', '--discovery-srv=example.org'], {}, () => '');
   expect(command).toMatchObject({ kind: 'error', line: expect.stringContaining('--bootstrap-configmap') });
 });

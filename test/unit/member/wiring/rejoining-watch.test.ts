@@ -49,7 +49,7 @@ it('learns of the other voter only once every known peer has responded', async (
   expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
 });
 
-it('does not take a removed member for the other voter after it has seen a newer list', async () => {
+it('does not treat a removed member as the other voter after it has seen a newer member list', async () => {
   const roleAfter = rejoined(
     new Map([
       [LEARNER, listAt(5, SELF, LEARNER)],
@@ -66,7 +66,7 @@ it('learns of its promotion from a vote request', async () => {
   expect(await roleAfter(X)).toEqual({ isLearner: false, otherOfTwo: X });
 });
 
-it('does not rely on the sender alone', async () => {
+it("does not decide its role from the member list of the vote request's sender alone", async () => {
   const roleAfter = rejoined(new Map([[REMOVED, listAt(10, SELF, REMOVED)]]), { contacts: [] });
   expect(await roleAfter(REMOVED)).toBeUndefined();
 });

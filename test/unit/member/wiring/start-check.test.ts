@@ -67,7 +67,7 @@ test.for<[string, string, (member: Prepared) => void]>([
   expect(await member.problems()).toEqual([problem]);
 });
 
-test('opens no pipe', async () => {
+test('the start check does not open configured files that are named pipes', async () => {
   const { path, backupKey, jwt, server, problems } = await prepare();
   for (const file of [path, backupKey, jwt, server.keyFile]) {
     rmSync(file);

@@ -9,7 +9,7 @@ import { LimitedLogger } from '#server/limited-logger.ts';
 import { RequestQueue } from '#server/callers/request-queue.ts';
 
 describe('LimitedLogger', () => {
-  it('writes so many lines, counts the others, and says how many there were', () => {
+  it('logs a limited number of lines, and reports how many it dropped', () => {
     const lines: LogFields[] = [];
     let nowMs = 0;
     const logger = new LimitedLogger(
@@ -27,7 +27,7 @@ describe('LimitedLogger', () => {
 });
 
 describe('LockApi', () => {
-  it('has 16,384 clients wait, and the next one when one of them has gone', async () => {
+  it('admits 16,384 waiting clients, and another one only after one of them has left', async () => {
     const grants: PromiseWithResolvers<never>[] = [];
     const grant = (): Promise<never> => {
       const granted = Promise.withResolvers<never>();
@@ -63,14 +63,14 @@ describe('KeyQueue', () => {
 });
 
 describe('RequestQueue', () => {
-  it('has requests of one connection wait for those before them, and others not', async () => {
-    const turns = new RequestQueue();
+  it('serializes the requests of one connection, without delaying other connections', async () => {
+    const requests = new RequestQueue();
     const [a, b] = [{}, {}];
     const first = Promise.withResolvers<void>();
     const log: string[] = [];
-    expect(turns.enter(a, first.promise)).toBeUndefined();
-    const second = turns.enter(a, Promise.resolve());
-    expect(turns.enter(b, Promise.resolve())).toBeUndefined();
+    expect(requests.enter(a, first.promise)).toBeUndefined();
+    const second = requests.enter(a, Promise.resolve());
+    expect(requests.enter(b, Promise.resolve())).toBeUndefined();
     if (second === undefined || second === false) throw new Error('the second request did not have to wait');
     void second.then(() => log.push('second'));
     await new Promise((resolve) => setImmediate(resolve));
@@ -80,14 +80,14 @@ describe('RequestQueue', () => {
     expect(log).toEqual(['second']);
   });
 
-  it('takes no more than so many, and as many again once they are over', async () => {
-    const turns = new RequestQueue();
+  it('rejects requests above the per-connection limit, and admits new ones once the queue drains', async () => {
+    const requests = new RequestQueue();
     const connection = {};
     const first = Promise.withResolvers<void>();
-    const entered = Array.from({ length: 100 }, () => turns.enter(connection, first.promise));
-    expect(entered.filter((turn) => turn === false).length).toBe(100 - 65);
+    const entered = Array.from({ length: 100 }, () => requests.enter(connection, first.promise));
+    expect(entered.filter((entry) => entry === false).length).toBe(100 - 65);
     first.resolve();
     await new Promise((resolve) => setImmediate(resolve));
-    expect(turns.enter(connection, Promise.resolve())).toBeUndefined();
+    expect(requests.enter(connection, Promise.resolve())).toBeUndefined();
   });
 });

@@ -6,7 +6,7 @@ import { MaintenanceApi, type MaintenanceApiDeps } from '#server/api/maintenance
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 test.each([undefined, new Error('no space left')])(
-  'whoever asks is told when it begins and ends: %s',
+  'a requested defragmentation reports its start and its end (error: %s)',
   async (error) => {
     const seen: unknown[] = [];
     const flusher = { flush: (done: () => void) => done(), hold: (ready: () => void) => ready(), release: () => {} };
@@ -36,7 +36,7 @@ test.each([undefined, new Error('no space left')])(
     expect(outcome).toBe(error);
     await Promise.resolve();
     expect(seen).toEqual([true, 'defragment', false]);
-    // The health service hears nothing of an automatic one.
+    // An automatic defragmentation is not reported to the health service.
     await api.rewriteDatabase(() => {}).catch(() => {});
     expect(seen.slice(3)).toEqual(['defragment']);
   },

@@ -3,7 +3,7 @@ import { DowngradeAction } from '#core/gen/rpc.ts';
 import type { Downgrade, MemberVersion } from '#core/membership/versions.ts';
 import { downgrade, type DowngradeDeps } from '#server/api/downgrade.ts';
 
-/** A member of 3.7 in a cluster with another one. */
+/** A 3.7 member in a cluster of two. */
 function server(version: string, wanted: Downgrade, other: MemberVersion): DowngradeDeps {
   return {
     serverVersion: '3.7.4',
@@ -22,9 +22,9 @@ function server(version: string, wanted: Downgrade, other: MemberVersion): Downg
   } as unknown as DowngradeDeps;
 }
 
-const validate = (asked: DowngradeDeps, version: string) =>
-  downgrade(asked, { action: DowngradeAction.VALIDATE, version }).then(
-    (answer) => answer.version,
+const validate = (deps: DowngradeDeps, version: string) =>
+  downgrade(deps, { action: DowngradeAction.VALIDATE, version }).then(
+    (response) => response.version,
     (error: Error) => error.message,
   );
 
@@ -32,13 +32,13 @@ const TO_3_6 = { isEnabled: true, targetVersion: '3.6.0' };
 const IN_PROCESS = 'etcdserver: cluster has a downgrade job in progress';
 const INVALID = 'etcdserver: invalid downgrade target version';
 
-test('a downgrade follows another one only when every member is where that was to lead', async () => {
+test('a second downgrade is rejected until every member has reached the target of the first', async () => {
   expect(await validate(server('3.7.0', TO_3_6, { server: '3.7.0' }), '3.6')).toBe(IN_PROCESS);
   expect(await validate(server('3.6.0', TO_3_6, { server: '3.7.4' }), '3.5')).toBe(IN_PROCESS);
   expect(await validate(server('3.6.0', TO_3_6, { server: '3.6.17' }), '3.5')).toBe('3.6');
 });
 
-test('one version at a time, and not below 3.5', async () => {
+test('a downgrade may go back only one minor version, and not below 3.5', async () => {
   const none = { isEnabled: false, targetVersion: '' };
   expect(await validate(server('3.7.0', none, { server: '3.7.4' }), '3.5')).toBe(INVALID);
   expect(await validate(server('3.5.0', none, { server: '3.5.30' }), '3.4')).toBe(INVALID);

@@ -7,7 +7,7 @@ import { JobRunner } from '#server/job-runner.ts';
 import { LargeReads } from '#server/api/large-reads.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** Needs so many units of work, and holds a byte for each that is done. */
+/** A read that needs the given units of work, and holds one byte per completed unit. */
 class Reading implements ResponseJob<string> {
   heldBytes = 0;
   isClosed = false;
@@ -52,7 +52,7 @@ class Client implements Caller {
 
 function rig(bytesMax = 1e12) {
   const clock = new ManualClock();
-  // Every look at the clock takes as long as a slice may.
+  // Every clock read uses up a complete time slice.
   clock.costMs = 1;
   const held = new MemoryBudget(clock, bytesMax);
   const jobs = new JobRunner(clock, () => false);
@@ -76,13 +76,13 @@ function rig(bytesMax = 1e12) {
 }
 
 describe('LargeReads', () => {
-  it('gives the place of a read that others refuse to begin to the next one', async () => {
+  it('passes the slot to the next waiter if a worker read fails or declines to start', async () => {
     const { reads, settle } = rig();
     const ends: (() => void)[] = [];
     const isOver = (): Promise<boolean> => new Promise((resolve) => ends.push(() => resolve(true)));
-    const distant = () => ({ heldBytes: 0, next: isOver, result: () => 'read', close: () => {} });
+    const workerRead = () => ({ heldBytes: 0, next: isOver, result: () => 'read', close: () => {} });
     const client = new Client('a');
-    const running = Array.from({ length: RUNNING_MAX }, () => reads.runInWorker(client, distant));
+    const running = Array.from({ length: RUNNING_MAX }, () => reads.runInWorker(client, workerRead));
     const outcomes: string[] = [];
     const refuse = (): never => {
       throw new Error('compacted');
@@ -91,7 +91,7 @@ describe('LargeReads', () => {
     void reads.runInWorker(client, () => undefined).then(() => outcomes.push('not begun'));
     await settle();
     expect(outcomes).toEqual([]);
-    // One place is enough for all that wait.
+    // One free slot is enough for all waiters.
     ends[0]?.();
     await settle();
     expect(outcomes).toEqual(['refused', 'refused', 'refused', 'not begun']);
@@ -99,7 +99,7 @@ describe('LargeReads', () => {
     expect(await Promise.all(running)).toEqual(Array(RUNNING_MAX).fill('read'));
   });
 
-  it('gives short reads their answer while as many long ones as may be are under way', async () => {
+  it('serves short reads while all slots are taken by long reads', async () => {
     const { done, start, settle, jobs, reads } = rig();
     const client = new Client('a');
     for (let i = 0; i < RUNNING_MAX; i++) void start(client, `long ${i}`, 1e9);
@@ -111,7 +111,7 @@ describe('LargeReads', () => {
     expect(jobs.running).toBeLessThanOrEqual(RUNNING_MAX);
   });
 
-  it('lets connections take turns, not requests', async () => {
+  it('schedules round-robin by connection, not by request', async () => {
     const { done, start, settle } = rig();
     const [greedy, modest] = [new Client('greedy'), new Client('modest')];
     for (let i = 0; i < RUNNING_MAX + 100; i++) void start(greedy, `greedy ${i}`, 70);
@@ -151,7 +151,7 @@ describe('LargeReads', () => {
     expect(new Set(done)).toEqual(new Set(['read: etcdserver: too many requests']));
   });
 
-  it('ends what nobody waits for, and lets go of its memory', async () => {
+  it('aborts a cancelled read and releases its memory', async () => {
     const { done, start, settle, held } = rig();
     const client = new Client('a');
     void start(client, 'gone', 1e9);
@@ -205,7 +205,7 @@ describe('LargeReads', () => {
     expect(done).toEqual(['modest']);
   });
 
-  it('has a stalled client evicted for a read that waits, but not for a cancelled one', async () => {
+  it('evicts a stalled client for a waiting read, but not for a cancelled one', async () => {
     const { done, start, settle, held } = rig(1000);
     let isEvicted = false;
     const evict = (): void => {
@@ -227,7 +227,7 @@ describe('LargeReads', () => {
     expect([done[1], isEvicted]).toEqual(['waiting', true]);
   });
 
-  it('has all but the oldest wait while memory is short, and the oldest too while clients hold it', async () => {
+  it('runs only the oldest read while memory is short, and none while clients hold the memory', async () => {
     const { done, start, settle, held } = rig(1000);
     const client = new Client('a');
     void start(client, 'oldest', 10_000);

@@ -12,29 +12,29 @@ async function outcomeOf(promise: Promise<void>, cluster: ClusterRig, withinMs: 
   return outcome;
 }
 
-describe('moving the leadership', () => {
-  test('ends when the target leads', async () => {
+describe('MoveLeader', () => {
+  test('completes when the target has become leader', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     expect(await outcomeOf(moveLeader(cluster.member(1).server, 3n), cluster, 300)).toBe('done');
     expect(cluster.member(3).node.isLeader).toBe(true);
   });
 
-  test('to the leader itself is done at once', async () => {
+  test('completes immediately if the target is the current leader', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     expect(await outcomeOf(moveLeader(cluster.member(1).server, 1n), cluster, 10)).toBe('done');
     expect(cluster.member(1).node.isLeader).toBe(true);
   });
 
-  test('is for the leader to do, and to a member', async () => {
+  test('is rejected on a follower, and for an unknown target', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     await expect(moveLeader(cluster.member(2).server, 3n)).rejects.toThrow('etcdserver: not leader');
     await expect(moveLeader(cluster.member(1).server, 9n)).rejects.toThrow('etcdserver: bad leader transferee');
   });
 
-  test('to a member that does not answer is given up, and the leader goes on', async () => {
+  test('times out if the target is unreachable, and the leader keeps leading', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(3n);
@@ -44,8 +44,8 @@ describe('moving the leadership', () => {
   });
 });
 
-describe('handing over before the end', () => {
-  test('goes to the voter that has been heard from for longest', async () => {
+describe('leadership transfer before shutdown', () => {
+  test('picks the voter that has been connected longest', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.member(1).activeSince.set(2n, 500).set(3n, 100);
@@ -53,7 +53,7 @@ describe('handing over before the end', () => {
     expect(cluster.member(3).node.isLeader).toBe(true);
   });
 
-  test('passes over a voter whose disk has not stored what is committed', async () => {
+  test('skips a voter that has not persisted the committed entries', async () => {
     const cluster = new ClusterRig(3);
     cluster.member(3).log.isSlow = true;
     await cluster.elect(1);
@@ -62,7 +62,7 @@ describe('handing over before the end', () => {
     expect(cluster.member(2).node.isLeader).toBe(true);
   });
 
-  test('is nothing to wait for without others, or where another leads', async () => {
+  test('returns immediately on a follower, or if no peer is connected', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     await handOver(cluster.member(1).server);
@@ -70,7 +70,7 @@ describe('handing over before the end', () => {
     expect(cluster.member(1).node.isLeader).toBe(true);
   });
 
-  test('ends after a while where the other is gone after all', async () => {
+  test('gives up after an election timeout if the target is unreachable', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(2n);

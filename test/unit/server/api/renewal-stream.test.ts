@@ -4,7 +4,7 @@ import type { LeaseKeepAliveResponseInit } from '#core/gen/rpc.ts';
 import { RENEWALS_MAX, RENEWALS_PER_CONNECTION_MAX, RenewalSlots, RenewalStream } from '#server/api/renewal-stream.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** A stream with `count` requests, for the leases from 0 on. The test settles its renewals. */
+/** A stream with `count` requests, for lease IDs from 0. The test completes its renewals. */
 function open(count: number, slots = new RenewalSlots(), connection: unknown = 'a') {
   const clock = new ManualClock();
   const caller = { token: undefined, commonName: undefined, cancelled: false, connection };
@@ -68,7 +68,7 @@ test("requests wait at the connection's limit, and each other stream still runs 
   expect(first.stream.isSaturated).toBe(false);
 });
 
-test('all connections together have a limit', () => {
+test('concurrent renewals are limited across all connections', () => {
   const slots = new RenewalSlots();
   const streams = Array.from({ length: 10 }, (_, connection) => open(1000, slots, connection));
   expect(streams.flatMap(({ calls }) => calls)).toHaveLength(RENEWALS_MAX + streams.length);

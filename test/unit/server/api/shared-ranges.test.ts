@@ -1,4 +1,4 @@
-/** Who asks for what is being read already gets the same answer, unless something was written since. */
+/** Identical concurrent range requests share one read, unless a write came between them. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { releaseShared } from '#core/base/shared-memory.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
@@ -33,7 +33,7 @@ function client(): { cancelled: boolean } & Caller {
   return { token: undefined, commonName: undefined, cancelled: false };
 }
 
-function ask(request = ALL, caller: Caller = client()): Promise<ReadRange> {
+function readRange(request = ALL, caller: Caller = client()): Promise<ReadRange> {
   return ranges.read(
     caller,
     request,
@@ -41,88 +41,88 @@ function ask(request = ALL, caller: Caller = client()): Promise<ReadRange> {
   );
 }
 
-function answerOf(revision: number, segments: readonly Uint8Array[] = []): ReadRange {
+function rangeAt(revision: number, segments: readonly Uint8Array[] = []): ReadRange {
   return { segments, count: 1, more: false, revision };
 }
 
-describe('ranges that several ask for', () => {
-  test('are read once, as long as nothing is written', async () => {
-    const early = ask();
+describe('identical concurrent range requests', () => {
+  test('share one read if nothing is written between them', async () => {
+    const early = readRange();
     store.currentRev++;
-    const beforeItBegins = ask(requestOf({ ...ALL, serializable: true }));
+    const beforeItBegins = readRange(requestOf({ ...ALL, serializable: true }));
     reads[0]?.onBegun(store.currentRev);
-    const meanwhile = ask();
-    reads[0]?.resolve(answerOf(6));
-    const answers = await Promise.all([early, beforeItBegins, meanwhile]);
-    expect(answers.map(({ revision }) => revision)).toEqual([6, 6, 6]);
+    const meanwhile = readRange();
+    reads[0]?.resolve(rangeAt(6));
+    const responses = await Promise.all([early, beforeItBegins, meanwhile]);
+    expect(responses.map(({ revision }) => revision)).toEqual([6, 6, 6]);
     expect([reads.length, store.totals.ranges]).toEqual([1, 2]);
   });
 
-  test('are read anew after a write, and once the answer is there', async () => {
-    const before = ask();
+  test('start a new read after a write, and after the shared read has completed', async () => {
+    const before = readRange();
     reads[0]?.onBegun(store.currentRev);
     store.currentRev++;
-    const after = ask();
-    const withIt = ask();
+    const after = readRange();
+    const withIt = readRange();
     expect(reads.length).toBe(2);
-    // The first one ends later, and takes nothing from those who wait for the second.
-    reads[1]?.resolve(answerOf(6));
+    // The first read completes later, and does not affect the waiters of the second.
+    reads[1]?.resolve(rangeAt(6));
     expect([(await after).revision, (await withIt).revision]).toEqual([6, 6]);
-    reads[0]?.resolve(answerOf(5));
+    reads[0]?.resolve(rangeAt(5));
     expect((await before).revision).toBe(5);
-    void ask();
+    void readRange();
     expect(reads.length).toBe(3);
   });
 
   test.each([
     ['another limit', { ...ALL, limit: 2000 }],
-    ['other keys', { ...ALL, rangeEnd: Buffer.from('c') }],
-    ['a former revision, which may be compacted away meanwhile', { ...ALL, revision: 3 }],
-  ])('are read for each where the other asks for %s', (_, other) => {
-    void ask();
-    void ask(requestOf(other));
-    void ask(requestOf(other));
+    ['another key range', { ...ALL, rangeEnd: Buffer.from('c') }],
+    ['a past revision, which may be compacted meanwhile', { ...ALL, revision: 3 }],
+  ])('do not share a read with a request for %s', (_, other) => {
+    void readRange();
+    void readRange(requestOf(other));
+    void readRange(requestOf(other));
     expect(reads.length).toBe(other.revision > 0 ? 3 : 2);
   });
 
-  test('are read on as long as one client is there, and anew for those who come after all have left', async () => {
+  test('keep the read running while one client remains, and start a new one after all have cancelled', async () => {
     const [first, second] = [client(), client()];
-    const answers = [ask(ALL, first), ask(ALL, second)];
+    const responses = [readRange(ALL, first), readRange(ALL, second)];
     first.cancelled = true;
     expect(reads[0]?.caller.cancelled).toBe(false);
     second.cancelled = true;
     expect(reads[0]?.caller.cancelled).toBe(true);
-    const next = ask();
+    const next = readRange();
     expect(reads.length).toBe(2);
     reads[0]?.reject(etcdError('Stopped'));
-    await Promise.all(answers.map((answer) => expect(answer).rejects.toThrow('etcdserver: server stopped')));
-    reads[1]?.resolve(answerOf(5));
+    await Promise.all(responses.map((response) => expect(response).rejects.toThrow('etcdserver: server stopped')));
+    reads[1]?.resolve(rangeAt(5));
     expect((await next).revision).toBe(5);
   });
 
   test('release a cancelled call at once, and free the result without it', async () => {
     const cancels: (() => void)[] = [];
-    const staying = ask();
-    const leaving = ask(ALL, { ...client(), onCancel: (callback) => void cancels.push(callback) });
+    const staying = readRange();
+    const leaving = readRange(ALL, { ...client(), onCancel: (callback) => void cancels.push(callback) });
     expect(cancels).toHaveLength(1);
     cancels[0]?.();
     await expect(leaving).rejects.toThrow('context canceled');
-    const piece = new Uint8Array(100);
-    reads[0]?.resolve(answerOf(5, [piece]));
+    const segment = new Uint8Array(100);
+    reads[0]?.resolve(rangeAt(5, [segment]));
     await staying;
-    releaseShared(piece);
-    expect(piece.length).toBe(0);
+    releaseShared(segment);
+    expect(segment.length).toBe(0);
   });
 
-  test('keep their memory until the last one has sent it', async () => {
-    const piece = new Uint8Array(100);
-    const answers = [ask(), ask(), ask()];
-    reads[0]?.resolve(answerOf(5, [piece]));
-    await Promise.all(answers);
-    releaseShared(piece);
-    releaseShared(piece);
-    expect(piece.length).toBe(100);
-    releaseShared(piece);
-    expect(piece.length).toBe(0);
+  test('keep the shared response in memory until the last client has sent it', async () => {
+    const segment = new Uint8Array(100);
+    const responses = [readRange(), readRange(), readRange()];
+    reads[0]?.resolve(rangeAt(5, [segment]));
+    await Promise.all(responses);
+    releaseShared(segment);
+    releaseShared(segment);
+    expect(segment.length).toBe(100);
+    releaseShared(segment);
+    expect(segment.length).toBe(0);
   });
 });

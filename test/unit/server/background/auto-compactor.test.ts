@@ -9,17 +9,17 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
-/** A leader whose revision grows by one a second. `compactions`: when (in seconds) and up to where. */
-function world(wanted: AutoCompaction) {
+/** A leader whose revision grows by one per second. `compactions` holds [time in seconds, revision]. */
+function setUp(wanted: AutoCompaction) {
   const clock = new ManualClock();
   const state = {
     clock,
     isLeader: true,
     compactions: [] as [number, number][],
-    answer: undefined as Error | undefined,
+    error: undefined as Error | undefined,
     terms: new Set<number | undefined>(),
     rev: () => 1 + Math.floor(clock.nowMs / 1000),
-    /** In steps short enough that an answer comes before the next look. */
+    /** Advances in steps short enough that each response arrives before the next check. */
     pass: async (ms: number, stepMs: number): Promise<void> => {
       for (let at = 0; at < ms; at += stepMs) {
         clock.advance(stepMs);
@@ -47,7 +47,7 @@ function world(wanted: AutoCompaction) {
       if (command.kind !== 'compaction') throw new Error(command.kind);
       state.terms.add(term);
       state.compactions.push([clock.nowMs / 1000, command.request.revision]);
-      return state.answer === undefined ? Promise.resolve(undefined) : Promise.reject(state.answer);
+      return state.error === undefined ? Promise.resolve(undefined) : Promise.reject(state.error);
     },
   };
   const compactor = new AutoCompactor({ ...parts, core } as unknown as AutoCompactorDeps, wanted);
@@ -55,8 +55,8 @@ function world(wanted: AutoCompaction) {
   return { state, compactor };
 }
 
-test('periodic: first after the retention, then once per retention, up to what was current about one ago', async () => {
-  const { state } = world({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
+test('periodic mode compacts once per retention period, to the revision of about one period ago', async () => {
+  const { state } = setUp({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
   await state.pass(31 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions).toEqual([
     [600, 1],
@@ -66,8 +66,8 @@ test('periodic: first after the retention, then once per retention, up to what w
   expect(state.terms).toEqual(new Set([7]));
 });
 
-test('periodic, longer than an hour: hourly after the first', async () => {
-  const { state } = world({ mode: 'periodic', retentionMs: 5 * HOUR_MS });
+test('periodic mode with a retention above one hour compacts hourly after the first period', async () => {
+  const { state } = setUp({ mode: 'periodic', retentionMs: 5 * HOUR_MS });
   await state.pass(7 * HOUR_MS, 6 * MINUTE_MS);
   expect(state.compactions).toEqual([
     [5 * 3600, 1],
@@ -76,11 +76,11 @@ test('periodic, longer than an hour: hourly after the first', async () => {
   ]);
 });
 
-test('periodic: what failed is tried again at the next sample', async () => {
-  const { state } = world({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
-  state.answer = new Error('etcdserver: request timed out');
+test('periodic mode retries a failed compaction at the next sample', async () => {
+  const { state } = setUp({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
+  state.error = new Error('etcdserver: request timed out');
   await state.pass(11 * MINUTE_MS, MINUTE_MS);
-  state.answer = undefined;
+  state.error = undefined;
   await state.pass(12 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions).toEqual([
     [600, 1],
@@ -90,15 +90,15 @@ test('periodic: what failed is tried again at the next sample', async () => {
   ]);
 });
 
-test('compacted further already: done', async () => {
-  const { state } = world({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
-  state.answer = etcdError('Compacted');
+test('an "already compacted" error counts as success and is not retried', async () => {
+  const { state } = setUp({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
+  state.error = etcdError('Compacted');
   await state.pass(21 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions.map(([at]) => at)).toEqual([600, 1200]);
 });
 
-test('nothing new: nothing to compact', async () => {
-  const { state } = world({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
+test('periodic mode does not compact again if the revision has not changed', async () => {
+  const { state } = setUp({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
   state.rev = () => 5;
   await state.pass(60 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions).toEqual([
@@ -107,8 +107,8 @@ test('nothing new: nothing to compact', async () => {
   ]);
 });
 
-test('only the leader; whoever becomes it knows the past', async () => {
-  const { state } = world({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
+test('only the leader compacts, and a new leader uses the revisions that it sampled as a follower', async () => {
+  const { state } = setUp({ mode: 'periodic', retentionMs: 10 * MINUTE_MS });
   state.isLeader = false;
   await state.pass(15 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions).toEqual([]);
@@ -117,8 +117,8 @@ test('only the leader; whoever becomes it knows the past', async () => {
   expect(state.compactions).toEqual([[960, 301]]);
 });
 
-test('revision: every five minutes up to so many revisions back', async () => {
-  const { state, compactor } = world({ mode: 'revision', retentionRevisions: 500 });
+test('revision mode compacts every five minutes and keeps the configured number of revisions', async () => {
+  const { state, compactor } = setUp({ mode: 'revision', retentionRevisions: 500 });
   await state.pass(16 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions).toEqual([
     [600, 101],
@@ -129,12 +129,12 @@ test('revision: every five minutes up to so many revisions back', async () => {
   expect(state.compactions).toHaveLength(2);
 });
 
-test('revision: a failure is tried again five minutes later', async () => {
-  const { state } = world({ mode: 'revision', retentionRevisions: 100 });
+test('revision mode retries a failed compaction after five minutes', async () => {
+  const { state } = setUp({ mode: 'revision', retentionRevisions: 100 });
   state.rev = () => 150;
-  state.answer = new Error('no leader');
+  state.error = new Error('no leader');
   await state.pass(10 * MINUTE_MS, MINUTE_MS);
-  state.answer = undefined;
+  state.error = undefined;
   await state.pass(20 * MINUTE_MS, MINUTE_MS);
   expect(state.compactions).toEqual([
     [300, 50],

@@ -5,8 +5,8 @@ import { ClusterVersionMonitor, type ClusterVersionMonitorDeps } from '#server/b
 import { NO_DOWNGRADE } from '#core/membership/versions.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** A leader of three, whose others answer with these versions; undefined: not at all. */
-function world(own: string, others: (string | undefined)[], newest?: string) {
+/** The leader of three members. The peers report the given versions; undefined means no response. */
+function setUp(own: string, others: (string | undefined)[], newest?: string) {
   const state = {
     clock: new ManualClock(),
     isLeader: true,
@@ -58,44 +58,44 @@ function world(own: string, others: (string | undefined)[], newest?: string) {
     },
   };
   const server = { ...parts, core } as unknown as ClusterVersionMonitorDeps;
-  return { state, keeper: new ClusterVersionMonitor(server, 5000) };
+  return { state, monitor: new ClusterVersionMonitor(server, 5000) };
 }
 
-test('the lowest minor version of all members', async () => {
-  const { state, keeper } = world('3.6.12', ['3.5.30', '3.6.0']);
-  await keeper.decide();
+test('the cluster version is the lowest minor version of all members', async () => {
+  const { state, monitor } = setUp('3.6.12', ['3.5.30', '3.6.0']);
+  await monitor.decide();
   expect(state.set).toEqual(['3.5.0']);
 });
 
-test('the first one does not wait for all members to answer, later ones do', async () => {
-  const { state, keeper } = world('3.6.12', ['3.6.1', undefined]);
-  await keeper.decide();
-  await keeper.decide();
+test('the first cluster version is set without responses from all members, but later ones need them', async () => {
+  const { state, monitor } = setUp('3.6.12', ['3.6.1', undefined]);
+  await monitor.decide();
+  await monitor.decide();
   expect(state.set).toEqual(['3.0.0']);
   state.others[1] = '3.6.2';
-  await keeper.decide();
+  await monitor.decide();
   expect(state.set).toEqual(['3.0.0', '3.6.0']);
 });
 
-test('goes up, not down without a downgrade', async () => {
-  const { state, keeper } = world('3.6.12', ['3.5.30', '3.6.0']);
+test('the cluster version is not lowered without a downgrade', async () => {
+  const { state, monitor } = setUp('3.6.12', ['3.5.30', '3.6.0']);
   state.version = '3.6.0';
-  await keeper.decide();
+  await monitor.decide();
   expect(state.set).toEqual([]);
 });
 
-test('nothing is built on an answer that is no version', async () => {
-  const { state, keeper } = world('3.6.12', ['banana', '3.6.0']);
-  await keeper.decide();
-  await keeper.decide();
+test('an unparsable version from a peer does not raise the cluster version', async () => {
+  const { state, monitor } = setUp('3.6.12', ['banana', '3.6.0']);
+  await monitor.decide();
+  await monitor.decide();
   expect(state.set).toEqual(['3.0.0']);
 });
 
-test('only the leader decides, every four seconds, and tries again what failed', async () => {
-  const { state, keeper } = world('3.6.12', ['3.6.1', '3.6.2']);
+test('only the leader decides the cluster version, every four seconds, and retries a failed proposal', async () => {
+  const { state, monitor } = setUp('3.6.12', ['3.6.1', '3.6.2']);
   const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   state.isLeader = false;
-  keeper.start();
+  monitor.start();
   state.clock.advance(4000);
   await settle();
   expect(state.set).toEqual([]);
@@ -110,19 +110,19 @@ test('only the leader decides, every four seconds, and tries again what failed',
   state.clock.advance(1);
   await settle();
   expect(state.set).toEqual(['3.6.0']);
-  keeper.stop();
+  monitor.stop();
   state.version = undefined;
   state.clock.advance(10_000);
   await settle();
   expect(state.set).toEqual(['3.6.0']);
 });
 
-test('goes down for a downgrade, which ends when all members are there', async () => {
-  const { state, keeper } = world('3.6.12', ['3.6.1', '3.6.2']);
+test('a downgrade lowers the cluster version, and stays enabled while members run the newer version', async () => {
+  const { state, monitor } = setUp('3.6.12', ['3.6.1', '3.6.2']);
   const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   state.version = '3.6.0';
   state.downgrade = { isEnabled: true, targetVersion: '3.5.0' };
-  keeper.start();
+  monitor.start();
   state.clock.advance(4000);
   await settle();
   expect(state.set).toEqual(['3.5.0']);
@@ -130,32 +130,32 @@ test('goes down for a downgrade, which ends when all members are there', async (
   await settle();
   expect([state.set, state.downgrade.isEnabled]).toEqual([['3.5.0'], true]);
   state.downgrade = NO_DOWNGRADE;
-  await keeper.decide();
+  await monitor.decide();
   expect(state.set).toEqual(['3.5.0', '3.6.0']);
-  keeper.stop();
+  monitor.stop();
 });
 
-test('a downgrade that every member could leave again stays, and can go on to the next version', async () => {
-  const { state, keeper } = world('3.7.4', ['3.6.0', '3.6.0'], '3.7.4');
+test('a downgrade stays enabled while every member could run a newer version, and can continue to the next lower version', async () => {
+  const { state, monitor } = setUp('3.7.4', ['3.6.0', '3.6.0'], '3.7.4');
   const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   state.version = '3.6.0';
   state.downgrade = { isEnabled: true, targetVersion: '3.6.0' };
-  keeper.start();
+  monitor.start();
   state.clock.advance(5000);
   await settle();
   expect(state.downgrade).toEqual({ isEnabled: true, targetVersion: '3.6.0' });
   state.downgrade = { isEnabled: true, targetVersion: '3.5.0' };
-  await keeper.decide();
+  await monitor.decide();
   expect(state.set).toEqual(['3.5.0']);
-  keeper.stop();
+  monitor.stop();
 });
 
-test('a downgrade ends when all members have the version', async () => {
-  const { state, keeper } = world('3.5.30', ['3.5.1', undefined]);
+test('a downgrade ends when all members report the target version', async () => {
+  const { state, monitor } = setUp('3.5.30', ['3.5.1', undefined]);
   const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   state.version = '3.5.0';
   state.downgrade = { isEnabled: true, targetVersion: '3.5.0' };
-  keeper.start();
+  monitor.start();
   state.clock.advance(5000);
   await settle();
   expect(state.downgrade.isEnabled).toBe(true);
@@ -163,5 +163,5 @@ test('a downgrade ends when all members have the version', async () => {
   state.clock.advance(5000);
   await settle();
   expect(state.downgrade.isEnabled).toBe(false);
-  keeper.stop();
+  monitor.stop();
 });

@@ -14,39 +14,39 @@ function peer(id: bigint, response: Partial<NonNullable<PeerHash['response']>> =
   return { id, response: { ...own, ...response } };
 }
 
-const silent = (id: bigint): PeerHash => ({ id, response: undefined });
+const unresponsive = (id: bigint): PeerHash => ({ id, response: undefined });
 
-describe('before serving', () => {
-  test('only another hash of the same history is another hash', () => {
-    expect(differing(own, [peer(2n), silent(3n)])).toEqual([]);
+describe('the initial corruption check', () => {
+  test('reports a differing hash only if the compaction revisions are equal', () => {
+    expect(differing(own, [peer(2n), unresponsive(3n)])).toEqual([]);
     expect(differing(own, [peer(2n, { hash: 8, compactRevision: 5 })])).toEqual([]);
     expect(differing(own, [peer(2n, { hash: 8 }), peer(3n), peer(4n, { hash: 9 })])).toEqual([2n, 4n]);
   });
 
-  test('a member that has compacted there meanwhile may answer with the twin', () => {
+  test('accepts the alternative hash of a peer that has meanwhile compacted at that revision', () => {
     expect(differing({ ...own, twin: 8 }, [peer(2n, { hash: 8 }), peer(3n), peer(4n, { hash: 9 })])).toEqual([4n]);
   });
 });
 
-describe('the data of all members', () => {
-  test('are in order where all agree, or do not answer, or have compacted less', () => {
-    const peers = [peer(2n), silent(3n), peer(4n, { hash: 8, compactRevision: 3 })];
+describe('the periodic corruption check', () => {
+  test('suspects no member if the peers agree, do not respond, or have another compaction revision', () => {
+    const peers = [peer(2n), unresponsive(3n), peer(4n, { hash: 8, compactRevision: 3 })];
     expect(suspectOf(SELF, own, { ...own, hashRevision: 12, revision: 12, hash: 70 }, peers)).toBeUndefined();
   });
 
-  test('of the leader changed, and nothing was written', () => {
+  test('suspects the leader if its hash changed without a write', () => {
     expect(suspectOf(SELF, own, { ...own, hash: 8 }, [peer(2n)])).toBe(SELF);
   });
 
-  test('of the leader changed with a compaction in between, which proves nothing', () => {
+  test("ignores a change of the leader's hash across a compaction", () => {
     expect(suspectOf(SELF, own, { ...own, hash: 8, compactRevision: 9 }, [peer(2n)])).toBeUndefined();
   });
 
-  test('differ: the first such member is suspected', () => {
+  test('suspects the first peer whose hash differs', () => {
     expect(suspectOf(SELF, own, own, [peer(2n), peer(3n, { hash: 8 }), peer(4n, { hash: 9 })])).toBe(3n);
   });
 
-  test('a member is ahead of the leader', () => {
+  test('suspects a peer whose revision or compaction revision is ahead of the leader', () => {
     const after = { ...own, hashRevision: 12, revision: 12 };
     expect(suspectOf(SELF, own, after, [peer(2n, { revision: 12 })])).toBeUndefined();
     expect(suspectOf(SELF, own, after, [peer(2n, { revision: 13 })])).toBe(2n);
@@ -54,8 +54,8 @@ describe('the data of all members', () => {
   });
 });
 
-describe('the hashes of a compaction', () => {
-  test('compare with those of members that have not compacted there yet', () => {
+describe('the compaction hash check', () => {
+  test('accepts the alternative hash of peers that have not yet compacted at that revision', () => {
     const compacted = { ...own, twin: 8 };
     expect(compactionVerdict(SELF, compacted, [peer(2n, { hash: 8 }), peer(3n)])).toEqual({
       corrupt: [],
@@ -65,32 +65,36 @@ describe('the hashes of a compaction', () => {
   });
 
   test.each<[string, PeerHash[], ReturnType<typeof compactionVerdict>]>([
-    ['all agree', [peer(2n), peer(3n)], { corrupt: [], isConclusive: true }],
-    ['one does not answer', [peer(2n), silent(3n)], { corrupt: [], isConclusive: false }],
+    ['passes if all members agree', [peer(2n), peer(3n)], { corrupt: [], isConclusive: true }],
+    ['is inconclusive if a peer does not respond', [peer(2n), unresponsive(3n)], { corrupt: [], isConclusive: false }],
     [
-      'one has another history',
+      'is inconclusive if a peer has another compaction revision',
       [peer(2n), peer(3n, { hash: 8, compactRevision: 3 })],
       { corrupt: [], isConclusive: false },
     ],
-    ['a minority differs', [peer(2n), peer(3n, { hash: 8 })], { corrupt: [3n], isConclusive: true }],
+    ['blames a differing minority', [peer(2n), peer(3n, { hash: 8 })], { corrupt: [3n], isConclusive: true }],
     [
-      'the leader is the minority',
+      'blames the leader if it is in the minority',
       [peer(2n, { hash: 8 }), peer(3n, { hash: 8 })],
       { corrupt: [SELF], isConclusive: true },
     ],
     [
-      'two of five, each another',
+      'blames two of five members that each have a different hash',
       [peer(2n), peer(3n), peer(4n, { hash: 8 }), peer(5n, { hash: 9 })],
       { corrupt: [4n, 5n], isConclusive: true },
     ],
-    ['one of two', [peer(2n, { hash: 8 })], { corrupt: [UNKNOWN_MEMBER], isConclusive: true }],
     [
-      'one of those that answered, which are no majority with it',
-      [peer(2n, { hash: 8 }), silent(3n)],
+      'blames an unknown member if the two members of a cluster differ',
+      [peer(2n, { hash: 8 })],
       { corrupt: [UNKNOWN_MEMBER], isConclusive: true },
     ],
     [
-      'nobody agrees',
+      'cannot name the corrupt member if the agreeing members are no quorum',
+      [peer(2n, { hash: 8 }), unresponsive(3n)],
+      { corrupt: [UNKNOWN_MEMBER], isConclusive: true },
+    ],
+    [
+      'cannot name the corrupt member if all hashes differ',
       [peer(2n, { hash: 8 }), peer(3n, { hash: 9 })],
       { corrupt: [UNKNOWN_MEMBER], isConclusive: true },
     ],

@@ -1,4 +1,4 @@
-/** A lease never ends before its time, whoever leads: what a leader that was replaced without knowing it must not do. */
+/** A lease never expires early across leader changes, even if a deposed leader does not know that it was replaced. */
 import { describe, expect, test } from 'vitest';
 import { SELF } from '#server/callers/caller.ts';
 import { LeaseExpirer } from '#server/background/lease-expirer.ts';
@@ -18,7 +18,7 @@ async function withLease(): Promise<ClusterRig> {
   return cluster;
 }
 
-/** Member 1 stands still until another leads; its owner renews the lease there. Returns for how long. */
+/** Pauses member 1 until member 2 leads. Returns the duration of the pause. */
 async function replaceLeader(cluster: ClusterRig): Promise<number> {
   cluster.paused.add(1n);
   await cluster.advance(ELECTION_MS + 100);
@@ -26,40 +26,40 @@ async function replaceLeader(cluster: ClusterRig): Promise<number> {
   return ELECTION_MS + 400;
 }
 
-describe('a leader that stood still while another took over', () => {
-  test('lets its revokes be forwarded to nobody', async () => {
+describe('a leader that was paused while another was elected', () => {
+  test('does not forward its lease revocations to the new leader', async () => {
     const cluster = await withLease();
     const old = cluster.member(1);
-    const keeper = new LeaseExpirer(old.server);
-    keeper.start();
-    let stoodMs = await replaceLeader(cluster);
-    for (; stoodMs < 2 * TTL_SECONDS * 1000; stoodMs += 1000) {
+    const expirer = new LeaseExpirer(old.server);
+    expirer.start();
+    let pausedMs = await replaceLeader(cluster);
+    for (; pausedMs < 2 * TTL_SECONDS * 1000; pausedMs += 1000) {
       const renewed = cluster.member(2).leases.keepAlive(SELF, LEASE);
       await cluster.advance(1000);
       expect((await renewed).TTL).toBe(TTL_SECONDS);
     }
-    // Its timers come due, and then it hears from the leader of now.
-    cluster.wake(1, stoodMs, 'kept');
+    // Its timers fire first, and then it hears from the new leader.
+    cluster.wake(1, pausedMs, 'kept');
     await cluster.advance(1000);
-    keeper.stop();
+    expirer.stop();
     expect(old.node.leader).toBe(2n);
     expect(cluster.member(2).lessor.has(LEASE)).toBe(true);
     expect(cluster.member(2).kinds()).toEqual(['leaseGrant']);
   });
 
-  test('does not promise its owner more time', async () => {
+  test('does not acknowledge a lease renewal', async () => {
     const cluster = await withLease();
-    const stoodMs = await replaceLeader(cluster);
-    cluster.wake(1, stoodMs, 'lost');
+    const pausedMs = await replaceLeader(cluster);
+    cluster.wake(1, pausedMs, 'lost');
     cluster.cutOff.add(1n);
-    let answered = false;
+    let hasResponded = false;
     const renewal = Promise.resolve(cluster.member(1).leases.keepAlive(SELF, LEASE));
     renewal.then(
-      () => (answered = true),
+      () => (hasResponded = true),
       () => {},
     );
     await cluster.advance(ELECTION_MS);
-    expect(answered).toBe(false);
+    expect(hasResponded).toBe(false);
     cluster.member(1).core.stop();
     cluster.member(1).node.stop();
     await cluster.advance(200);
@@ -95,7 +95,7 @@ test('4,000 leases that expire together are revoked in 4 round trips', async () 
   expect(lessor.size).toBe(0);
 });
 
-test('a leader that leads renews without waiting longer than one round', async () => {
+test('the current leader renews a lease within one heartbeat round', async () => {
   const cluster = await withLease();
   const renewed = cluster.member(1).leases.keepAlive(SELF, LEASE);
   await cluster.advance(50);
@@ -103,8 +103,8 @@ test('a leader that leads renews without waiting longer than one round', async (
 });
 
 test.each([
-  ['does not wait for what is still to be applied', true],
-  ['waits for it without the feature gate FastLeaseKeepAlive', false],
+  ['does not wait for unapplied entries', true],
+  ['waits for unapplied entries without the feature gate FastLeaseKeepAlive', false],
 ])('a renewal %s', async (_, isFast) => {
   const cluster = await withLease();
   const leader = cluster.member(1);
@@ -112,13 +112,13 @@ test.each([
   leader.isBlocked = true;
   const other = leader.leases.grant(SELF, { ID: 78n, TTL: TTL_SECONDS });
   await cluster.advance(100);
-  let answered = false;
+  let hasResponded = false;
   const renewed = leader.leases.keepAlive(SELF, LEASE);
   void Promise.resolve(renewed).then(() => {
-    answered = true;
+    hasResponded = true;
   });
   await cluster.advance(100);
-  expect(answered).toBe(isFast);
+  expect(hasResponded).toBe(isFast);
   leader.isBlocked = false;
   leader.applyLoop.resume();
   await cluster.advance(100);
@@ -126,7 +126,7 @@ test.each([
   expect((await other).TTL).toBe(TTL_SECONDS);
 });
 
-test('alone, a renewal is answered at once', async () => {
+test('a single-member cluster renews a lease synchronously', async () => {
   const cluster = new ClusterRig(1);
   await cluster.elect(1);
   const granted = cluster.member(1).leases.grant(SELF, { ID: LEASE, TTL: TTL_SECONDS });
@@ -135,11 +135,11 @@ test('alone, a renewal is answered at once', async () => {
   expect(cluster.member(1).leases.keepAlive(SELF, LEASE)).toMatchObject({ TTL: TTL_SECONDS });
 });
 
-test('a lease that nobody renews ends, once, by the leader of now', async () => {
+test('a lease that is not renewed is revoked exactly once', async () => {
   const cluster = await withLease();
-  const keepers = cluster.members.map(({ server }) => new LeaseExpirer(server));
-  for (const keeper of keepers) keeper.start();
+  const expirers = cluster.members.map(({ server }) => new LeaseExpirer(server));
+  for (const expirer of expirers) expirer.start();
   await cluster.advance((TTL_SECONDS + 2) * 1000);
-  for (const keeper of keepers) keeper.stop();
+  for (const expirer of expirers) expirer.stop();
   for (const member of cluster.members) expect(member.kinds()).toEqual(['leaseGrant', 'leaseRevoke']);
 });

@@ -1,4 +1,4 @@
-/** Whose NOSPACE alarm a member lifts. */
+/** Which NOSPACE alarms a member clears. */
 import { beforeEach, expect, test, vi } from 'vitest';
 import { Alarms } from '#core/apply/alarms.ts';
 import { AlarmType } from '#core/gen/rpc.ts';
@@ -11,8 +11,8 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 const { NOSPACE } = AlarmType;
 const SELF = 1n;
 const OTHER = 2n;
-/** Of no member, and of none that was removed. */
-const STRANGER = 42n;
+/** The ID of neither a current nor a removed member. */
+const UNKNOWN_ID = 42n;
 const QUOTA = 1000 * 1024;
 
 let clock: ManualClock;
@@ -20,8 +20,8 @@ let alarms: Alarms;
 let cluster: Cluster;
 let core: ServerCore;
 let usedBytes: number;
-/** Somebody else changes the same alarm just before this member does. */
-let isForestalled: boolean;
+/** Another request changes the same alarm just before this member does. */
+let isChangedConcurrently: boolean;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -31,7 +31,7 @@ beforeEach(() => {
     cluster.add({ id, name: `m${id}`, peerURLs: [`http://${id}`], clientURLs: [], isLearner: false });
   }
   usedBytes = 0;
-  isForestalled = false;
+  isChangedConcurrently = false;
   const backend = { sizeBytes: () => usedBytes, sizeInUseBytes: () => usedBytes };
   const limits = { quotaBytes: QUOTA };
   const store = { totals: { putBytes: 0 } };
@@ -42,61 +42,61 @@ beforeEach(() => {
     return Promise.resolve();
   });
   vi.spyOn(core, 'clearNoSpaceAlarm').mockImplementation((id) => {
-    if (isForestalled) alarms.deactivate(id, NOSPACE);
+    if (isChangedConcurrently) alarms.deactivate(id, NOSPACE);
     return Promise.resolve(alarms.deactivate(id, NOSPACE) !== undefined);
   });
   const parts = { ...shared, core } as unknown as QuotaMonitorDeps;
   new QuotaMonitor(parts, { liftsAlarm: true, rewrite: () => Promise.resolve() }).start();
 });
 
-/** Whose alarms are set after some looks. */
-async function later(): Promise<bigint[]> {
-  for (let look = 0; look < 3; look++) {
+/** The member IDs with an alarm after three checks. */
+async function alarmsAfterChecks(): Promise<bigint[]> {
+  for (let check = 0; check < 3; check++) {
     clock.advance(1000);
     await new Promise((resolve) => setImmediate(resolve));
   }
   return alarms.list(NOSPACE).map(({ memberID }) => memberID);
 }
 
-test('its own, once there is room, but not what a person has raised', async () => {
+test("clears its own NOSPACE alarm once there is free space, but not an operator's", async () => {
   usedBytes = QUOTA;
   await core.raiseNoSpace();
-  expect(await later()).toEqual([SELF]);
+  expect(await alarmsAfterChecks()).toEqual([SELF]);
   usedBytes = 0;
-  expect(await later()).toEqual([]);
+  expect(await alarmsAfterChecks()).toEqual([]);
   alarms.activate(SELF, NOSPACE);
-  expect(await later()).toEqual([SELF]);
+  expect(await alarmsAfterChecks()).toEqual([SELF]);
 });
 
-test('its own of before a restart, which the log brings after the start', async () => {
+test('clears its own NOSPACE alarm from before a restart', async () => {
   alarms.activate(SELF, NOSPACE);
   core.noteEarlierAlarms();
-  expect(await later()).toEqual([]);
+  expect(await alarmsAfterChecks()).toEqual([]);
 });
 
-test('that of another member when that one is removed', async () => {
+test("clears another member's NOSPACE alarm only once that member is removed", async () => {
   alarms.activate(OTHER, NOSPACE);
   core.noteEarlierAlarms();
-  expect(await later()).toEqual([OTHER]);
+  expect(await alarmsAfterChecks()).toEqual([OTHER]);
   cluster.remove(OTHER);
-  expect(await later()).toEqual([]);
+  expect(await alarmsAfterChecks()).toEqual([]);
 });
 
-test('one that came with restored data, but none that a person has raised in no member’s name', async () => {
-  for (const id of [0n, STRANGER]) alarms.activate(id, NOSPACE);
+test('clears a NOSPACE alarm that came with restored data, but not one that an operator raised for an unknown ID', async () => {
+  for (const id of [0n, UNKNOWN_ID]) alarms.activate(id, NOSPACE);
   core.noteEarlierAlarms();
-  expect(await later()).toEqual([0n]);
-  alarms.activate(STRANGER, NOSPACE);
-  expect(await later()).toEqual([0n, STRANGER]);
+  expect(await alarmsAfterChecks()).toEqual([0n]);
+  alarms.activate(UNKNOWN_ID, NOSPACE);
+  expect(await alarmsAfterChecks()).toEqual([0n, UNKNOWN_ID]);
 });
 
-test('again, if another request cleared it briefly just before', async () => {
+test('still clears its NOSPACE alarm if another request briefly cleared it just before', async () => {
   await core.raiseNoSpace();
-  isForestalled = true;
-  expect(await later()).toEqual([]);
-  isForestalled = false;
+  isChangedConcurrently = true;
+  expect(await alarmsAfterChecks()).toEqual([]);
+  isChangedConcurrently = false;
   alarms.activate(SELF, NOSPACE);
-  expect(await later()).toEqual([]);
+  expect(await alarmsAfterChecks()).toEqual([]);
 });
 
 test('a defragmentation waits until its copy fits on the volume', async () => {
@@ -105,9 +105,9 @@ test('a defragmentation waits until its copy fits on the volume', async () => {
   const deps = { backend, clock, volumes, limits: { quotaBytes: 1e9 }, store: { totals: { putBytes: 0 } } };
   const rewrite = vi.fn<() => Promise<void>>(() => Promise.resolve());
   new QuotaMonitor(deps as unknown as QuotaMonitorDeps, { liftsAlarm: false, rewrite }).start();
-  await later();
+  await alarmsAfterChecks();
   expect(rewrite).not.toHaveBeenCalled();
   volumes.spareBytes = 6e8;
-  await later();
+  await alarmsAfterChecks();
   expect(rewrite).toHaveBeenCalled();
 });

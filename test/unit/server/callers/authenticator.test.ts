@@ -1,4 +1,4 @@
-/** Who a caller is, and tokens that are ahead of this member. */
+/** Identifying callers, including those whose token this member has not applied yet. */
 import { describe, expect, test } from 'vitest';
 import { AuthStore } from '#core/auth/auth-store.ts';
 import { SimpleTokens } from '#core/auth/simple-tokens.ts';
@@ -8,7 +8,7 @@ import { SimpleTokenProvider } from '#server/callers/token-provider.ts';
 
 const WAIT_MS = 100;
 
-/** A member whose clock and log move by hand. */
+/** A member whose clock and applied index the test controls. */
 class Rig {
   readonly store = new AuthStore({ put: () => {}, delete: () => {}, rows: () => [] });
   readonly tokens = new SimpleTokens({ ttlMs: 1_000_000, tokensMax: 100_000 });
@@ -32,7 +32,7 @@ class Rig {
     this.store.enable();
   }
 
-  async turn(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     this.nowMs += ms;
     for (const resume of this.#paused.splice(0)) resume();
     await new Promise((resolve) => setImmediate(resolve));
@@ -44,15 +44,15 @@ function caller(token?: string, commonName?: string): Caller {
 }
 
 describe('a caller', () => {
-  test('is nobody while authentication is off, whatever it shows', () => {
+  test('is anonymous while authentication is disabled, whatever credentials it presents', () => {
     const { authenticator, store } = new Rig();
     store.disable();
-    for (const who of [caller(), caller('x'), caller(undefined, 'root'), SELF]) {
-      expect(authenticator.identify(who)).toEqual({ username: '', revision: 0 });
+    for (const identity of [caller(), caller('x'), caller(undefined, 'root'), SELF]) {
+      expect(authenticator.identify(identity)).toEqual({ username: '', revision: 0 });
     }
   });
 
-  test('is told by its token, else by its certificate, else not at all', () => {
+  test('is identified by its token, otherwise by its certificate, and otherwise is anonymous', () => {
     const { authenticator, store, tokens } = new Rig();
     const { revision } = store;
     tokens.assign('a.3', 'u', 0);
@@ -67,41 +67,41 @@ describe('a caller', () => {
     expect(without.authenticator.identify(caller(undefined, 'root'))).toEqual({ username: '', revision: 0 });
   });
 
-  test('whose reads were allowed by what has changed since is told to ask again', () => {
+  test('gets "revision of auth store is old" if the auth store changed since it was identified', () => {
     const { authenticator, store } = new Rig();
-    const who = { username: 'u', revision: store.revision };
-    authenticator.checkFresh(who);
+    const identity = { username: 'u', revision: store.revision };
+    authenticator.checkFresh(identity);
     store.addRole('r');
-    expect(() => authenticator.checkFresh(who)).toThrow('etcdserver: revision of auth store is old');
+    expect(() => authenticator.checkFresh(identity)).toThrow('etcdserver: revision of auth store is old');
     authenticator.checkFresh({ username: '', revision: 0 });
   });
 });
 
 describe('a token whose entry this member has not applied yet', () => {
-  test('is good once it has', async () => {
+  test('is accepted once the entry is applied', async () => {
     const rig = new Rig();
     const found = rig.authenticator.identify(caller('a.19'));
     expect(found).toBeInstanceOf(Promise);
-    await rig.turn(10);
+    await rig.advance(10);
     rig.tokens.assign('a.19', 'u', rig.nowMs);
     rig.appliedIndex = 20;
-    await rig.turn(10);
+    await rig.advance(10);
     expect(await found).toEqual({ username: 'u', revision: rig.store.revision });
   });
 
-  test('is none when that takes too long, or nobody waits any more', async () => {
+  test('is rejected after a timeout, or when the request is cancelled', async () => {
     const rig = new Rig();
     const late = Promise.resolve(rig.authenticator.identify(caller('a.19'))).catch(String);
     const gone = { token: 'a.19', commonName: undefined, cancelled: false };
     const left = Promise.resolve(rig.authenticator.identify(gone)).catch(String);
     gone.cancelled = true;
-    await rig.turn(10);
+    await rig.advance(10);
     expect(await left).toContain('invalid auth token');
-    await rig.turn(WAIT_MS);
+    await rig.advance(WAIT_MS);
     expect(await late).toContain('invalid auth token');
   });
 
-  test('tokens from nowhere gather only so much', async () => {
+  test('is refused with "too many requests" once 65,536 such tokens are waiting', async () => {
     const rig = new Rig();
     const waiting = Array.from({ length: 65_536 }, () => rig.authenticator.identify(caller('a.999')));
     for (const found of waiting) void Promise.resolve(found).catch(() => {});

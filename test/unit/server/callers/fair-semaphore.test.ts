@@ -8,7 +8,7 @@ function rig(waitersMax: number) {
   const held = Promise.withResolvers<void>();
   void slots.run({ cancelled: false }, () => held.promise);
   const outcomes: string[] = [];
-  const ask = (caller: Requester): void => {
+  const acquire = (caller: Requester): void => {
     const name = String(caller.connection);
     const body = (): Promise<number> => Promise.resolve(outcomes.push(name));
     slots.run(caller, body).catch((error: Error) => outcomes.push(`${name}: ${error.message}`));
@@ -17,32 +17,32 @@ function rig(waitersMax: number) {
     held.resolve();
     await new Promise(setImmediate);
   };
-  return { slots, time, outcomes, ask, release };
+  return { slots, time, outcomes, acquire, release };
 }
 
 describe('FairSemaphore', () => {
   it('serves connections round-robin, and frees the slot afterwards', async () => {
-    const { slots, outcomes, ask, release } = rig(100);
-    for (const connection of 'aaabbc') ask({ cancelled: false, connection });
+    const { slots, outcomes, acquire, release } = rig(100);
+    for (const connection of 'aaabbc') acquire({ cancelled: false, connection });
     await release();
     expect([outcomes.join(''), slots.hasFreeSlot]).toEqual(['abcaba', true]);
   });
 
   it('refuses only the connection that has filled the queue', async () => {
-    const { outcomes, ask, release } = rig(4);
-    for (const connection of 'aaaaab') ask({ cancelled: false, connection });
+    const { outcomes, acquire, release } = rig(4);
+    for (const connection of 'aaaaab') acquire({ cancelled: false, connection });
     await release();
     expect(outcomes.toSorted()).toEqual(['a', 'a', 'a', 'a', 'a: etcdserver: too many requests', 'b']);
   });
 
   it('gives the memory of cancelled requests to new ones', async () => {
-    const { slots, time, outcomes, ask, release } = rig(4);
+    const { slots, time, outcomes, acquire, release } = rig(4);
     const leaving = { cancelled: false, connection: 'a', heldBytes: 3 * WAITER_BYTES };
-    ask(leaving);
+    acquire(leaving);
     leaving.cancelled = true;
     expect(slots.waitingConnections()).toEqual([]);
     time.nowMs = 1000;
-    ask({ cancelled: false, connection: 'a' });
+    acquire({ cancelled: false, connection: 'a' });
     await release();
     expect(outcomes.toSorted()).toEqual(['a', 'a: context canceled']);
   });

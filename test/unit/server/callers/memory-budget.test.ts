@@ -51,7 +51,7 @@ function rig(max: number, memoryBytes?: number) {
 }
 
 describe('MemoryBudget', () => {
-  it('leaves everybody alone while there is room', () => {
+  it('evicts no connection while usage is below the limit', () => {
     const { clock, open } = rig(1_000_000);
     const all = [open(400_000), open(500_000)];
     clock.advance(10_000);
@@ -141,18 +141,18 @@ describe('MemoryBudget', () => {
 
   it('evicts the largest stalled holder once another client has waited 2 s', () => {
     const { held, clock, open, waiting, refusals } = rig(1_000_000);
-    const [most, second, little] = [open(800_000), open(400_000), open(1000)];
+    const [largest, second, smallest] = [open(800_000), open(400_000), open(1000)];
     clock.advance(10_000);
     waiting.push('another');
     clock.advance(1999);
-    expect(most.isEvicted).toBe(false);
+    expect(largest.isEvicted).toBe(false);
     clock.advance(1);
     expect(refusals.count('memory')).toBe(1);
-    expect([most, second, little].map((connection) => connection.isEvicted)).toEqual([true, false, false]);
+    expect([largest, second, smallest].map((connection) => connection.isEvicted)).toEqual([true, false, false]);
     expect(held.total).toBe(401_000);
   });
 
-  it('leaves alone who lets go of something, however much it holds', () => {
+  it('does not evict a connection that keeps releasing memory, however much it holds', () => {
     const { held, clock, open } = rig(1_000_000);
     const [reader, stalled] = [open(5_000_000), open(600_000)];
     for (let i = 0; i < 8; i++) {
@@ -163,7 +163,7 @@ describe('MemoryBudget', () => {
     expect(held.isFull).toBe(true);
   });
 
-  it('spares those with little even when nothing else can be evicted', () => {
+  it('does not evict connections that hold little memory, even if no other can be evicted', () => {
     const { clock, open } = rig(1_000_000);
     const reader = open(3_000_000);
     const idle = Array.from({ length: 10 }, () => open(2000));
@@ -175,7 +175,7 @@ describe('MemoryBudget', () => {
     expect(idle.some(({ isEvicted }) => isEvicted)).toBe(false);
   });
 
-  it('does not evict anybody for what others than connections hold', () => {
+  it('does not evict connections for memory that is held outside connections', () => {
     const { held, clock, open } = rig(1_000_000);
     const stalled = open(100_000);
     held.otherChanged(5_000_000);

@@ -9,13 +9,13 @@ const SLOW: Writes = [5, 500, 2];
 const BRIEFLY_SLOW: Writes = [4, 500, 2];
 
 test.each<[string, Writes[], boolean]>([
-  ['one slow disk', [SLOW], true],
-  ['one fast sync of a slow disk', [SLOW, [1, 1, 2]], true],
-  ['a disk that has recovered', [SLOW, [5, 1, 2]], false],
-  ['latency spikes', [BRIEFLY_SLOW, [1, 1, 2], BRIEFLY_SLOW], false],
-  ['equally slow disks', [[20, 1000, 500]], false],
-  ['the slowest of fast disks', [[20, 20, 1]], false],
-  ['a sole voter', [[20, 500, 500]], false],
+  ['a disk much slower than the quorum is slow', [SLOW], true],
+  ['one fast sync does not clear the slow state', [SLOW, [1, 1, 2]], true],
+  ['a disk that has recovered is not slow', [SLOW, [5, 1, 2]], false],
+  ['brief latency spikes do not make a disk slow', [BRIEFLY_SLOW, [1, 1, 2], BRIEFLY_SLOW], false],
+  ['a disk is not slow if the other members are similarly slow', [[20, 1000, 500]], false],
+  ['the slowest of several fast disks is not slow', [[20, 20, 1]], false],
+  ['the disk of a sole voter is not slow', [[20, 500, 500]], false],
 ])('%s', (_name, writes, isSlow) => {
   const clock = new ManualClock();
   const raft = { committed: 0, durableIndex: 0, lastIndex: 0 };

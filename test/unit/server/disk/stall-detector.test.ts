@@ -45,7 +45,7 @@ function start(electionMs = 1000): StallDetector {
   return detector;
 }
 
-test('a WAL write that does not return is slow, then stalled, and recovers', () => {
+test('a hanging WAL write is reported as slow, then as stalled, and as healthy after it returns', () => {
   const detector = start();
   const changes: string[] = [];
   detector.onChange(() => changes.push(detector.health));
@@ -82,7 +82,7 @@ test('the timeout grows with the election timeout', () => {
   expect([start(100).timeoutMs, start(1000).timeoutMs, start(5000).timeoutMs]).toEqual([3000, 3000, 10_000]);
 });
 
-test('a pause of the process is not held against the disk', () => {
+test('a pause of the process does not count as a disk stall', () => {
   const detector = start();
   wal.begin();
   clock.advance(200);
@@ -91,7 +91,7 @@ test('a pause of the process is not held against the disk', () => {
   expect(detector.health).toBe('healthy');
 });
 
-test('a short commit is not probed', () => {
+test('a short commit does not trigger a disk probe', () => {
   start();
   commits.begin();
   clock.advance(400);
@@ -100,7 +100,7 @@ test('a short commit is not probed', () => {
   expect(probes).toBe(0);
 });
 
-test('a commit has stalled when the probe hangs too, and only one probe takes a thread', () => {
+test('a commit counts as stalled if the disk probe hangs too, and only one probe runs at a time', () => {
   const detector = start();
   probeMs = 1e9;
   commits.begin();
@@ -114,7 +114,7 @@ test('a commit has stalled when the probe hangs too, and only one probe takes a 
 test.each([
   [0, 21_000],
   [4_000_000, 101_000],
-])('a commit of %d bytes on a disk that responds may take %d ms', (bytes, limitMs) => {
+])('a commit of %d bytes may take %d ms before it counts as stalled, if disk probes succeed', (bytes, limitMs) => {
   const detector = start();
   [commitBytes, probeMs] = [bytes, 500];
   commits.begin();
@@ -124,7 +124,7 @@ test.each([
   expect(detector.hasStalled('database')).toBe(true);
 });
 
-test('a defragmentation may take any time, and has stalled when the probe hangs (seed 2816)', () => {
+test('a defragmentation of any duration counts as stalled only if the disk probe hangs', () => {
   const detector = start();
   commits.isHeld = true;
   clock.advance(600_000);

@@ -9,24 +9,28 @@ import { verifyFileInThread } from '#adapters/workers/verify-thread.ts';
 import { commit } from '../../../conformance/backend/support.ts';
 import { flipBit } from '../../../support/file-damage.ts';
 
-test.each([false, true])('the disk damages the copy: %s', { timeout: 60_000 }, async (isDamaged) => {
-  const dir = mkdtempSync(join(tmpdir(), 'copy-check-'));
-  const path = join(dir, 'data.mdb');
-  const database = openDatabase({ path });
-  onTestFinished(() => {
-    database.close();
-    rmSync(dir, { recursive: true });
-  });
-  await commit(database, (batch) => batch.put('meta', Buffer.from('key'), Buffer.from('precious')));
-  const { ino } = statSync(path);
-  const check = copyCheck({
-    verifyFile: (copy) => {
-      if (isDamaged) flipBit(copy, readFileSync(copy).lastIndexOf('precious'));
-      return verifyFileInThread(copy);
-    },
-  });
-  const error = await new Promise<Error | undefined>((resolve) => database.defragment(resolve, check));
-  expect(error?.message ?? 'done').toContain(isDamaged ? 'the copy failed its verification' : 'done');
-  expect(statSync(path).ino === ino).toBe(isDamaged);
-  expect(readdirSync(dir).sort()).toEqual(['data.mdb', 'data.mdb-lock']);
-});
+test.each([false, true])(
+  'defragmentation replaces the database only with a verified copy (copy damaged: %s)',
+  { timeout: 60_000 },
+  async (isDamaged) => {
+    const dir = mkdtempSync(join(tmpdir(), 'copy-check-'));
+    const path = join(dir, 'data.mdb');
+    const database = openDatabase({ path });
+    onTestFinished(() => {
+      database.close();
+      rmSync(dir, { recursive: true });
+    });
+    await commit(database, (batch) => batch.put('meta', Buffer.from('key'), Buffer.from('precious')));
+    const { ino } = statSync(path);
+    const check = copyCheck({
+      verifyFile: (copy) => {
+        if (isDamaged) flipBit(copy, readFileSync(copy).lastIndexOf('precious'));
+        return verifyFileInThread(copy);
+      },
+    });
+    const error = await new Promise<Error | undefined>((resolve) => database.defragment(resolve, check));
+    expect(error?.message ?? 'done').toContain(isDamaged ? 'the copy failed its verification' : 'done');
+    expect(statSync(path).ino === ino).toBe(isDamaged);
+    expect(readdirSync(dir).sort()).toEqual(['data.mdb', 'data.mdb-lock']);
+  },
+);

@@ -25,20 +25,23 @@ test.each([
   ['10000', '00005', '- - - - outvoted'],
   ['11000', '50000', 'alarm alarm - - -'],
   ['ee000', '00005', '- - alarm alarm alarm'],
-])('inherited %s, and later %s: %s', async (inherited, later, actions) => {
-  const cluster = new ComparedCluster(inherited.length);
-  for (const [at, member] of cluster.members.entries()) {
-    if (inherited[at] === 'e') member.isSilent = true;
-    else member.store.keyCount += Number(inherited[at]);
-  }
-  await cluster.start();
-  for (const [at, { store }] of cluster.members.entries()) store.keyCount += Number(later[at]);
-  // Only the files carry the agreement over this restart.
-  await cluster.start();
-  expect(cluster.actions).toBe(actions);
-});
+])(
+  "with the inherited differences %s and the later differences %s, the members' actions are: %s",
+  async (inherited, later, actions) => {
+    const cluster = new ComparedCluster(inherited.length);
+    for (const [at, member] of cluster.members.entries()) {
+      if (inherited[at] === 'e') member.isSilent = true;
+      else member.store.keyCount += Number(inherited[at]);
+    }
+    await cluster.start();
+    for (const [at, { store }] of cluster.members.entries()) store.keyCount += Number(later[at]);
+    // Only the files carry the agreement over this restart.
+    await cluster.start();
+    expect(cluster.actions).toBe(actions);
+  },
+);
 
-describe('an inherited difference', () => {
+describe('a difference between members that existed before the first comparison', () => {
   test('is logged once, survives a restart, and ends when the states become equal', async () => {
     const [cluster, a, b] = three();
     a.lessor.size = 1;
@@ -51,7 +54,7 @@ describe('an inherited difference', () => {
     expect([a.agreement.differing, a.agreement.agreed]).toEqual([[], [2n, 3n]]);
   });
 
-  test('in a value does not become a new one when it first affects a result', async () => {
+  test('in a value triggers no action when it first affects a write result', async () => {
     const [cluster, a, b] = three();
     a.kvHash = 2;
     await cluster.start();
@@ -74,7 +77,7 @@ describe('an inherited difference', () => {
     expect([b.hashes, b.agreement.baselines.length, b.agreement.agreed]).toEqual([11, 8, [a.id, c.id]]);
   });
 
-  test('can arrive in a snapshot, even if the member crashes while it installs that', async () => {
+  test('triggers no action if it arrives in a snapshot, even after a crash during the installation', async () => {
     const [cluster, a] = three();
     await cluster.start();
     a.agreement.beforeReplacement();
@@ -83,14 +86,17 @@ describe('an inherited difference', () => {
     expect([cluster.actions, a.agreement.differing]).toEqual(['- - -', [2n, 3n]]);
   });
 
-  test.each(['{', 'null', '{"baselines":[null],"differing":[]}'])('is assumed if the record is %s', async (file) => {
-    const [cluster, a] = three();
-    await cluster.start();
-    a.file = file;
-    a.store.keyCount++;
-    await cluster.start();
-    expect(cluster.actions).toBe('- - -');
-  });
+  test.each(['{', 'null', '{"baselines":[null],"differing":[]}'])(
+    'is assumed, and triggers no action, if the agreement file contains %s',
+    async (file) => {
+      const [cluster, a] = three();
+      await cluster.start();
+      a.file = file;
+      a.store.keyCount++;
+      await cluster.start();
+      expect(cluster.actions).toBe('- - -');
+    },
+  );
 });
 
 test('members that began with the empty state agree without a hash', async () => {
@@ -104,7 +110,7 @@ test('members that began with the empty state agree without a hash', async () =>
   expect([a.hashes, a.agreement.agreed]).toEqual([0, [2n, 3n]]);
 });
 
-test('a differing peer without baselines is reported, and never gets the affirmation on which it would act', async () => {
+test('a differing peer that sends no baselines is logged, but never gets the confirmation that would make it act', async () => {
   const [cluster, old, b] = three();
   old.isSilent = true;
   await cluster.start();
@@ -118,7 +124,7 @@ test('a differing peer without baselines is reported, and never gets the affirma
 });
 
 test.each(['', 'null', '{"baselines":7}', '{"baselines":[],"summary":{"index":1,"counters":["x"]}}'])(
-  'the attachment %j counts as none',
+  'the malformed digest attachment %j is ignored',
   (text) => {
     const entries = [{ type: 0, term: 0, index: 0, data: utf8Encode(text) }];
     const note = noteIn({ ...newMessage(MessageType.MsgSnapStatus, 1n), context: utf8Encode('digest'), entries });

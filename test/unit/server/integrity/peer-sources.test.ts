@@ -4,8 +4,8 @@ import type { PeerCondition, PeerMembers } from '#server/peers/peer-transport.ts
 
 type Peer = 'healthy' | 'down' | 'etcd' | 'learner' | 'lagging' | 'foreign' | PeerCondition;
 
-/** Member 0 asks. It knows only the first `known` members. */
-function ask(peers: Peer[], { mayRecover = false, known = Infinity } = {}) {
+/** Member 0 queries its peers. It knows only the first `known` members. */
+function querySources(peers: Peer[], { mayRecover = false, known = Infinity } = {}) {
   const kinds = ['down', ...peers] as const;
   const members = kinds.map((kind, at) => ({
     id: BigInt(at),
@@ -43,15 +43,15 @@ test.each<[Peer[], boolean, boolean]>([
   [['healthy', 'healthy', 'healthy', 'down'], true, true],
   [['healthy', 'healthy', 'no-log', 'down'], true, false],
 ])('peers %j supply a state: %s, a log: %s', async (peers, state, log) => {
-  expect(await ask(peers)).toEqual({ state, log });
+  expect(await querySources(peers)).toEqual({ state, log });
 });
 
 test('counts the voters that were added since the member list was recorded', async () => {
-  expect(await ask(['healthy', 'down'], { known: 2 })).toMatchObject({ log: false });
-  expect(await ask(['healthy', 'healthy'], { known: 2 })).toMatchObject({ log: true });
+  expect(await querySources(['healthy', 'down'], { known: 2 })).toMatchObject({ log: false });
+  expect(await querySources(['healthy', 'healthy'], { known: 2 })).toMatchObject({ log: true });
 });
 
-test('a log that may become readable again waits for a membership change', async () => {
-  expect(await ask(['reconfiguring'])).toMatchObject({ log: true });
-  expect(await ask(['reconfiguring'], { mayRecover: true })).toMatchObject({ log: false });
+test('a log that may become readable again is not replaced during a membership change', async () => {
+  expect(await querySources(['reconfiguring'])).toMatchObject({ log: true });
+  expect(await querySources(['reconfiguring'], { mayRecover: true })).toMatchObject({ log: false });
 });

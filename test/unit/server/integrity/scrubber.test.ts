@@ -66,7 +66,7 @@ test.each([
 });
 
 test.each(['grows', 'is defragmented', 'cannot be written'])(
-  'a requested check on a tight volume runs until the file %s',
+  'a requested check on a nearly full volume is aborted when the database file %s',
   async (event) => {
     const { scrubber, guard, disk, pass, advance } = scrubberWith(150 * MB);
     const isVerified = scrubber.verifyNow();

@@ -7,15 +7,18 @@ test.each([
   [[], 0],
   [[2n], 15],
   [[2n, 3n], 0],
-])('if %s differ, member 2 is asked after %i other requests', (differing, requests) => {
-  const asked: bigint[] = [];
-  const send = (messages: Message[]): void => void asked.push(...messages.map(({ to }) => to));
-  const transport = { peers: () => [2n, 3n], activeSince: () => 0, send };
-  const request = new StateRequest({
-    transport,
-    differing,
-    liveLeader: () => undefined,
-  } as unknown as StateRequestDeps);
-  for (let tick = 0; tick < 20; tick++) request.tick();
-  expect(asked.indexOf(2n)).toBe(requests);
-});
+])(
+  'if the members [%s] are known to differ, member 2 is asked for its state after %i other requests',
+  (differing, requests) => {
+    const asked: bigint[] = [];
+    const send = (messages: Message[]): void => void asked.push(...messages.map(({ to }) => to));
+    const transport = { peers: () => [2n, 3n], activeSince: () => 0, send };
+    const request = new StateRequest({
+      transport,
+      differing,
+      liveLeader: () => undefined,
+    } as unknown as StateRequestDeps);
+    for (let tick = 0; tick < 20; tick++) request.tick();
+    expect(asked.indexOf(2n)).toBe(requests);
+  },
+);

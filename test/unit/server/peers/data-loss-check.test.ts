@@ -26,22 +26,25 @@ test.each([
   [2, 2],
   [3, 2],
   [4, 3],
-])('beside %i voters, %i must respond, for a voter and for a learner', async (voters, needed) => {
-  for (const isLearner of [false, true]) {
-    const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
-    const withUp = (up: number) =>
-      joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
-    expect(await withUp(needed - 1)()).toEqual(UNDECIDED);
-    expect(await withUp(needed)()).toEqual({ kind: 'new' });
-  }
-});
+])(
+  'with %i other voters, a joining voter or learner needs %i responses to conclude that it is new',
+  async (voters, needed) => {
+    for (const isLearner of [false, true]) {
+      const list = listOf([1n, 2n, 3n, 4n].slice(0, voters), isLearner);
+      const withUp = (up: number) =>
+        joining(list, (id) => (id <= up ? Promise.resolve(list) : Promise.reject(new Error('down'))));
+      expect(await withUp(needed - 1)()).toEqual(UNDECIDED);
+      expect(await withUp(needed)()).toEqual({ kind: 'new' });
+    }
+  },
+);
 
-test('a member of another cluster at the same URL confirms nothing', async () => {
+test('a response from another cluster at the same URL leaves the check undecided', async () => {
   const list = listOf([1n]);
   expect(await joining(list, () => Promise.resolve({ ...list, clusterId: 8n }))()).toEqual(UNDECIDED);
 });
 
-test('a peer that always takes 1.5 s is heard in the end', async () => {
+test('a peer that always takes 1.5 s to respond is eventually counted', async () => {
   const clock = new ManualClock();
   const list = listOf([1n]);
   const poll = joining(list, () => new Promise((resolve) => void clock.after(1500, () => resolve(list))), clock);
@@ -66,7 +69,7 @@ test('a peer that waits for a state does not make an initial member believe that
   expect(await check.poll(new Map([1n, 2n].map((id) => [id, [`${id}`]])))).toEqual(UNDECIDED);
 });
 
-test('a member does not wait for a log that its only holder has lost', async () => {
+test('a member stops waiting for log entries once their only holder has lost them', async () => {
   const list = listOf([1n, 2n]);
   const lastIndexes = new Map([
     [1n, 40],

@@ -1,4 +1,4 @@
-/** A member that has taken a snapshot is brought on from the files of the log. */
+/** A follower that has installed a snapshot catches up from the leader's WAL files. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Entry, Message } from '#core/gen/raftpb.ts';
 import { silentLogger } from '#core/ports/logger.ts';
@@ -15,22 +15,22 @@ const MEGABYTE = new Uint8Array(1024 ** 2);
 let clock: ManualClock;
 let feed: LogFeed;
 let sent: Message[];
-/** The members that Raft was told to probe again. */
-let handedBack: bigint[];
+/** The members that Raft was asked to probe again. */
+let reprobed: bigint[];
 let held: number | undefined;
 let progress: { match: number; state: ProgressStatus['state']; recentActive: boolean };
-/** What the leader has in memory begins here. */
+/** The first index of the leader's in-memory log. */
 let firstIndex: number;
 let isLeader: boolean;
 let term: number;
 /** The oldest entry on the disk. */
 let oldest: number;
-/** How many entries a message takes. */
+/** The number of entries per message. */
 let perMessage: number;
 
 beforeEach(() => {
   clock = new ManualClock();
-  [sent, handedBack, held, firstIndex, isLeader, term, oldest, perMessage] = [[], [], undefined, 31, true, 3, 1, 1];
+  [sent, reprobed, held, firstIndex, isLeader, term, oldest, perMessage] = [[], [], undefined, 31, true, 3, 1, 1];
   progress = { match: 10, state: 'snapshot', recentActive: true };
   const node = {
     get term() {
@@ -46,7 +46,7 @@ beforeEach(() => {
     termAt: (index: number) => (index >= firstIndex - 1 ? 3 : undefined),
     status: () => ({ progress: new Map([[FOLLOWER, progress]]) }),
     reportSnapshot: (id: bigint) => {
-      handedBack.push(id);
+      reprobed.push(id);
       progress.state = 'probe';
     },
   };
@@ -74,93 +74,93 @@ beforeEach(() => {
   });
 });
 
-/** What Raft does once it has probed a member that lacks what is not in memory. */
-function askAgain(): boolean {
+/** What Raft does after probing a follower that needs entries which are no longer in memory. */
+function requestFeed(): boolean {
   progress.state = 'snapshot';
   return feed.feed(FOLLOWER);
 }
 
-/** The member has taken a snapshot up to 10, and Raft has nothing that follows it. */
+/** The follower has installed a snapshot at index 10, and the following entries are not in memory. */
 function beginFeed(): void {
   feed.begin(FOLLOWER, { index: 10, term: 2 });
   feed.ended(FOLLOWER, true);
   expect(feed.feed(FOLLOWER)).toBe(true);
 }
 
-async function pass(ms: number): Promise<void> {
+async function advance(ms: number): Promise<void> {
   for (let at = 0; at < ms; at++) {
     clock.advance(1);
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
-describe('a member that was sent a snapshot', () => {
-  test('gets what follows it from the disk, so much at a time, until Raft can go on', async () => {
+describe('a follower that was sent a snapshot', () => {
+  test('gets the following entries from the WAL in limited batches, until Raft can replicate from memory', async () => {
     feed.begin(FOLLOWER, { index: 10, term: 2 });
     expect([held, feed.feed(FOLLOWER)]).toEqual([10, false]);
     feed.ended(FOLLOWER, true);
     expect(feed.feed(FOLLOWER)).toBe(true);
-    await pass(50);
+    await advance(50);
     const message = sent[0] as Message;
     expect(message).toMatchObject({ to: FOLLOWER, from: 1n, term: 3, index: 10, logTerm: 2, commit: 40 });
     expect(sent.flatMap(({ entries }) => entries.map(({ index }) => index))).toEqual([11, 12, 13, 14, 15, 16, 17, 18]);
     while (progress.match < 30) {
       progress.match++;
       if (progress.match === 30) progress.state = 'replicate';
-      await pass(10);
+      await advance(10);
     }
     expect(sent.map(({ index }) => index)).toEqual(Array.from({ length: 20 }, (_, at) => 10 + at));
-    await pass(2000);
-    expect([sent.length, held, handedBack]).toEqual([20, 30, []]);
-    // Some time later it is like any other.
-    await pass(61_000);
+    await advance(2000);
+    expect([sent.length, held, reprobed]).toEqual([20, 30, []]);
+    // After a while it is treated like any other follower.
+    await advance(61_000);
     expect([held, feed.feed(FOLLOWER)]).toEqual([undefined, false]);
   });
 
-  test('gets again what was lost, and in the end another snapshot', async () => {
+  test('gets lost entries again, and another snapshot after five failed attempts', async () => {
     beginFeed();
-    await pass(100);
+    await advance(100);
     progress.match = 12;
-    await pass(2100);
-    expect([sent.length, handedBack]).toEqual([10, [FOLLOWER]]);
+    await advance(2100);
+    expect([sent.length, reprobed]).toEqual([10, [FOLLOWER]]);
     for (let attempt = 1; attempt <= 5; attempt++) {
-      expect(askAgain()).toBe(true);
-      await pass(2100);
+      expect(requestFeed()).toBe(true);
+      await advance(2100);
       expect(sent.splice(10).map(({ index }) => index)).toEqual([12, 13, 14, 15, 16, 17, 18, 19]);
     }
-    expect([handedBack.length, askAgain()]).toEqual([6, false]);
+    expect([reprobed.length, requestFeed()]).toEqual([6, false]);
   });
 
-  test('is sent what follows its last entry, though it was sent less from here', async () => {
+  test('gets entries from its match index, even if that is beyond the snapshot', async () => {
     perMessage = 4;
     progress.match = 12;
     beginFeed();
-    await pass(20);
+    await advance(20);
     expect(sent[0]).toMatchObject({ index: 12, logTerm: 2 });
     expect(sent[0]?.entries.map(({ index }) => index)).toEqual([13, 14]);
   });
 
-  test('is sent the rest of a message of which it took nothing, having committed more than was known', async () => {
+  test('is probed again, and gets the remaining entries, if its match index falls inside a sent message', async () => {
     perMessage = 4;
     beginFeed();
-    await pass(20);
+    await advance(20);
     progress.match = 12;
-    await pass(20);
-    expect(handedBack).toEqual([FOLLOWER]);
+    await advance(20);
+    expect(reprobed).toEqual([FOLLOWER]);
     sent = [];
-    expect(askAgain()).toBe(true);
-    await pass(20);
+    expect(requestFeed()).toBe(true);
+    await advance(20);
     expect(sent[0]).toMatchObject({ index: 12, logTerm: 2 });
   });
 
-  test('gets a snapshot where it has all that the disk could add', () => {
+  test('is not fed from the WAL if it already has every entry before the in-memory log', () => {
     progress.match = 30;
     feed.begin(FOLLOWER, { index: 10, term: 2 });
     feed.ended(FOLLOWER, true);
     expect(feed.feed(FOLLOWER)).toBe(false);
   });
 
-  test('gets another one where it lacks what the snapshot had, and nothing lies between that and what is in memory', () => {
+  test('needs another snapshot if it lacks the first one and the WAL has nothing to add', () => {
     progress.match = 0;
     feed.begin(FOLLOWER, { index: 30, term: 3 });
     feed.ended(FOLLOWER, true);
@@ -170,26 +170,26 @@ describe('a member that was sent a snapshot', () => {
   test.each([
     ['another snapshot has failed', () => feed.ended(FOLLOWER, false)],
     ['this member leads a new term', () => term++],
-    ['it comes to have all that the disk could add', () => (progress.match = 30)],
+    ['it obtains every entry before the in-memory log', () => (progress.match = 30)],
   ])('is probed again when %s meanwhile', async (_, happen) => {
     beginFeed();
-    await pass(20);
+    await advance(20);
     happen();
-    // Raft may ask before that is noticed.
+    // Raft may call feed() before the change is noticed.
     feed.feed(FOLLOWER);
-    await pass(20);
-    expect(handedBack).toEqual([FOLLOWER]);
+    await advance(20);
+    expect(reprobed).toEqual([FOLLOWER]);
   });
 
-  test('is left to the snapshot that is on its way meanwhile', async () => {
+  test('is no longer fed from the WAL once a newer snapshot is being sent', async () => {
     beginFeed();
-    await pass(20);
+    await advance(20);
     feed.begin(FOLLOWER, { index: 35, term: 3 });
-    await pass(20);
-    expect([handedBack, held]).toEqual([[], 35]);
+    await advance(20);
+    expect([reprobed, held]).toEqual([[], 35]);
   });
 
-  test('needs another one where the files are gone, or it has not taken this one', async () => {
+  test('needs another snapshot if the transfer failed or the WAL files are gone', async () => {
     feed.begin(FOLLOWER, { index: 10, term: 2 });
     feed.ended(FOLLOWER, false);
     expect([held, feed.feed(FOLLOWER)]).toEqual([undefined, false]);
@@ -197,18 +197,18 @@ describe('a member that was sent a snapshot', () => {
     feed.ended(FOLLOWER, true);
     oldest = 20;
     expect(feed.feed(FOLLOWER)).toBe(true);
-    await pass(1);
-    expect([sent, handedBack, held]).toEqual([[], [FOLLOWER], undefined]);
+    await advance(1);
+    expect([sent, reprobed, held]).toEqual([[], [FOLLOWER], undefined]);
   });
 
-  test('is nobody’s concern once another member leads', async () => {
+  test('is no longer fed once the sender loses leadership', async () => {
     feed.begin(FOLLOWER, { index: 10, term: 2 });
     feed.ended(FOLLOWER, true);
     feed.feed(FOLLOWER);
     isLeader = false;
     feed.stop();
     const before = sent.length;
-    await pass(5000);
-    expect([sent.length, handedBack, held]).toEqual([before, [], undefined]);
+    await advance(5000);
+    expect([sent.length, reprobed, held]).toEqual([before, [], undefined]);
   });
 });

@@ -1,4 +1,4 @@
-/** Whom a member listens to that holds nothing yet but what its cluster began with. */
+/** Which peers a member accepts Raft messages from while it holds only the bootstrap entries. */
 import { describe, expect, test } from 'vitest';
 import { MessageType, type Message } from '#core/gen/raftpb.ts';
 import type { Member } from '#core/membership/member.ts';
@@ -9,7 +9,7 @@ import { PeerAdmission } from '#server/peers/peer-admission.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
 import { PeerCallError } from '#server/peers/peer-transport.ts';
 
-type Answer = readonly Member[] | 'nobody answers' | 'no answer';
+type PeerResponse = readonly Member[] | 'connection refused' | 'no response';
 
 function list(...served: readonly number[]): readonly Member[] {
   return [1, 2, 3].map((id) => listed(id, served.includes(id)));
@@ -20,11 +20,15 @@ function listed(id: number, hasServed: boolean): Member {
   return { id: BigInt(id), name: `m${id}`, peerURLs: [`http://m${id}:2380`], clientURLs, isLearner: false };
 }
 
-/** Member 1 founds a cluster; the others say this, have logs that end in that term, and have applied so much. */
-function founder(answers: Record<number, Answer>, logTerm?: number, applied: Record<number, number> = {}) {
+/** Member 1 bootstraps. Its peers give these responses, and report this last log term and these applied indexes. */
+function initialMember(
+  responses: Record<number, PeerResponse>,
+  logTerm?: number,
+  applied: Record<number, number> = {},
+) {
   const state = {
     nowMs: 0,
-    answers,
+    responses,
     appliedIndex: 3,
     lastIndexes: {} as Record<number, number>,
     delivered: [] as Message[],
@@ -53,12 +57,12 @@ function founder(answers: Record<number, Answer>, logTerm?: number, applied: Rec
       ...NO_PEERS.calls(undefined),
       members: ([url = '']) => {
         const id = Number(/m(\d)/.exec(url)?.[1]);
-        const answer = state.answers[id] ?? 'nobody answers';
-        if (answer === 'no answer') return new Promise(() => {});
-        if (answer === 'nobody answers') return Promise.reject(new PeerCallError(answer));
+        const response = state.responses[id] ?? 'connection refused';
+        if (response === 'no response') return new Promise(() => {});
+        if (response === 'connection refused') return Promise.reject(new PeerCallError(response));
         return Promise.resolve({
           clusterId: 7n,
-          members: answer,
+          members: response,
           progress:
             logTerm === undefined
               ? undefined
@@ -71,88 +75,88 @@ function founder(answers: Record<number, Answer>, logTerm?: number, applied: Rec
     clock,
     logger: silentLogger,
   });
-  /** A vote is asked for, and everything said that there is to say; how many messages this member has heard then. */
-  const asked = async (from: number): Promise<number> => {
+  /** Sends a vote request and lets all peer queries finish. Returns the number of messages delivered to Raft. */
+  const requestVoteFrom = async (from: number): Promise<number> => {
     state.nowMs += 1000;
     contact.take({ ...newMessage(MessageType.MsgVote, 1n), from: BigInt(from), term: 3 });
     await new Promise((resolve) => setImmediate(resolve));
     return state.delivered.length;
   };
-  return { state, asked };
+  return { state, requestVoteFrom };
 }
 
 describe('an initial member', () => {
-  test('does not wait for initial members that are still to be started', async () => {
-    expect(await founder({ 2: list() }).asked(2)).toBe(1);
+  test('does not wait for initial members that have not started yet', async () => {
+    expect(await initialMember({ 2: list() }).requestVoteFrom(2)).toBe(1);
   });
 
-  test('does not wait long for a machine that is switched off', async () => {
-    const { state, asked } = founder({ 2: list(), 3: 'no answer' });
-    expect(await asked(2)).toBe(0);
+  test('accepts Raft messages after a timeout if a peer never responds', async () => {
+    const { state, requestVoteFrom } = initialMember({ 2: list(), 3: 'no response' });
+    expect(await requestVoteFrom(2)).toBe(0);
     for (const run of state.timers) run();
     await new Promise((resolve) => setImmediate(resolve));
     expect(state.delivered).toHaveLength(1);
   });
 
-  test('joins late where all say that it never ran', async () => {
-    expect(await founder({ 2: list(2, 3), 3: list(2, 3) }).asked(2)).toBe(1);
+  test('joins a running cluster if all peers report that it has never run', async () => {
+    expect(await initialMember({ 2: list(2, 3), 3: list(2, 3) }).requestVoteFrom(2)).toBe(1);
   });
 
-  test('is not taken in by one that lags: it waits for a peer that knows its earlier run, and ends', async () => {
-    const { state, asked } = founder({ 2: list(3) });
-    expect(await asked(2)).toBe(0);
-    state.answers[3] = list(1, 2, 3);
-    expect([await asked(2), state.fatal]).toEqual([
+  test('does not trust a lagging peer alone, and exits once another peer reports its earlier run', async () => {
+    const { state, requestVoteFrom } = initialMember({ 2: list(3) });
+    expect(await requestVoteFrom(2)).toBe(0);
+    state.responses[3] = list(1, 2, 3);
+    expect([await requestVoteFrom(2), state.fatal]).toEqual([
       0,
       [expect.stringMatching(/^member 1 has already been bootstrapped: /)],
     ]);
   });
 
-  test('does not take a cluster for new whose members have a log but have not heard of anybody who served', async () => {
-    const { state, asked } = founder({ 2: list() }, 2);
-    expect(await asked(2)).toBe(0);
-    state.answers[3] = list();
-    expect(await asked(2)).toBeGreaterThan(0);
+  test('waits for all peers if one has a non-empty log but lists no member as started', async () => {
+    const { state, requestVoteFrom } = initialMember({ 2: list() }, 2);
+    expect(await requestVoteFrom(2)).toBe(0);
+    state.responses[3] = list();
+    expect(await requestVoteFrom(2)).toBeGreaterThan(0);
   });
 
-  test('waits until all others hold what it may have acknowledged before it first served', async () => {
-    const { state, asked } = founder({ 2: list(3), 3: list(3) }, 2);
+  test('waits until all peers hold the entries that it may have acknowledged in an earlier run', async () => {
+    const { state, requestVoteFrom } = initialMember({ 2: list(3), 3: list(3) }, 2);
     state.lastIndexes = { 2: 7, 3: 6 };
-    expect(await asked(3)).toBe(0);
+    expect(await requestVoteFrom(3)).toBe(0);
     state.lastIndexes = { 2: 9, 3: 7 };
-    expect(await asked(3)).toBeGreaterThan(0);
+    expect(await requestVoteFrom(3)).toBeGreaterThan(0);
   });
 
-  test('listens to who holds all that until then: the others may wait for it', async () => {
-    const { state, asked } = founder({ 2: list(3), 3: list(3) }, 2);
+  test('accepts messages only from a peer that holds those entries while the others lack them', async () => {
+    const { state, requestVoteFrom } = initialMember({ 2: list(3), 3: list(3) }, 2);
     state.lastIndexes = { 2: 7, 3: 0 };
-    expect([await asked(3), await asked(2), await asked(3)]).toEqual([0, 1, 1]);
-    // It leads, and this member serves.
-    state.answers = { 2: list(1, 2, 3) };
-    expect([await asked(3), state.fatal]).toEqual([1, []]);
+    expect([await requestVoteFrom(3), await requestVoteFrom(2), await requestVoteFrom(3)]).toEqual([0, 1, 1]);
+    // That peer becomes leader, and this member starts serving.
+    state.responses = { 2: list(1, 2, 3) };
+    expect([await requestVoteFrom(3), state.fatal]).toEqual([1, []]);
     state.appliedIndex = 7;
-    expect(await asked(3)).toBeGreaterThan(1);
+    expect(await requestVoteFrom(3)).toBeGreaterThan(1);
   });
 
-  test('asks those that took the places of other initial members, and listens to none of them before', async () => {
+  test('queries the members that replaced other initial members before it accepts any message', async () => {
     const members = [listed(1, false), listed(2, true), listed(4, true)];
-    const { state, asked } = founder({ 2: members });
-    expect([await asked(2), await asked(4)]).toEqual([0, 0]);
-    state.answers[4] = members;
-    expect(await asked(2)).toBeGreaterThan(0);
+    const { state, requestVoteFrom } = initialMember({ 2: members });
+    expect([await requestVoteFrom(2), await requestVoteFrom(4)]).toEqual([0, 0]);
+    state.responses[4] = members;
+    expect(await requestVoteFrom(2)).toBeGreaterThan(0);
   });
 
-  test('does not wait for an initial member that was removed, though one that lags does not know of that', async () => {
+  test('does not wait for a removed initial member that only a lagging peer still lists', async () => {
     const removed3 = [listed(1, false), listed(2, true), { ...listed(4, false), isLearner: true }];
     const lagging = [...list(2, 3), { ...listed(4, false), isLearner: true }];
-    const answers = { 2: removed3, 4: lagging };
-    expect(await founder(answers, 2, { 2: 10, 4: 8 }).asked(2)).toBeGreaterThan(0);
-    // As far as anybody knows, the removed one has a say.
-    expect(await founder(answers, 2, { 2: 8, 4: 10 }).asked(2)).toBe(0);
+    const responses = { 2: removed3, 4: lagging };
+    expect(await initialMember(responses, 2, { 2: 10, 4: 8 }).requestVoteFrom(2)).toBeGreaterThan(0);
+    // Here the newest member list still has the removed member as a voter.
+    expect(await initialMember(responses, 2, { 2: 8, 4: 10 }).requestVoteFrom(2)).toBe(0);
   });
 
-  test('hears of its earlier run from those that came later, where no other initial member is left', async () => {
-    const { state, asked } = founder({ 4: [listed(1, true), listed(4, true)] });
-    expect([await asked(4), state.fatal.length]).toEqual([0, 1]);
+  test('learns of its earlier run from members added later, if no other initial member is left', async () => {
+    const { state, requestVoteFrom } = initialMember({ 4: [listed(1, true), listed(4, true)] });
+    expect([await requestVoteFrom(4), state.fatal.length]).toEqual([0, 1]);
   });
 });

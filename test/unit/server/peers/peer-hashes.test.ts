@@ -19,13 +19,13 @@ test('a repeated request gets the result of the running hash', async () => {
   expect((await results).map(({ hashRevision }) => hashRevision)).toEqual([5, 6, 5]);
 });
 
-test('requests for the current state share a hash only while that state lasts', () => {
+test('requests for the current revision share a hash only while the revision is unchanged', () => {
   const { hashes, jobs } = rig();
   for (const currentRev of [7, 7, 8]) void hashes.at(0, currentRev);
   expect(jobs).toHaveLength(2);
 });
 
-test('at the limit a request is refused, until a hash ends', async () => {
+test('a request is refused at the concurrency limit, until a running hash completes', async () => {
   const { hashes, jobs } = rig();
   const [first] = Array.from({ length: RUNNING_MAX }, (_none, at) => hashes.at(at + 1, 100));
   await expect(hashes.at(99, 100)).rejects.toThrow('too many requests');

@@ -1,19 +1,19 @@
-/** Snapshots as they come in from other members. */
+/** Receiving snapshots from other members. */
 import { describe, expect, test } from 'vitest';
 import { MessageType, type ConfState, type Message, type SnapshotMetadata } from '#core/gen/raftpb.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { newMessage } from '#core/raft/messages.ts';
 import { PeerService, type PeerServiceDeps } from '#server/peers/peer-service.ts';
 
-function world() {
+function setUp() {
   const state = {
     term: 5,
-    /** What the log has. */
+    /** The last index in the log. */
     held: 0,
     stepped: [] as number[],
     stored: [] as number[],
     discarded: [] as number[],
-    /** What happened to those that count, in order. */
+    /** The steps taken for accepted snapshots, in order. */
     steps: [] as string[],
     marking: Promise.resolve(true),
     drained: 0,
@@ -34,7 +34,7 @@ function world() {
   const parts = {
     server: { node, memberId: 1n, logger: silentLogger, cluster: { isRemoved: (id: bigint) => id === 9n } },
     storeSnapshot: async (metadata: SnapshotMetadata, database: AsyncIterable<Uint8Array>) => {
-      for await (const piece of database) state.drained += piece.length;
+      for await (const chunk of database) state.drained += chunk.length;
       await state.storing;
       const { index } = metadata;
       state.stored.push(index);
@@ -60,7 +60,7 @@ function snapshotMessage(index: number, term: number, members: ConfState | undef
   return { ...newMessage(MessageType.MsgSnap, 1n), from: 2n, term, snapshot: { data: new Uint8Array(0), metadata } };
 }
 
-/** While it comes in, another member is elected. */
+/** A snapshot body during which the term changes. */
 async function* laterTerm(state: { term: number }): AsyncGenerator<Uint8Array> {
   await Promise.resolve();
   state.term++;
@@ -73,30 +73,30 @@ async function* database(): AsyncGenerator<Uint8Array> {
   yield new Uint8Array(4);
 }
 
-describe('a snapshot', () => {
-  test('is stored, the log begins at it, and only then its sender gets an answer', async () => {
-    const { state, service } = world();
+describe('a received snapshot', () => {
+  test('is stored and recorded in the WAL before the sender gets a response', async () => {
+    const { state, service } = setUp();
     const marking = Promise.withResolvers<boolean>();
     state.marking = marking.promise;
-    let isAnswered = false;
-    const received = service.receiveSnapshot(snapshotMessage(10, 5), database()).then(() => (isAnswered = true));
+    let hasResponded = false;
+    const received = service.receiveSnapshot(snapshotMessage(10, 5), database()).then(() => (hasResponded = true));
     await new Promise((resolve) => setImmediate(resolve));
     expect(state).toMatchObject({ stored: [10], drained: 7, stepped: [], steps: ['counts 10', 'log at 10'] });
-    expect(isAnswered).toBe(false);
+    expect(hasResponded).toBe(false);
     marking.resolve(true);
     await received;
     expect(state.steps).toEqual(['counts 10', 'log at 10', 'taken 10']);
   });
 
   test('that Raft refuses is not installed', async () => {
-    const { state, service } = world();
+    const { state, service } = setUp();
     state.marking = Promise.resolve(false);
     await expect(service.receiveSnapshot(snapshotMessage(10, 5), database())).rejects.toThrow('refused');
     expect(state.steps).toEqual(['counts 10', 'log at 10']);
   });
 
-  test('is of no use once the log has brought what it holds, or there is another leader', async () => {
-    const { state, service } = world();
+  test('is discarded if the log catches up or the leader changes during the transfer', async () => {
+    const { state, service } = setUp();
     const hold = Promise.withResolvers<void>();
     state.storing = hold.promise;
     const received = service.receiveSnapshot(snapshotMessage(10, 5), database());
@@ -110,15 +110,15 @@ describe('a snapshot', () => {
     expect(state).toMatchObject({ discarded: [10, 20], steps: [] });
   });
 
-  test('for a learner too', async () => {
-    const { state, service } = world();
+  test('is also stored by a learner', async () => {
+    const { state, service } = setUp();
     const members = confState({ voters: [2n], learners: [1n] });
     await service.receiveSnapshot(snapshotMessage(10, 5, members), database());
     expect(state.stored).toEqual([10]);
   });
 
-  test('of what the log has is Raft’s to answer', async () => {
-    const { state, service } = world();
+  test('is passed to Raft without being stored if the log already covers it', async () => {
+    const { state, service } = setUp();
     state.held = 10;
     await service.receiveSnapshot(snapshotMessage(10, 5), database());
     expect(state).toMatchObject({ stored: [], steps: [], stepped: [MessageType.MsgSnap] });
@@ -129,14 +129,14 @@ describe('a snapshot', () => {
     ['without this member', snapshotMessage(10, 5, confState({ voters: [2n] })), 'lacks this member'],
     ['without members', snapshotMessage(10, 5, { ...confState(), voters: [] }), 'lacks this member'],
     ['without metadata', { ...snapshotMessage(10, 5), snapshot: undefined }, 'says nothing of the members'],
-  ])('is refused: %s', async (_, message, text) => {
-    const { state, service } = world();
+  ])('is refused if it is one %s', async (_, message, text) => {
+    const { state, service } = setUp();
     await expect(service.receiveSnapshot(message, database())).rejects.toThrow(text);
     expect(state).toMatchObject({ stored: [], steps: [], stepped: [] });
   });
 
-  test('one at a time, and another after one that failed', async () => {
-    const { state, service } = world();
+  test('is refused while another is being received, and accepted after that one has failed', async () => {
+    const { state, service } = setUp();
     const hold = Promise.withResolvers<void>();
     state.storing = hold.promise;
     const first = service.receiveSnapshot(snapshotMessage(10, 5), database());
@@ -150,8 +150,8 @@ describe('a snapshot', () => {
   });
 });
 
-test('a snapshot without its database, as a plain message, is of no use', () => {
-  const { state, service } = world();
+test('a MsgSnap that arrives as a plain message, without a database, is dropped', () => {
+  const { state, service } = setUp();
   service.process(snapshotMessage(10, 5));
   service.process(newMessage(MessageType.MsgHeartbeat, 1n));
   expect(state.stepped).toEqual([MessageType.MsgHeartbeat]);

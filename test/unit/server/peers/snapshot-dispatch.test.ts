@@ -10,19 +10,19 @@ import { LogBarrier } from '#server/raft/log-barrier.ts';
 import type { DatabaseImage } from '#server/state/snapshot-source.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-function world(durableIndex = Infinity) {
+function setUp(durableIndex = Infinity) {
   const clock = new ManualClock();
   const state = {
     applied: 10,
-    /** How the snapshot under way ends. */
+    /** Controls the outcome of the snapshot in progress. */
     opened: Promise.withResolvers<void>(),
     closed: 0,
-    /** What the disk was asked to keep, and what for. */
+    /** The calls to the log feed. */
     fed: [] as string[],
     isFed: false,
     sent: [] as { message: Message; source: OutgoingSnapshot }[],
     failed: [] as bigint[],
-    /** What the member says that it takes. */
+    /** The image format that the follower accepts. */
     takes: undefined as string | undefined,
     image: undefined as DatabaseImage | undefined,
     isStopped: false,
@@ -71,8 +71,8 @@ function world(durableIndex = Infinity) {
 const WANTED = newMessage(MessageType.MsgSnap, 7n);
 
 describe('SnapshotDispatch', () => {
-  test('says what was applied when the snapshot was pinned, not when it was asked for or ready', async () => {
-    const { clock, state, dispatch, settle } = world();
+  test('labels a snapshot with the index applied when it was pinned, not when it was requested or ready', async () => {
+    const { clock, state, dispatch, settle } = setUp();
     dispatch.send(WANTED);
     state.applied = 20;
     clock.advance(1);
@@ -87,11 +87,11 @@ describe('SnapshotDispatch', () => {
   });
 
   test.each([
-    ['the image itself to a member that takes those', 'mine', [['7 from 15'], true]],
-    ['a copy to one that keeps its database in another form', 'other', [['7 from 10'], undefined]],
-    ['a copy to an etcd', undefined, [['7 from 10'], undefined]],
+    ['the database image to a member that accepts its format', 'mine', [['7 from 15'], true]],
+    ['a converted copy to a member with another database format', 'other', [['7 from 10'], undefined]],
+    ['a converted copy to an etcd member', undefined, [['7 from 10'], undefined]],
   ])('sends %s', async (_, takes, expected) => {
-    const { clock, state, dispatch, settle } = world();
+    const { clock, state, dispatch, settle } = setUp();
     const close = vi.fn<() => void>();
     const metadata = { index: 15, term: 2, confState: undefined };
     state.image = { metadata, sizeBytes: 3, isVerified: Promise.resolve(true), pieces: async function* () {}, close };
@@ -106,8 +106,8 @@ describe('SnapshotDispatch', () => {
     expect(close).toHaveBeenCalledTimes(takes === 'mine' ? 1 : 0);
   });
 
-  test('none is made for a member that can go on from the disk', async () => {
-    const { clock, state, dispatch, settle } = world();
+  test('creates no snapshot for a follower that can catch up from the WAL', async () => {
+    const { clock, state, dispatch, settle } = setUp();
     state.isFed = true;
     state.opened.resolve();
     dispatch.send(WANTED);
@@ -116,8 +116,8 @@ describe('SnapshotDispatch', () => {
     expect([state.sent, state.fed, state.failed]).toEqual([[], [], []]);
   });
 
-  test('Raft hears of a snapshot that cannot be made', async () => {
-    const { clock, state, dispatch, settle } = world();
+  test('reports a failure to Raft if the snapshot cannot be created', async () => {
+    const { clock, state, dispatch, settle } = setUp();
     dispatch.send(WANTED);
     clock.advance(1);
     state.opened.reject(new Error('ENOSPC'));
@@ -131,7 +131,7 @@ describe('SnapshotDispatch', () => {
     ['a failed transfer', false],
     ['a completed transfer', true],
   ])('after %s, the next state request is accepted: %s', async (outcome, isAccepted) => {
-    const { clock, state, dispatch, settle } = world(outcome === 'a full WAL' ? 9 : 10);
+    const { clock, state, dispatch, settle } = setUp(outcome === 'a full WAL' ? 9 : 10);
     expect([dispatch.supply(7n), dispatch.supply(7n)]).toEqual([true, true]);
     if (outcome === 'an unreadable database') state.opened.reject(new Error('EIO'));
     else state.opened.resolve();
@@ -143,7 +143,7 @@ describe('SnapshotDispatch', () => {
   });
 
   test('a stop closes a copy that waits for the WAL', async () => {
-    const { state, dispatch, settle } = world(9);
+    const { state, dispatch, settle } = setUp(9);
     state.opened.resolve();
     dispatch.supply(7n);
     await settle();
@@ -153,8 +153,8 @@ describe('SnapshotDispatch', () => {
     expect([state.sent, state.closed]).toEqual([[], 1]);
   });
 
-  test('after a stop none is begun, and one that is ready then is closed', async () => {
-    const { clock, state, dispatch, settle } = world();
+  test('starts no snapshot after a stop, and closes one that becomes ready later', async () => {
+    const { clock, state, dispatch, settle } = setUp();
     dispatch.send(WANTED);
     clock.advance(1);
     await settle();

@@ -12,19 +12,19 @@ function after(...earlier: (typeof ACCEPTED)[]): Acknowledgements {
   return acknowledgements;
 }
 
-test('the news of a commit gets no answer, but the same append again does: the leader has missed the first answer', () => {
+test('a repeated MsgAppResp is suppressed for a commit update, but sent for a retransmitted append', () => {
   const acknowledgements = after(ACCEPTED);
   expect(acknowledgements.worthSending(COMMIT_ONLY)).toEqual([]);
   expect(acknowledgements.worthSending({ ...COMMIT_ONLY, hardState: undefined })).toEqual([ACCEPTED]);
 });
 
-test('the first answer after a start is sent, and so is one that waits for the disk', () => {
+test('the first MsgAppResp after a start is always sent, and so is one that follows a WAL sync', () => {
   expect(after().worthSending(COMMIT_ONLY)).toEqual([ACCEPTED]);
   expect(after(ACCEPTED).worthSending({ ...COMMIT_ONLY, mustSync: true })).toEqual([ACCEPTED]);
 });
 
 test.each([{ index: 8 }, { term: 3 }, { to: 2n }, { reject: true }, { type: MessageType.MsgPreVoteResp }])(
-  'what differs by %o is no repetition, whichever comes first',
+  'a response that differs in %o is not suppressed as a duplicate, in either order',
   (change) => {
     const other = { ...ACCEPTED, ...change };
     expect(after(ACCEPTED).worthSending({ ...COMMIT_ONLY, messagesAfterAppend: [ACCEPTED, other] })).toContain(other);

@@ -1,43 +1,43 @@
-/** When followers are told of a commit: with entries that come soon, or at once, or a moment later. */
+/** When followers learn the commit index: with the next entries, immediately, or after a short delay. */
 import { beforeEach, expect, test } from 'vitest';
 import { CommitCoalescer } from '#server/raft/commit-coalescer.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 let clock: ManualClock;
 let raft: { commitHeld: number; holdsCommits: boolean; sendCommit: () => void };
-let told: number[];
-let pace: CommitCoalescer;
+let sent: number[];
+let coalescer: CommitCoalescer;
 
 beforeEach(() => {
   clock = new ManualClock();
-  told = [];
+  sent = [];
   raft = {
     commitHeld: 0,
     holdsCommits: false,
     sendCommit() {
-      told.push(raft.commitHeld);
+      sent.push(raft.commitHeld);
       raft.commitHeld = 0;
     },
   };
-  pace = new CommitCoalescer({ raft, clock, onChange: () => {} });
+  coalescer = new CommitCoalescer({ raft, clock, onChange: () => {} });
 });
 
-/** Writes one after the other, each so long after the commit of the one before. */
+/** Makes sequential writes, each `gapMs` after the commit of the previous one. */
 function write(count: number, gapMs: number): void {
   for (let i = 0; i < count; i++) {
-    pace.note(true, false);
-    pace.note(false, true);
+    coalescer.note(true, false);
+    coalescer.note(false, true);
     clock.advance(gapMs);
   }
-  pace.note(true, false);
+  coalescer.note(true, false);
 }
 
-test('writes that follow each other closely let commits wait for them', () => {
+test('commit updates are held back for the next append while writes arrive in quick succession', () => {
   write(30, 0.4);
   expect(raft.holdsCommits).toBe(true);
 });
 
-test('writes far apart do not, also after close ones', () => {
+test('commit updates are not held back while writes are far apart, even after a burst', () => {
   write(30, 5);
   expect(raft.holdsCommits).toBe(false);
   write(30, 0.4);
@@ -45,33 +45,33 @@ test('writes far apart do not, also after close ones', () => {
   expect(raft.holdsCommits).toBe(false);
 });
 
-test('a commit that nothing follows is told after a millisecond', () => {
+test('a held commit update is sent after 1 ms if no append follows', () => {
   raft.commitHeld = 7;
-  pace.note(false, true);
+  coalescer.note(false, true);
   clock.advance(0.9);
-  expect(told).toEqual([]);
+  expect(sent).toEqual([]);
   clock.advance(0.2);
-  expect(told).toEqual([7]);
+  expect(sent).toEqual([7]);
 });
 
-test('one that entries took along is not told again; a later one gets its own millisecond', () => {
+test('a commit update sent with an append is not sent again, and the next one gets its own 1 ms delay', () => {
   raft.commitHeld = 7;
-  pace.note(false, true);
+  coalescer.note(false, true);
   clock.advance(0.5);
   raft.commitHeld = 0;
-  pace.note(true, false);
+  coalescer.note(true, false);
   raft.commitHeld = 8;
-  pace.note(false, true);
+  coalescer.note(false, true);
   clock.advance(0.6);
-  expect(told).toEqual([]);
+  expect(sent).toEqual([]);
   clock.advance(1);
-  expect(told).toEqual([8]);
+  expect(sent).toEqual([8]);
 });
 
-test('nothing is told after the end', () => {
+test('no commit update is sent after stop()', () => {
   raft.commitHeld = 7;
-  pace.note(false, true);
-  pace.stop();
+  coalescer.note(false, true);
+  coalescer.stop();
   clock.advance(10);
-  expect(told).toEqual([]);
+  expect(sent).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { decodeConfState, encodeConfState } from '#server/raft/conf-state.ts';
 
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-it('keeps ids beyond 2^53, in the JSON that etcd writes', () => {
+it("round-trips IDs above 2^53 in etcd's JSON encoding", () => {
   const state = {
     voters: [0x8e9e05c52164694dn, 3n],
     learners: [2n ** 64n - 1n],
@@ -18,7 +18,7 @@ it('keeps ids beyond 2^53, in the JSON that etcd writes', () => {
   expect(decodeConfState(encoded)).toEqual(state);
 });
 
-it('is empty where nothing is stored, and reads what etcd 3.7 leaves out', () => {
+it('decodes a missing value as empty, and accepts the fields that etcd 3.7 omits', () => {
   const empty = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   expect(decodeConfState(undefined)).toEqual(empty);
   expect(decodeConfState(new TextEncoder().encode('{"voters":[1]}'))).toEqual({ ...empty, voters: [1n] });

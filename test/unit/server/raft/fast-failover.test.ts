@@ -1,4 +1,4 @@
-/** The leader's process has ended: who is next, and how soon. */
+/** Which member is elected after the leader's process exits, and how soon. */
 import { expect, test } from 'vitest';
 import { ClusterRig, ELECTION_MS } from '../support/node-rig.ts';
 
@@ -6,19 +6,19 @@ function leaders(cluster: ClusterRig, alive: readonly number[]): bigint[] {
   return alive.map((id) => cluster.member(id).node.leader);
 }
 
-/** `id` leads and its process ends; the members in `told` hear of it. */
-async function end(cluster: ClusterRig, id: number, told: readonly number[]): Promise<void> {
+/** Elects member `id`, ends its process, and reports the exit to the members in `notified`. */
+async function killLeader(cluster: ClusterRig, id: number, notified: readonly number[]): Promise<void> {
   await cluster.elect(id);
   cluster.cutOff.add(BigInt(id));
   cluster.paused.add(BigInt(id));
-  for (const other of told) cluster.member(other).node.reportGone(BigInt(id));
+  for (const other of notified) cluster.member(other).node.reportGone(BigInt(id));
 }
 
 test.each([true, false])(
-  'the lowest id takes over long before an election timeout, with --pre-vote=%s',
+  'the member with the lowest ID is elected well before the election timeout, with --pre-vote=%s',
   async (preVote) => {
     const cluster = new ClusterRig(3, { preVote });
-    await end(cluster, 2, [1, 3]);
+    await killLeader(cluster, 2, [1, 3]);
     expect(leaders(cluster, [1, 3])).toEqual([0n, 0n]);
     await cluster.advance(100);
     expect(leaders(cluster, [1, 3])).toEqual([1n, 1n]);
@@ -26,17 +26,17 @@ test.each([true, false])(
   },
 );
 
-test('if that one does not, the next one does', async () => {
+test('the member with the next lowest ID is elected if the lowest is unreachable', async () => {
   const cluster = new ClusterRig(5);
-  await end(cluster, 5, [2, 3, 4]);
+  await killLeader(cluster, 5, [2, 3, 4]);
   cluster.cutOff.add(1n);
   await cluster.advance(250);
   expect(leaders(cluster, [2, 3, 4])).toEqual([2n, 2n, 2n]);
 });
 
-test('one that heard of it too early does not stand in the way of the next', async () => {
+test('a member that campaigned before the others noticed the exit does not block the next candidate', async () => {
   const cluster = new ClusterRig(3);
-  await end(cluster, 3, [1]);
+  await killLeader(cluster, 3, [1]);
   await cluster.advance(60);
   // Its request for a pre-vote was ignored.
   expect(cluster.member(2).node.leader).toBe(3n);
@@ -46,7 +46,7 @@ test('one that heard of it too early does not stand in the way of the next', asy
 });
 
 test.each([40, 130, 300])(
-  'the only one that can win stands again, where the other hears of it after %d ms',
+  'the only member with a complete log campaigns again if its peer notices the exit %d ms later',
   async (lateMs) => {
     const cluster = new ClusterRig(3);
     await cluster.elect(3);
@@ -63,19 +63,22 @@ test.each([40, 130, 300])(
   },
 );
 
-test.each([true, false])('false news changes nothing, with --pre-vote=%s: the others refuse', async (preVote) => {
-  const cluster = new ClusterRig(3, { preVote });
-  await cluster.elect(3);
-  // The news comes between two heartbeats.
-  await cluster.advance(30);
-  const { term } = cluster.member(3).node;
-  cluster.member(1).node.reportGone(3n);
-  await cluster.advance(ELECTION_MS);
-  expect(leaders(cluster, [1, 2, 3])).toEqual([3n, 3n, 3n]);
-  expect(cluster.member(3).node.term).toBe(term);
-});
+test.each([true, false])(
+  "a false report of the leader's exit changes neither leader nor term, with --pre-vote=%s",
+  async (preVote) => {
+    const cluster = new ClusterRig(3, { preVote });
+    await cluster.elect(3);
+    // The report arrives between two heartbeats.
+    await cluster.advance(30);
+    const { term } = cluster.member(3).node;
+    cluster.member(1).node.reportGone(3n);
+    await cluster.advance(ELECTION_MS);
+    expect(leaders(cluster, [1, 2, 3])).toEqual([3n, 3n, 3n]);
+    expect(cluster.member(3).node.term).toBe(term);
+  },
+);
 
-test('news of anybody but the leader is nothing', async () => {
+test('ignores the exit of a follower', async () => {
   const cluster = new ClusterRig(3);
   await cluster.elect(3);
   cluster.member(1).node.reportGone(2n);

@@ -5,7 +5,7 @@ import { decodeMember } from '#core/membership/member.ts';
 import { forceNewCluster, type ForcedClusterInput } from '#server/raft/forced-cluster.ts';
 
 const { ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode } = ConfChangeType;
-const NOBODY = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+const NO_MEMBERS = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 
 const normal = (index: number, term = 2): Entry => ({ type: EntryType.EntryNormal, term, index, data: EMPTY });
 
@@ -18,7 +18,7 @@ function force(input: Partial<ForcedClusterInput>) {
   const forced = forceNewCluster({
     self: 1n,
     peerURLs: ['http://b:1', 'http://a:1'],
-    confState: { ...NOBODY, voters: [1n, 2n, 3n] },
+    confState: { ...NO_MEMBERS, voters: [1n, 2n, 3n] },
     appliedIndex: 0,
     hardState: { term: 3, vote: 2n, commit: 0 },
     entries: [],
@@ -29,16 +29,16 @@ function force(input: Partial<ForcedClusterInput>) {
     const { type: kind, nodeId, context } = decodeConfChange(data);
     return { term, index, kind, nodeId, context };
   });
-  return { ...forced, changes, said: changes.map(({ kind, nodeId }) => [kind, nodeId]) };
+  return { ...forced, changes, changed: changes.map(({ kind, nodeId }) => [kind, nodeId]) };
 }
 
-describe('a forced cluster', () => {
-  test('lets the others go, in the term of now, after all that is in the log', () => {
-    const { said, changes, entries, hardState } = force({
+describe('--force-new-cluster', () => {
+  test('appends and commits a removal of every other member, in the current term', () => {
+    const { changed, changes, entries, hardState } = force({
       hardState: { term: 3, vote: 2n, commit: 5 },
       entries: [4, 5, 6, 7].map((index) => normal(index)),
     });
-    expect(said).toEqual([
+    expect(changed).toEqual([
       [ConfChangeRemoveNode, 2n],
       [ConfChangeRemoveNode, 3n],
     ]);
@@ -50,7 +50,7 @@ describe('a forced cluster', () => {
     expect(hardState).toEqual({ term: 3, vote: 2n, commit: 9 });
   });
 
-  test('knows of members that came and went since the database was written, also of one whose coming was not committed', () => {
+  test('accounts for unapplied membership changes in the log, including an uncommitted addition', () => {
     const entries = [
       conf(9, ConfChangeRemoveNode, 1n),
       conf(10, ConfChangeAddLearnerNode, 4n),
@@ -58,26 +58,26 @@ describe('a forced cluster', () => {
       conf(12, ConfChangeUpdateNode, 5n),
       conf(13, ConfChangeAddNode, 6n),
     ];
-    const { said } = force({ appliedIndex: 9, hardState: { term: 3, vote: 0n, commit: 12 }, entries });
-    expect(said).toEqual([
+    const { changed } = force({ appliedIndex: 9, hardState: { term: 3, vote: 0n, commit: 12 }, entries });
+    expect(changed).toEqual([
       [ConfChangeRemoveNode, 3n],
       [ConfChangeRemoveNode, 4n],
       [ConfChangeRemoveNode, 6n],
     ]);
   });
 
-  test('of a learner makes it a voter first', () => {
-    const { said, changes } = force({ confState: { ...NOBODY, voters: [2n], learners: [1n] } });
-    expect(said).toEqual([
+  test('first promotes the local member if it is a learner', () => {
+    const { changed, changes } = force({ confState: { ...NO_MEMBERS, voters: [2n], learners: [1n] } });
+    expect(changed).toEqual([
       [ConfChangeAddNode, 1n],
       [ConfChangeRemoveNode, 2n],
     ]);
     expect(changes[0] && decodeMember(changes[0].context)).toMatchObject({ id: 1n, isPromote: true });
   });
 
-  test('of one that is no member any more adds it first', () => {
-    const { said, changes } = force({ confState: { ...NOBODY, voters: [2n] } });
-    expect(said).toEqual([
+  test('first adds the local member if it was removed', () => {
+    const { changed, changes } = force({ confState: { ...NO_MEMBERS, voters: [2n] } });
+    expect(changed).toEqual([
       [ConfChangeAddNode, 1n],
       [ConfChangeRemoveNode, 2n],
     ]);
@@ -85,12 +85,12 @@ describe('a forced cluster', () => {
     expect(changes[0] && decodeMember(changes[0].context)).toMatchObject({ id: 1n, peerURLs: urls, isPromote: false });
   });
 
-  test('of one that is alone already changes nobody, and keeps what it has', () => {
-    const { said, entries, hardState } = force({
-      confState: { ...NOBODY, voters: [1n] },
+  test('changes no membership for a sole member, and commits its existing entries', () => {
+    const { changed, entries, hardState } = force({
+      confState: { ...NO_MEMBERS, voters: [1n] },
       hardState: { term: 3, vote: 1n, commit: 4 },
       entries: [normal(4), normal(5)],
     });
-    expect([said, entries.length, hardState.commit]).toEqual([[], 2, 5]);
+    expect([changed, entries.length, hardState.commit]).toEqual([[], 2, 5]);
   });
 });

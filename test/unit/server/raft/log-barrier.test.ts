@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { LogBarrier } from '#server/raft/log-barrier.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('a wait for the WAL ends with its sync, its signal or its timeout', async () => {
+test('untilDurable resolves when the WAL is synced, and rejects on abort or timeout', async () => {
   const clock = new ManualClock();
   const raft = { committed: 9, durableIndex: 3 };
   const barrier = new LogBarrier({ raft, clock, timeoutMs: 7000 });

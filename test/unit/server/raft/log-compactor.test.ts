@@ -7,8 +7,8 @@ import { LogCompactor } from '#server/raft/log-compactor.ts';
 
 const CONF_STATE: ConfState = { voters: [1n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 
-/** A log of entries up to 10,000, of which nothing is forgotten, with followers that have what `matches` says. */
-function world(options: { snapshotCount?: number; catchupEntries?: number; marked?: number } = {}) {
+/** An uncompacted log of 10,000 entries, with followers at the match indexes in `matches`. */
+function setUp(options: { snapshotCount?: number; catchupEntries?: number; marked?: number } = {}) {
   const state = {
     matches: [] as number[],
     logBytes: 0,
@@ -41,7 +41,7 @@ function world(options: { snapshotCount?: number; catchupEntries?: number; marke
     },
     release: (index) => void state.released.push(index),
   };
-  const keeper = new LogCompactor(
+  const compactor = new LogCompactor(
     {
       snapshotCount: options.snapshotCount ?? 1000,
       catchupEntries: options.catchupEntries ?? 100,
@@ -55,124 +55,124 @@ function world(options: { snapshotCount?: number; catchupEntries?: number; marke
     },
     options.marked ?? 0,
   );
-  return { state, keeper, marked: (error?: Error) => state.waiting.shift()?.(error) };
+  return { state, compactor, marked: (error?: Error) => state.waiting.shift()?.(error) };
 }
 
 describe('LogCompactor', () => {
-  test('marks what the database holds every snapshotCount entries, and forgets only what is marked on disk', () => {
-    const { state, keeper, marked } = world();
-    keeper.flushed(999, CONF_STATE);
+  test('writes a snapshot record every snapshotCount entries, and compacts only once that record is durable', () => {
+    const { state, compactor, marked } = setUp();
+    compactor.flushed(999, CONF_STATE);
     expect(state.marks).toEqual([]);
-    keeper.flushed(1000, CONF_STATE);
+    compactor.flushed(1000, CONF_STATE);
     expect(state.marks).toEqual([{ index: 1000, term: 3, confState: CONF_STATE }]);
     expect([state.released, state.compacted]).toEqual([[], []]);
     marked();
     expect([state.released, state.compacted]).toEqual([[900], [900]]);
-    keeper.flushed(1999, CONF_STATE);
+    compactor.flushed(1999, CONF_STATE);
     expect(state.marks.length).toBe(1);
-    keeper.flushed(2000, CONF_STATE);
+    compactor.flushed(2000, CONF_STATE);
     expect(state.marks.length).toBe(2);
   });
 
-  test('the mark names the members at its index', () => {
-    const { state, keeper } = world();
+  test('includes the membership at that index in the snapshot record', () => {
+    const { state, compactor } = setUp();
     const three = { ...CONF_STATE, voters: [1n, 2n, 3n] };
-    keeper.flushed(1000, three);
+    compactor.flushed(1000, three);
     expect(state.marks).toEqual([{ index: 1000, term: 3, confState: three }]);
   });
 
-  test('counts from the mark of the last run', () => {
-    const { state, keeper } = world({ marked: 5000 });
-    keeper.flushed(5000, CONF_STATE);
-    keeper.flushed(5999, CONF_STATE);
+  test('counts entries from the snapshot record of the previous run', () => {
+    const { state, compactor } = setUp({ marked: 5000 });
+    compactor.flushed(5000, CONF_STATE);
+    compactor.flushed(5999, CONF_STATE);
     expect(state.marks).toEqual([]);
-    keeper.flushed(6000, CONF_STATE);
+    compactor.flushed(6000, CONF_STATE);
     expect(state.marks.length).toBe(1);
   });
 
-  test('sets one mark at a time', () => {
-    const { state, keeper, marked } = world();
-    keeper.flushed(1000, CONF_STATE);
-    keeper.flushed(3000, CONF_STATE);
+  test('writes one snapshot record at a time', () => {
+    const { state, compactor, marked } = setUp();
+    compactor.flushed(1000, CONF_STATE);
+    compactor.flushed(3000, CONF_STATE);
     expect(state.marks.length).toBe(1);
     marked();
-    keeper.flushed(3000, CONF_STATE);
+    compactor.flushed(3000, CONF_STATE);
     expect(state.marks.length).toBe(2);
   });
 
-  test('a leader keeps what its slowest member lacks', () => {
-    const { state, keeper, marked } = world();
+  test('keeps the entries that the slowest follower still needs', () => {
+    const { state, compactor, marked } = setUp();
     state.matches = [4000, 3990, 250];
-    keeper.flushed(4000, CONF_STATE);
+    compactor.flushed(4000, CONF_STATE);
     marked();
     expect(state.compacted).toEqual([250]);
     state.matches = [5000, 5000, 5000];
-    keeper.flushed(5000, CONF_STATE);
+    compactor.flushed(5000, CONF_STATE);
     marked();
     expect(state.compacted).toEqual([250, 4900]);
   });
 
-  test('until that takes too much memory: then the slowest is given up on, for half of what there is', () => {
-    const { state, keeper, marked } = world();
+  test('compacts half of the log, despite a slow follower, once the log exceeds its memory limit', () => {
+    const { state, compactor, marked } = setUp();
     state.logBytes = 1_000_001;
     state.matches = [600, 600, 0];
-    keeper.flushed(600, CONF_STATE);
+    compactor.flushed(600, CONF_STATE);
     marked();
-    // Earlier than due, and more than the catch-up would leave.
+    // Before snapshotCount is reached, and beyond what the catch-up entries would allow.
     expect(state.compacted).toEqual([300]);
     state.matches = [700, 700, 700];
-    keeper.flushed(700, CONF_STATE);
+    compactor.flushed(700, CONF_STATE);
     marked();
     expect(state.compacted).toEqual([300, 700]);
   });
 
-  test('forgets nothing twice, and nothing before the beginning', () => {
-    const { state, keeper, marked } = world({ catchupEntries: 5000 });
-    keeper.flushed(1000, CONF_STATE);
+  test('does not compact while the log is shorter than the number of catch-up entries', () => {
+    const { state, compactor, marked } = setUp({ catchupEntries: 5000 });
+    compactor.flushed(1000, CONF_STATE);
     marked();
     expect([state.released, state.compacted]).toEqual([[0], []]);
-    keeper.flushed(7000, CONF_STATE);
+    compactor.flushed(7000, CONF_STATE);
     marked();
     expect(state.compacted).toEqual([2000]);
   });
 
-  test('does not mark what the log does not tell the term of', () => {
-    const { state, keeper } = world();
+  test('writes no snapshot record for an index whose term is no longer in the log', () => {
+    const { state, compactor } = setUp();
     state.firstIndex = 5000;
-    keeper.flushed(2000, CONF_STATE);
+    compactor.flushed(2000, CONF_STATE);
     expect(state.marks).toEqual([]);
   });
 
-  test('a mark that cannot be written ends everything, and forgets nothing', () => {
-    const { state, keeper, marked } = world();
-    keeper.flushed(1000, CONF_STATE);
+  test('reports a failure to write the snapshot record, and compacts nothing', () => {
+    const { state, compactor, marked } = setUp();
+    compactor.flushed(1000, CONF_STATE);
     marked(new Error('EIO'));
     expect([state.errors, state.released, state.compacted]).toEqual([['EIO'], [], []]);
   });
 
-  test('after a stop nothing begins', () => {
-    const { state, keeper } = world();
-    keeper.stop();
-    keeper.flushed(5000, CONF_STATE);
+  test('writes no snapshot record after stop()', () => {
+    const { state, compactor } = setUp();
+    compactor.stop();
+    compactor.flushed(5000, CONF_STATE);
     expect(state.marks).toEqual([]);
   });
 });
 
-test('what nobody is to get as entries is forgotten once it is in the database, whoever lacks it', () => {
-  const { state, keeper, marked } = world();
+test('forgetCommitted() compacts the committed entries once they are flushed, even if a follower lacks them', () => {
+  const { state, compactor, marked } = setUp();
   state.matches = [10, 5000];
-  keeper.forgetCommitted();
-  keeper.flushed(900, CONF_STATE);
-  keeper.flushed(4999, CONF_STATE);
+  compactor.forgetCommitted();
+  compactor.flushed(900, CONF_STATE);
+  compactor.flushed(4999, CONF_STATE);
   marked();
   marked();
   expect(state.compacted.every((index) => index <= 10)).toBe(true);
-  keeper.flushed(5001, CONF_STATE);
+  compactor.flushed(5001, CONF_STATE);
   marked();
   expect(state.compacted.at(-1)).toBe(5000);
   expect(state.released.at(-1)).toBe(5000);
   // Only once.
   const { length } = state.marks;
-  keeper.flushed(5100, CONF_STATE);
+  compactor.flushed(5100, CONF_STATE);
   expect(state.marks).toHaveLength(length);
 });

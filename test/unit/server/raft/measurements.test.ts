@@ -1,4 +1,4 @@
-/** What the parts of the server count and time for the metrics. */
+/** The counters and timings that server components provide for the metrics. */
 import { describe, expect, it } from 'vitest';
 import { etcdError } from '#core/base/etcd-error.ts';
 import { MeasuredReads, type ReadKind } from '#server/api/measured-reads.ts';
@@ -11,14 +11,14 @@ import { ClusterRig, ELECTION_MS } from '../support/node-rig.ts';
 const ENCODED = new Uint8Array([1]);
 
 describe('proposals', () => {
-  it('tell what became of each, and count those that were not applied', async () => {
+  it('report their outcome, and count as failed if they were not applied', async () => {
     const proposals = new Proposals(7000);
     const ended: unknown[] = [];
     proposals.onEnded = (...what) => ended.push(what);
     const put = { kind: 'put' } as never;
     const outcomes = [1n, 2n, 3n].map((id) => proposals.add(id, put, Number(id) * 100, ENCODED));
     proposals.settle(1n, undefined, undefined);
-    // Applying it failed: it was applied all the same.
+    // An entry whose application returns an error still counts as applied.
     proposals.settle(2n, undefined, etcdError('NoSpace'), 250);
     proposals.expire(10_000);
     await Promise.allSettled(outcomes);
@@ -35,57 +35,57 @@ describe('proposals', () => {
   });
 });
 
-describe('rounds of reads', () => {
-  it('count those that were too slow, and those whose leader was lost', async () => {
+describe('ReadIndex requests', () => {
+  it('are counted as slow if they time out, and as failed if the leader is lost', async () => {
     const clock = new ManualClock();
-    const asked: Uint8Array[] = [];
-    const rounds = new ReadIndexBatcher({
+    const contexts: Uint8Array[] = [];
+    const batcher = new ReadIndexBatcher({
       clock,
       requestIds: new RequestIds(1n, 0),
-      ask: (context) => asked.push(context),
+      ask: (context) => contexts.push(context),
       whenApplied: (_index, done) => done(),
       timeoutMs: 7000,
     });
     const read = async (): Promise<string> => {
-      const outcome = rounds.add().then(
+      const outcome = batcher.add().then(
         () => 'ok',
         (error: unknown) => String(error),
       );
-      rounds.begin();
+      batcher.begin();
       return outcome;
     };
     const [first] = [read()];
     clock.advance(7000);
-    rounds.tick(clock.nowMs);
+    batcher.tick(clock.nowMs);
     expect(await first).toContain('timed out');
-    expect(rounds.totals).toEqual({ slow: 1, failed: 0 });
-    // The answer comes when nobody waits for it.
-    rounds.answered(5, asked[0] ?? new Uint8Array(0));
-    expect(rounds.totals).toEqual({ slow: 2, failed: 0 });
+    expect(batcher.totals).toEqual({ slow: 1, failed: 0 });
+    // The response arrives after the read has timed out.
+    batcher.answered(5, contexts[0] ?? new Uint8Array(0));
+    expect(batcher.totals).toEqual({ slow: 2, failed: 0 });
     const second = read();
-    rounds.leaderChanged();
-    rounds.answered(5, asked.at(-1) ?? new Uint8Array(0));
+    batcher.leaderChanged();
+    batcher.answered(5, contexts.at(-1) ?? new Uint8Array(0));
     expect(await second).toBe('ok');
-    expect(rounds.totals).toEqual({ slow: 2, failed: 1 });
+    expect(batcher.totals).toEqual({ slow: 2, failed: 1 });
     const third = read();
-    rounds.answered(6, asked.at(-1) ?? new Uint8Array(0));
+    batcher.answered(6, contexts.at(-1) ?? new Uint8Array(0));
     expect(await third).toBe('ok');
-    expect(rounds.totals).toEqual({ slow: 2, failed: 1 });
+    expect(batcher.totals).toEqual({ slow: 2, failed: 1 });
   });
 });
 
 describe('reads', () => {
-  class Noted {
+  class Recorded {
     readonly clock = new ManualClock();
     readonly seen: [string, ReadKind, number, boolean][] = [];
     readonly reads = new MeasuredReads(this.clock, {
-      request: (kind, seconds, isAnswered) => this.seen.push(['request', kind, seconds, isAnswered]),
-      reading: (kind, seconds, isAnswered) => this.seen.push(['reading', kind, seconds, isAnswered]),
+      request: (kind, seconds, isOk) => this.seen.push(['request', kind, seconds, isOk]),
+      reading: (kind, seconds, isOk) => this.seen.push(['reading', kind, seconds, isOk]),
     });
   }
 
-  it('are timed with and without the wait for a recent state', async () => {
-    const { clock, seen, reads } = new Noted();
+  it('are timed with and without the wait for the read index', async () => {
+    const { clock, seen, reads } = new Recorded();
     const slow = (): string => {
       clock.advance(2000);
       return 'answer';
@@ -95,10 +95,10 @@ describe('reads', () => {
     const recent = new Promise<void>((resolve) => {
       ready = resolve;
     });
-    const answer = reads.run('ReadonlyTxn', recent, slow);
+    const response = reads.run('ReadonlyTxn', recent, slow);
     clock.advance(3000);
     ready();
-    expect(await answer).toBe('answer');
+    expect(await response).toBe('answer');
     expect(seen).toEqual([
       ['request', 'Range', 2, true],
       ['reading', 'Range', 2, true],
@@ -107,10 +107,10 @@ describe('reads', () => {
     ]);
   });
 
-  it('of a moment are counted, and cost no look at the clock', () => {
-    const { clock, seen, reads } = new Noted();
+  it('that complete synchronously are counted without reading the clock', () => {
+    const { clock, seen, reads } = new Recorded();
     clock.monotonicMs = () => {
-      throw new Error('looked at');
+      throw new Error('the clock was read');
     };
     expect(reads.atOnce('Range', () => 'answer')).toBe('answer');
     const fail = (): never => {
@@ -125,15 +125,15 @@ describe('reads', () => {
     ]);
   });
 
-  it('that fail are timed too, wherever they do', async () => {
-    const { seen, reads } = new Noted();
+  it('are also timed if they fail, at any stage', async () => {
+    const { seen, reads } = new Recorded();
     const fail = (): never => {
       throw etcdError('Compacted');
     };
     expect(() => reads.run('Range', undefined, fail)).toThrow('compacted');
     await expect(reads.run('Range', undefined, () => Promise.reject(etcdError('FutureRev')))).rejects.toThrow('future');
     await expect(reads.run('Range', Promise.reject(etcdError('Timeout')), () => 1)).rejects.toThrow('timed out');
-    expect(seen.map(([what, , , isAnswered]) => [what, isAnswered])).toEqual([
+    expect(seen.map(([what, , , isOk]) => [what, isOk])).toEqual([
       ['request', false],
       ['reading', false],
       ['request', false],
@@ -144,7 +144,7 @@ describe('reads', () => {
 });
 
 describe('a member', () => {
-  it('counts the leaders that it has come to know', async () => {
+  it('counts the leader changes that it has seen', async () => {
     const cluster = new ClusterRig(3);
     const changes = (): number[] => [1, 2, 3].map((id) => cluster.member(id).node.leaderChanges);
     await cluster.elect(1);

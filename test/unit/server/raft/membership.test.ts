@@ -1,4 +1,4 @@
-/** What a change of the members does when its entry is applied: in Raft, in the database, and towards the peers. */
+/** The effects of an applied membership change on Raft, the database and the peer transport. */
 import { describe, expect, test } from 'vitest';
 import { EMPTY } from '#core/base/bytes.ts';
 import { Membership } from '#server/raft/membership.ts';
@@ -36,13 +36,13 @@ function promotion(id: bigint): ConfChange {
 }
 
 /** Member 1 of a cluster of these ids, which its database knows already. */
-function world(ids: bigint[], contacts: Member[] = []) {
+function setUp(ids: bigint[], contacts: Member[] = []) {
   const clock = new ManualClock();
   const cluster = new Cluster(emptyTables());
   for (const id of ids) cluster.add(memberOf(id));
   const state = {
     peers: new Map<bigint, readonly string[]>(),
-    /** As this member tells the others. */
+    /** The peer URLs that this member advertises. */
     own: undefined as readonly string[] | undefined,
     /** What Raft was given, by node id. */
     inRaft: [] as bigint[],
@@ -89,22 +89,22 @@ function emptyTables(): ClusterTables {
   return { put: () => {}, delete: () => {}, rows: () => [] };
 }
 
-describe('at the start', () => {
-  test('all members are peers but this one, and those that a joining member was told of', () => {
-    const { state, membership } = world([1n, 2n], [memberOf(1n), memberOf(9n)]);
+describe('at startup', () => {
+  test('the transport gets every other member as a peer, plus the contacts of a joining member', () => {
+    const { state, membership } = setUp([1n, 2n], [memberOf(1n), memberOf(9n)]);
     expect(new Set(state.peers.keys())).toEqual(new Set([2n, 9n]));
     expect(membership.confState.voters).toEqual([1n, 2n]);
   });
 
-  test('what the database says of a member counts more than what was told', () => {
-    const { state } = world([1n, 2n], [memberOf(2n, { peerURLs: ['http://old:1'] })]);
+  test('peer URLs in the database take precedence over those learned when joining', () => {
+    const { state } = setUp([1n, 2n], [memberOf(2n, { peerURLs: ['http://old:1'] })]);
     expect(state.peers.get(2n)).toEqual(['http://2:2380']);
   });
 });
 
 describe('this member', () => {
-  test('is where the cluster says, whatever its flags say', () => {
-    const { state, membership } = world([1n, 2n]);
+  test('advertises the peer URLs in the cluster membership, regardless of its flags', () => {
+    const { state, membership } = setUp([1n, 2n]);
     expect(state.own).toEqual(['http://1:2380']);
     const moved = memberOf(1n, { peerURLs: ['http://moved:1'] });
     const type = ConfChangeType.ConfChangeUpdateNode;
@@ -114,9 +114,9 @@ describe('this member', () => {
   });
 });
 
-describe('a change', () => {
+describe('a membership change', () => {
   test('adds a voter, a learner, and promotes it', () => {
-    const { cluster, state, membership } = world([1n, 2n]);
+    const { cluster, state, membership } = setUp([1n, 2n]);
     expect(membership.apply(addition(memberOf(3n)))).toBeUndefined();
     expect(membership.apply(addition(memberOf(4n, { isLearner: true })))).toBeUndefined();
     expect(membership.confState).toMatchObject({ voters: [1n, 2n, 3n], learners: [4n] });
@@ -126,8 +126,8 @@ describe('a change', () => {
     expect([...state.peers.keys()]).toEqual([2n, 3n, 4n]);
   });
 
-  test('moves a member, also this one, which is no peer of its own', () => {
-    const { cluster, state, membership } = world([1n, 2n]);
+  test('updates the peer URLs of a member, without making the local member its own peer', () => {
+    const { cluster, state, membership } = setUp([1n, 2n]);
     expect(membership.apply(update(2n, 'http://new:1', 'http://new:2'))).toBeUndefined();
     expect(membership.apply(update(1n, 'http://self:1'))).toBeUndefined();
     expect(state.peers).toEqual(new Map([[2n, ['http://new:1', 'http://new:2']]]));
@@ -135,8 +135,8 @@ describe('a change', () => {
     expect(membership.confState.voters).toEqual([1n, 2n]);
   });
 
-  test('removes a member, which is answered for a moment longer', () => {
-    const { clock, cluster, state, membership } = world([1n, 2n, 3n]);
+  test('removes a member, but keeps its transport peer for one more second', () => {
+    const { clock, cluster, state, membership } = setUp([1n, 2n, 3n]);
     expect(membership.apply(removal(3n))).toBeUndefined();
     expect([membership.confState.voters, cluster.isRemoved(3n), cluster.member(3n)]).toEqual([
       [1n, 2n],
@@ -150,28 +150,28 @@ describe('a change', () => {
   });
 
   test.each([
-    ['adding one that is there', addition(memberOf(2n)), 'member ID already exist'],
+    ['adding an existing member', addition(memberOf(2n)), 'member ID already exist'],
     [
       'adding a URL that is in use',
       addition(memberOf(7n, { peerURLs: ['http://2:2380'] })),
       'Peer URLs already exists',
     ],
-    ['moving to a URL that is in use', update(1n, 'http://2:2380'), 'Peer URLs already exists'],
-    ['moving a stranger', update(7n, 'http://7:1'), 'member not found'],
-    ['removing a stranger', removal(7n), 'member not found'],
+    ['updating to a URL that is in use', update(1n, 'http://2:2380'), 'Peer URLs already exists'],
+    ['updating an unknown member', update(7n, 'http://7:1'), 'member not found'],
+    ['removing an unknown member', removal(7n), 'member not found'],
     ['promoting a voter', promotion(2n), 'can only promote a learner member'],
-    ['promoting a stranger', promotion(7n), 'member not found'],
-  ])('is refused on every member alike: %s', (_, change, text) => {
-    const { cluster, state, membership } = world([1n, 2n]);
+    ['promoting an unknown member', promotion(7n), 'member not found'],
+  ])('is rejected at apply time and changes nothing: %s', (_, change, text) => {
+    const { cluster, state, membership } = setUp([1n, 2n]);
     const before = [cluster.members(), membership.confState, [...state.peers]];
     expect(membership.apply(change)?.message).toBe(`etcdserver: ${text}`);
     expect([cluster.members(), membership.confState, [...state.peers]]).toEqual(before);
-    // Raft counts it as done, and as changing nothing.
+    // Raft applies it as an empty conf change.
     expect(state.inRaft).toEqual([0n]);
   });
 
-  test('is refused: a second learner, and the id of a member that was removed', () => {
-    const { membership } = world([1n, 2n]);
+  test('is rejected if it adds a second learner, or reuses the ID of a removed member', () => {
+    const { membership } = setUp([1n, 2n]);
     expect(membership.apply(addition(memberOf(3n, { isLearner: true })))).toBeUndefined();
     expect(membership.apply(addition(memberOf(4n, { isLearner: true })))?.message).toContain(
       'too many learner members',
@@ -182,9 +182,9 @@ describe('a change', () => {
   });
 });
 
-describe('this member removed', () => {
-  test('leaves after a moment, once', () => {
-    const { clock, state, membership } = world([1n, 2n]);
+describe('a member that applies its own removal', () => {
+  test('shuts down once, after one second', () => {
+    const { clock, state, membership } = setUp([1n, 2n]);
     membership.apply(removal(SELF));
     membership.leave();
     expect(state.left).toBe(0);
@@ -194,26 +194,26 @@ describe('this member removed', () => {
     expect(state.left).toBe(1);
   });
 
-  test('as the leader waits until it has handed over, but not for ever', () => {
-    const handing = world([1n, 2n]);
-    handing.state.isLeader = true;
-    handing.membership.apply(removal(SELF));
-    handing.clock.advance(1500);
-    handing.state.isLeader = false;
-    expect(handing.state.left).toBe(0);
-    handing.clock.advance(500);
-    expect(handing.state.left).toBe(1);
+  test('waits for the leadership transfer if it is the leader, for at most 3 s', () => {
+    const transferring = setUp([1n, 2n]);
+    transferring.state.isLeader = true;
+    transferring.membership.apply(removal(SELF));
+    transferring.clock.advance(1500);
+    transferring.state.isLeader = false;
+    expect(transferring.state.left).toBe(0);
+    transferring.clock.advance(500);
+    expect(transferring.state.left).toBe(1);
 
-    const stuck = world([1n, 2n]);
+    const stuck = setUp([1n, 2n]);
     stuck.state.isLeader = true;
     stuck.membership.apply(removal(SELF));
     stuck.clock.advance(3000);
     expect(stuck.state.left).toBe(1);
   });
 
-  test('votes for the others until they have a leader, or say that it was removed, but not for ever', () => {
-    const leftAfter = (meanwhile: (one: ReturnType<typeof world>) => void): boolean[] => {
-      const one = world([1n, 2n]);
+  test('keeps voting until the others have a leader or confirm its removal, for at most 3 s', () => {
+    const leftAfter = (meanwhile: (one: ReturnType<typeof setUp>) => void): boolean[] => {
+      const one = setUp([1n, 2n]);
       one.state.knowsLeader = false;
       one.membership.apply(removal(SELF));
       return [1500, 500, 1000].map((ms, at) => {
@@ -227,8 +227,8 @@ describe('this member removed', () => {
     expect(leftAfter(() => {})).toEqual([false, false, true]);
   });
 
-  test('that stops by itself meanwhile is not told to leave', () => {
-    const { clock, state, membership } = world([1n, 2n]);
+  test('is not shut down again if it has already stopped', () => {
+    const { clock, state, membership } = setUp([1n, 2n]);
     membership.apply(removal(SELF));
     membership.stop();
     clock.advance(10_000);

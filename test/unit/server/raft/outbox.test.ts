@@ -14,14 +14,14 @@ function recording(): { outbox: Outbox; sent: number[] } {
 }
 
 describe('Outbox', () => {
-  test('what has nothing to wait for leaves at once', () => {
+  test('sends messages immediately if no write is pending', () => {
     const { outbox, sent } = recording();
     outbox.follow(numbered(1));
     outbox.follow([]);
     expect(sent).toEqual([1]);
   });
 
-  test('what follows a write waits for it, and leaves after its messages', () => {
+  test("holds messages behind a pending write, and sends them after that write's own messages", () => {
     const { outbox, sent } = recording();
     const release = outbox.hold(numbered(1));
     outbox.follow(numbered(2));
@@ -30,7 +30,7 @@ describe('Outbox', () => {
     expect(sent).toEqual([1, 2]);
   });
 
-  test('a write that is durable before an earlier one lets nothing out', () => {
+  test('sends nothing if a later write becomes durable before an earlier one', () => {
     const { outbox, sent } = recording();
     const first = outbox.hold(numbered(1));
     const second = outbox.hold([]);
@@ -41,12 +41,12 @@ describe('Outbox', () => {
     expect(sent).toEqual([1, 3]);
   });
 
-  test('agrees with its definition: a message leaves, in order, once all writes up to it are durable', () => {
+  test('sends each message in order once all earlier writes are durable, in random schedules', () => {
     for (let seed = 0; seed < 80; seed++) {
       const random = new SeededRandom(seed);
       const { outbox, sent } = recording();
       const steps: { number: number; durable: boolean; release: (() => void) | undefined }[] = [];
-      for (let turn = 0; turn < 30; turn++) {
+      for (let round = 0; round < 30; round++) {
         const open = steps.filter(({ durable }) => !durable);
         if (open.length > 0 && random.below(2) === 0) {
           const step = open[random.below(open.length)];
@@ -54,14 +54,14 @@ describe('Outbox', () => {
           step.durable = true;
           step.release?.();
         } else if (random.below(2) === 0) {
-          steps.push({ number: turn, durable: false, release: outbox.hold(numbered(turn)) });
+          steps.push({ number: round, durable: false, release: outbox.hold(numbered(round)) });
         } else {
-          steps.push({ number: turn, durable: true, release: undefined });
-          outbox.follow(numbered(turn));
+          steps.push({ number: round, durable: true, release: undefined });
+          outbox.follow(numbered(round));
         }
         const blocked = steps.findIndex(({ durable }) => !durable);
         const free = blocked === -1 ? steps : steps.slice(0, blocked);
-        expect(sent, `seed ${seed}, turn ${turn}`).toEqual(free.map(({ number }) => number));
+        expect(sent, `seed ${seed}, round ${round}`).toEqual(free.map(({ number }) => number));
       }
     }
   });

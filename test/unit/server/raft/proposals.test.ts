@@ -9,7 +9,7 @@ const TWO = new Uint8Array([2, 2]);
 const HEADER = { ID: 1n, username: 'ann', authRevision: 3 };
 
 describe('Proposals', () => {
-  it('settle under their id, once', async () => {
+  it('settle once, by request ID', async () => {
     const proposals = new Proposals(7000);
     const [first, second] = [proposals.add(1n, none, 0, ONE, HEADER), proposals.add(2n, none, 0, TWO)];
     expect(proposals.entryOf(ONE)).toMatchObject({ id: 1n, command: none, header: HEADER });
@@ -21,7 +21,7 @@ describe('Proposals', () => {
     expect([proposals.size, proposals.entryOf(ONE)]).toEqual([0, undefined]);
   });
 
-  it('time out in order, and not when they were settled before', async () => {
+  it('time out in order, unless they were already settled', async () => {
     const proposals = new Proposals(7000);
     const late = proposals.add(1n, none, 0, ONE);
     void proposals.add(2n, none, 0, TWO);
@@ -36,8 +36,8 @@ describe('Proposals', () => {
   });
 });
 
-describe('Proposals, further', () => {
-  it('know their entry only by the very bytes that were proposed', () => {
+describe('Proposals bookkeeping', () => {
+  it('matches an entry only by the identity of the proposed buffer', () => {
     const proposals = new Proposals(7000);
     proposals.add(1n, none, 0, ONE, HEADER).catch(() => {});
     expect(proposals.entryOf(ONE.slice())).toBeUndefined();
@@ -46,7 +46,7 @@ describe('Proposals, further', () => {
     expect(proposals.entryOf(ONE)).toBeUndefined();
   });
 
-  it('count their bytes until they are settled, failed or given up', async () => {
+  it('counts the bytes of a proposal until it is settled, failed or expired', async () => {
     const proposals = new Proposals(7000);
     const ends = [1n, 2n, 3n, 4n].map((id) => proposals.add(id, none, Number(id), TWO));
     expect(proposals.bytes).toBe(8);
@@ -63,7 +63,7 @@ describe('Proposals, further', () => {
     expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected', 'rejected']);
   });
 
-  it('forget the deadlines of what was settled long before they are due', () => {
+  it('drops the deadlines of settled proposals before they are due', () => {
     const proposals = new Proposals(7000);
     for (let id = 1n; id <= 1000n; id++) {
       void proposals.add(id, none, 0, ONE);
@@ -76,17 +76,17 @@ describe('Proposals, further', () => {
 });
 
 describe('RequestIds', () => {
-  it('carry the member, the time and a counter, and never come twice', () => {
+  it('combine the member ID, the time and a counter, and are unique', () => {
     const ids = new RequestIds(0x8e9e05c52164694dn, 1_700_000_000_000);
     const made = Array.from({ length: 1000 }, () => ids.next());
     expect(new Set(made).size).toBe(1000);
     for (const id of made) expect(id >> 48n).toBe(0x694dn);
     expect(((made[0] ?? 0n) >> 8n) & 0xff_ffff_ffffn).toBe(BigInt(1_700_000_000_000 % 2 ** 40));
-    // A restart a millisecond later does not meet the counter of the first run's first requests.
+    // A restart one millisecond later does not reuse the first IDs of the previous run.
     expect(new RequestIds(0x8e9e05c52164694dn, 1_700_000_000_001).next()).not.toBe(made[0]);
   });
 
-  it('make leases positive', () => {
+  it('yield only positive lease IDs', () => {
     const ids = new RequestIds(0xffffn, 2 ** 40 - 1);
     for (let i = 0; i < 300; i++) expect(ids.nextLeaseId()).toBeGreaterThan(0n);
   });

@@ -24,7 +24,7 @@ interface Outcome {
   text: string;
 }
 
-/** Proposes a put; the outcome fills in when it is known. */
+/** Proposes a put. The returned outcome is updated when the proposal settles. */
 function put(member: NodeRig, key: string, caller: Caller = SELF): Outcome {
   const request = putRequest(key);
   const outcome = { text: 'waiting' };
@@ -53,7 +53,7 @@ function keysOf(member: NodeRig): string[] {
 }
 
 describe('proposals', () => {
-  test('at the leader and through a follower end up in every member, in one order', async () => {
+  test('made on the leader or a follower are applied by every member in the same order', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     const outcomes = [1, 2, 3, 1, 2].map((id, at) => put(cluster.member(id), `k${at}`));
@@ -63,7 +63,7 @@ describe('proposals', () => {
     for (const id of [2, 3]) expect(keysOf(cluster.member(id))).toEqual(keysOf(cluster.member(1)));
   });
 
-  test('wait for a leader, and go to it', async () => {
+  test('made without a leader wait for an election, and then succeed', async () => {
     const cluster = new ClusterRig(3);
     const outcome = put(cluster.member(2), 'early');
     await cluster.advance(200);
@@ -73,12 +73,12 @@ describe('proposals', () => {
     expect(outcome.text).toBe('ok');
   });
 
-  test('without a quorum time out, and are not made when there is one again', async () => {
+  test('time out without a quorum, and are not applied when the quorum returns', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(2n);
     cluster.cutOff.add(3n);
-    // Long enough to notice: then there is no leader to give it to.
+    // Long enough for the leader to step down, so that no leader can take the proposal.
     await cluster.advance(3 * ELECTION_MS);
     const outcome = put(cluster.member(1), 'late');
     await cluster.advance(REQUEST_MS + 200);
@@ -107,7 +107,7 @@ describe('proposals', () => {
     for (const member of cluster.members) expect(keysOf(member)).toEqual(['kept', 'after', 'lost']);
   });
 
-  test('pass through a handover of the leadership, at either side', async () => {
+  test('made on any member succeed during a leadership transfer', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.member(1).node.transferLeader(2n);
@@ -117,7 +117,7 @@ describe('proposals', () => {
     expect(outcomes.map(({ text }) => text)).toEqual(['ok', 'ok', 'ok']);
   });
 
-  test('nothing is acknowledged, here or to the leader, before it is on the disk', async () => {
+  test('are not acknowledged to the leader or the client before they are durable', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     for (const id of [2, 3]) cluster.member(id).log.isSlow = true;
@@ -140,7 +140,7 @@ describe('proposals', () => {
     expect([outcome.text, member.raft.appliedIndex, member.raft.durableIndex]).toEqual(['ok', 2, 1]);
   });
 
-  test('are refused when the member stops, once and for all', async () => {
+  test('fail with "server stopped" once the member stops, both pending and new ones', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(1n);
@@ -177,7 +177,7 @@ describe('after a leader change', () => {
     for (const member of cluster.members) expect(keysOf(member)).toEqual(['k']);
   });
 
-  test('an applied write whose response waits for NOSPACE is not repeated', async () => {
+  test('an applied write whose response waits for the NOSPACE alarm is not proposed again', async () => {
     const [cluster, outcome] = await failOver((rig) => {
       rig.member(3).isRaisingNoSpace = true;
       return put(rig.member(3), 'k');
@@ -185,7 +185,7 @@ describe('after a leader change', () => {
     expect([outcome.text, keysOf(cluster.member(3))]).toEqual(['waiting', ['k']]);
   });
 
-  test('a write that a snapshot may hold is not repeated', async () => {
+  test('a write that an installed snapshot may contain is not proposed again', async () => {
     const [cluster, outcome] = await failOver((rig) => {
       const { clock, applyLoop } = rig.member(3);
       clock.after(100, () => applyLoop.restart(applyLoop.appliedIndex, applyLoop.appliedTerm));
@@ -196,7 +196,7 @@ describe('after a leader change', () => {
 
   test.each<[string, (member: NodeRig) => Promise<unknown>, string]>([
     [
-      "a decision of the leader's term",
+      "an internal proposal that is tied to the leader's term",
       ({ core, node }) => core.proposeInternal(received('put', encodePutRequest(putRequest('k'))), node.term),
       'not leader',
     ],
@@ -205,7 +205,7 @@ describe('after a leader change', () => {
       ({ core }) => core.proposeConfChange({ type: ConfChangeType.ConfChangeRemoveNode, nodeId: 3n, context: EMPTY }),
       'request timed out',
     ],
-  ])('%s is not repeated', async (_name, propose, error) => {
+  ])('%s is not proposed again', async (_name, propose, error) => {
     const outcome = { text: 'waiting' };
     const [cluster] = await failOver((rig) => {
       watch(propose(rig.member(1)), outcome);
@@ -244,22 +244,25 @@ describe('a write whose client may have given up', () => {
     ['follower', undefined, []],
     ['leader', 60_000, ['old']],
     ['follower', 60_000, ['old']],
-  ])('at a %s that was cut off, with deadline %s, is repeated as %j', async (role, deadlineMs, keys) => {
-    const cluster = new ClusterRig(3);
-    await cluster.elect(role === 'leader' ? 1 : 3);
-    cluster.cutOff.add(1n);
-    const outcome = put(cluster.member(1), 'old', { ...SELF, deadlineMs });
-    if (role === 'follower') cluster.member(3).node.transferLeader(2n);
-    await cluster.advance(3 * ELECTION_MS);
-    cluster.cutOff.clear();
-    await cluster.advance(ELECTION_MS);
-    expect(outcome.text).toContain(deadlineMs === undefined ? 'possibly due to previous leader failure' : 'ok');
-    expect(keysOf(cluster.member(2))).toEqual(keys);
-  });
+  ])(
+    'on a partitioned %s, with the deadline %s, leaves the keys %j after the partition heals',
+    async (role, deadlineMs, keys) => {
+      const cluster = new ClusterRig(3);
+      await cluster.elect(role === 'leader' ? 1 : 3);
+      cluster.cutOff.add(1n);
+      const outcome = put(cluster.member(1), 'old', { ...SELF, deadlineMs });
+      if (role === 'follower') cluster.member(3).node.transferLeader(2n);
+      await cluster.advance(3 * ELECTION_MS);
+      cluster.cutOff.clear();
+      await cluster.advance(ELECTION_MS);
+      expect(outcome.text).toContain(deadlineMs === undefined ? 'possibly due to previous leader failure' : 'ok');
+      expect(keysOf(cluster.member(2))).toEqual(keys);
+    },
+  );
 });
 
 describe('linearizable reads', () => {
-  test('are answered by every member while there is a quorum', async () => {
+  test('succeed on every member while there is a quorum', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     const reads = [1, 2, 3].map((id) => read(cluster.member(id)));
@@ -267,7 +270,7 @@ describe('linearizable reads', () => {
     expect(reads.map(({ text }) => text)).toEqual(['ok', 'ok', 'ok']);
   });
 
-  test('see what was acknowledged before, also through a follower that is behind in applying', async () => {
+  test('see acknowledged writes, even on a follower whose apply loop is behind', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.member(3).isBlocked = true;
@@ -284,7 +287,7 @@ describe('linearizable reads', () => {
     expect(keysOf(cluster.member(3))).toEqual(['k']);
   });
 
-  test('are not answered on the side without a quorum: there they time out', async () => {
+  test('time out on the minority side of a partition', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(1n);
@@ -298,7 +301,7 @@ describe('linearizable reads', () => {
     ]);
   });
 
-  test('that wait when another member comes to lead continue with it', async () => {
+  test('that are pending during a leader change complete under the new leader', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(1n);
@@ -308,15 +311,15 @@ describe('linearizable reads', () => {
     expect(waiting.map(({ text }) => text)).toEqual(['ok', 'ok']);
   });
 
-  test('at a new leader wait for the first entry of its term, which tells it what is committed', async () => {
+  test('on a new leader wait until the first entry of its term is committed', async () => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     cluster.cutOff.add(1n);
     await cluster.advance(ELECTION_MS + 100);
-    // Its votes arrive, its entry is not on any disk.
+    // The votes arrive, but the new leader's entry is not yet durable on any member.
     for (const id of [2, 3]) cluster.member(id).log.isSlow = true;
     cluster.member(2).node.campaign();
-    for (let turn = 0; turn < 20 && !cluster.member(2).node.isLeader; turn++) {
+    for (let step = 0; step < 20 && !cluster.member(2).node.isLeader; step++) {
       await cluster.advance(10);
       cluster.member(2).log.sync();
       cluster.member(3).log.sync();
@@ -334,7 +337,7 @@ describe('linearizable reads', () => {
   });
 });
 
-test('an entry of the run before with the id of a proposal of now is applied as it stands in the log', async () => {
+test('an entry from a previous run that has the ID of a pending proposal is applied with its own content', async () => {
   const cluster = new ClusterRig(3);
   await cluster.elect(1);
   const [leader, follower] = [cluster.member(1), cluster.member(2)];

@@ -5,16 +5,16 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 
 const TIMEOUT_MS = 7000;
 
-class World {
+class Rig {
   readonly clock = new ManualClock();
-  /** What the leader was asked, oldest first. */
-  readonly asked: Uint8Array[] = [];
+  /** The contexts of the ReadIndex requests sent, oldest first. */
+  readonly requests: Uint8Array[] = [];
   applied = 0;
   readonly #waiting: { index: number; done: () => void }[] = [];
-  readonly rounds = new ReadIndexBatcher({
+  readonly batcher = new ReadIndexBatcher({
     clock: this.clock,
     requestIds: new RequestIds(1n, 1_700_000_000_000),
-    ask: (context) => this.asked.push(context),
+    ask: (context) => this.requests.push(context),
     whenApplied: (index, done) => {
       if (index <= this.applied) done();
       else this.#waiting.push({ index, done });
@@ -22,10 +22,10 @@ class World {
     timeoutMs: TIMEOUT_MS,
   });
 
-  /** A read; its outcome fills in. */
+  /** Starts a read. The returned outcome is updated when the read settles. */
   read(): { text: string } {
     const outcome = { text: 'waiting' };
-    this.rounds.add().then(
+    this.batcher.add().then(
       () => (outcome.text = 'ok'),
       (error: unknown) => (outcome.text = String(error).replace('EtcdError: etcdserver: ', '')),
     );
@@ -34,13 +34,13 @@ class World {
 
   async tick(ms: number): Promise<void> {
     this.clock.advance(ms);
-    this.rounds.tick(this.clock.nowMs);
+    this.batcher.tick(this.clock.nowMs);
     await this.settle();
   }
 
-  answer(at: number, index: number): void {
-    const context = this.asked[at];
-    if (context !== undefined) this.rounds.answered(index, context);
+  respond(at: number, index: number): void {
+    const context = this.requests[at];
+    if (context !== undefined) this.batcher.answered(index, context);
   }
 
   apply(index: number): void {
@@ -53,164 +53,164 @@ class World {
   }
 }
 
-describe('rounds of reads', () => {
-  test('who only asks whether the leader leads does not wait for what is to be applied', async () => {
-    const world = new World();
-    const read = world.read();
-    const probe = world.rounds.addProbe();
-    world.rounds.begin();
-    world.answer(0, 5);
+describe('batched linearizable reads', () => {
+  test('a leadership probe does not wait for the read index to be applied', async () => {
+    const rig = new Rig();
+    const read = rig.read();
+    const probe = rig.batcher.addProbe();
+    rig.batcher.begin();
+    rig.respond(0, 5);
     await probe;
     expect(read.text).toBe('waiting');
-    world.apply(5);
-    await world.settle();
+    rig.apply(5);
+    await rig.settle();
     expect(read.text).toBe('ok');
   });
 
-  test('share one question; a later read asks anew, for the answer to the first may be too old for it', async () => {
-    const world = new World();
-    const early = [world.read(), world.read()];
-    world.rounds.begin();
-    const late = world.read();
-    world.answer(0, 0);
-    await world.settle();
+  test('share one ReadIndex request, but a read that arrives after it was sent needs a new one', async () => {
+    const rig = new Rig();
+    const early = [rig.read(), rig.read()];
+    rig.batcher.begin();
+    const late = rig.read();
+    rig.respond(0, 0);
+    await rig.settle();
     expect([...early, late].map(({ text }) => text)).toEqual(['ok', 'ok', 'waiting']);
-    world.rounds.begin();
-    expect(world.asked.length).toBe(2);
-    world.answer(1, 0);
-    await world.settle();
+    rig.batcher.begin();
+    expect(rig.requests.length).toBe(2);
+    rig.respond(1, 0);
+    await rig.settle();
     expect(late.text).toBe('ok');
   });
 
-  test('an answer makes them wait until its index is applied', async () => {
-    const world = new World();
-    const read = world.read();
-    world.rounds.begin();
-    world.answer(0, 5);
-    world.apply(4);
-    await world.settle();
+  test('wait until the index in the ReadIndex response is applied', async () => {
+    const rig = new Rig();
+    const read = rig.read();
+    rig.batcher.begin();
+    rig.respond(0, 5);
+    rig.apply(4);
+    await rig.settle();
     expect(read.text).toBe('waiting');
-    world.apply(5);
-    await world.settle();
+    rig.apply(5);
+    await rig.settle();
     expect(read.text).toBe('ok');
   });
 
-  test('ask again every 500 ms, under another name; any of the answers will do, once', async () => {
-    const world = new World();
-    const read = world.read();
-    world.rounds.begin();
-    await world.tick(499);
-    expect(world.asked.length).toBe(1);
-    await world.tick(1);
-    await world.tick(500);
-    expect(new Set(world.asked.map((context) => context.join())).size).toBe(3);
-    world.answer(1, 0);
-    world.answer(0, 9);
-    world.answer(2, 9);
-    await world.settle();
+  test('retry every 500 ms with a new context, and complete on the first response to any attempt', async () => {
+    const rig = new Rig();
+    const read = rig.read();
+    rig.batcher.begin();
+    await rig.tick(499);
+    expect(rig.requests.length).toBe(1);
+    await rig.tick(1);
+    await rig.tick(500);
+    expect(new Set(rig.requests.map((context) => context.join())).size).toBe(3);
+    rig.respond(1, 0);
+    rig.respond(0, 9);
+    rig.respond(2, 9);
+    await rig.settle();
     expect(read.text).toBe('ok');
-    await world.tick(1000);
-    expect(world.asked.length).toBe(3);
+    await rig.tick(1000);
+    expect(rig.requests.length).toBe(3);
   });
 
-  test('time out, unanswered or with an index that is not applied', async () => {
-    const world = new World();
-    const unanswered = world.read();
-    world.rounds.begin();
-    const answered = world.read();
-    world.rounds.begin();
-    world.answer(1, 100);
-    await world.tick(TIMEOUT_MS - 1);
-    expect([unanswered.text, answered.text]).toEqual(['waiting', 'waiting']);
-    await world.tick(1);
-    expect([unanswered.text, answered.text]).toEqual(['request timed out', 'request timed out']);
-    // Neither is asked about again, nor is anybody told twice.
-    world.apply(100);
-    const asked = world.asked.length;
-    await world.tick(1000);
-    expect(world.asked.length).toBe(asked);
+  test('time out if no response arrives, or if the read index is not applied', async () => {
+    const rig = new Rig();
+    const unconfirmed = rig.read();
+    rig.batcher.begin();
+    const confirmed = rig.read();
+    rig.batcher.begin();
+    rig.respond(1, 100);
+    await rig.tick(TIMEOUT_MS - 1);
+    expect([unconfirmed.text, confirmed.text]).toEqual(['waiting', 'waiting']);
+    await rig.tick(1);
+    expect([unconfirmed.text, confirmed.text]).toEqual(['request timed out', 'request timed out']);
+    // Neither read is retried or settled twice.
+    rig.apply(100);
+    const requests = rig.requests.length;
+    await rig.tick(1000);
+    expect(rig.requests.length).toBe(requests);
   });
 
-  test('ask a new leader at once; what was answered by then stands', async () => {
-    const world = new World();
-    const answered = world.read();
-    world.rounds.begin();
-    world.answer(0, 3);
-    const unanswered = world.read();
-    world.rounds.begin();
-    const waiting = world.read();
-    world.rounds.leaderChanged();
-    world.apply(3);
-    world.answer(2, 3);
-    await world.settle();
-    expect([answered.text, unanswered.text, waiting.text]).toEqual(['ok', 'ok', 'waiting']);
-    world.rounds.begin();
-    world.answer(3, 3);
-    await world.settle();
+  test('retry immediately with a new leader, unless they already have a read index', async () => {
+    const rig = new Rig();
+    const confirmed = rig.read();
+    rig.batcher.begin();
+    rig.respond(0, 3);
+    const unconfirmed = rig.read();
+    rig.batcher.begin();
+    const waiting = rig.read();
+    rig.batcher.leaderChanged();
+    rig.apply(3);
+    rig.respond(2, 3);
+    await rig.settle();
+    expect([confirmed.text, unconfirmed.text, waiting.text]).toEqual(['ok', 'ok', 'waiting']);
+    rig.batcher.begin();
+    rig.respond(3, 3);
+    await rig.settle();
     expect(waiting.text).toBe('ok');
   });
 
-  test('are limited: what comes while eight are under way shares the ninth', async () => {
-    const world = new World();
+  test('use at most eight concurrent ReadIndex requests, and further reads share the next one', async () => {
+    const rig = new Rig();
     const reads = Array.from({ length: 20 }, () => {
-      const read = world.read();
-      world.rounds.begin();
+      const read = rig.read();
+      rig.batcher.begin();
       return read;
     });
-    expect(world.asked.length).toBe(8);
-    world.answer(0, 0);
-    world.rounds.begin();
-    expect(world.asked.length).toBe(9);
-    for (let at = 1; at < 9; at++) world.answer(at, 0);
-    await world.settle();
+    expect(rig.requests.length).toBe(8);
+    rig.respond(0, 0);
+    rig.batcher.begin();
+    expect(rig.requests.length).toBe(9);
+    for (let at = 1; at < 9; at++) rig.respond(at, 0);
+    await rig.settle();
     expect(reads.every(({ text }) => text === 'ok')).toBe(true);
   });
 
-  test('so are the reads, and room comes back with every way they end', async () => {
-    const world = new World();
-    const fill = (count: number): Promise<void>[] => Array.from({ length: count }, () => world.rounds.add());
-    const answered = fill(65_536 - 30);
-    world.rounds.begin();
+  test('are limited to 65,536, and free their capacity however they end', async () => {
+    const rig = new Rig();
+    const fill = (count: number): Promise<void>[] => Array.from({ length: count }, () => rig.batcher.add());
+    const confirmed = fill(65_536 - 30);
+    rig.batcher.begin();
     const expired = fill(10);
-    world.rounds.begin();
-    world.answer(1, 1000);
-    world.clock.advance(1);
+    rig.batcher.begin();
+    rig.respond(1, 1000);
+    rig.clock.advance(1);
     const lost = fill(20);
-    await expect(world.rounds.add()).rejects.toThrow('too many requests');
-    world.answer(0, 0);
-    world.rounds.begin();
-    world.rounds.leaderChanged();
-    world.clock.advance(TIMEOUT_MS);
-    world.rounds.tick(world.clock.nowMs);
-    const outcomes = await Promise.allSettled([...answered, ...expired, ...lost]);
+    await expect(rig.batcher.add()).rejects.toThrow('too many requests');
+    rig.respond(0, 0);
+    rig.batcher.begin();
+    rig.batcher.leaderChanged();
+    rig.clock.advance(TIMEOUT_MS);
+    rig.batcher.tick(rig.clock.nowMs);
+    const outcomes = await Promise.allSettled([...confirmed, ...expired, ...lost]);
     expect(outcomes.filter(({ status }) => status === 'rejected').length).toBe(30);
     void fill(65_536);
-    await expect(world.rounds.add()).rejects.toThrow('too many requests');
+    await expect(rig.batcher.add()).rejects.toThrow('too many requests');
   });
 
-  test('malformed and unknown answers are nobody’s', async () => {
-    const world = new World();
-    const read = world.read();
-    world.rounds.begin();
-    world.rounds.answered(0, new Uint8Array(0));
-    world.rounds.answered(0, new Uint8Array(9));
-    world.rounds.answered(0, new Uint8Array(8));
-    await world.settle();
+  test('ignore responses with a malformed or unknown context', async () => {
+    const rig = new Rig();
+    const read = rig.read();
+    rig.batcher.begin();
+    rig.batcher.answered(0, new Uint8Array(0));
+    rig.batcher.answered(0, new Uint8Array(9));
+    rig.batcher.answered(0, new Uint8Array(8));
+    await rig.settle();
     expect(read.text).toBe('waiting');
   });
 
-  test('a stop ends all of them', async () => {
-    const world = new World();
-    const reads = [world.read()];
-    world.rounds.begin();
-    world.answer(0, 50);
-    reads.push(world.read());
-    world.rounds.begin();
-    reads.push(world.read());
-    world.rounds.stop();
-    world.apply(50);
-    world.answer(1, 50);
-    await world.settle();
+  test('all fail with "server stopped" on stop()', async () => {
+    const rig = new Rig();
+    const reads = [rig.read()];
+    rig.batcher.begin();
+    rig.respond(0, 50);
+    reads.push(rig.read());
+    rig.batcher.begin();
+    reads.push(rig.read());
+    rig.batcher.stop();
+    rig.apply(50);
+    rig.respond(1, 50);
+    await rig.settle();
     expect(reads.map(({ text }) => text)).toEqual(['server stopped', 'server stopped', 'server stopped']);
   });
 });

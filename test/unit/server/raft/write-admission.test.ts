@@ -139,15 +139,18 @@ function closedLoop(name: string, writers: number, bytes: number, more: Partial<
 const slowest = ({ latenciesMs }: Client): number => latenciesMs.reduce((a, b) => Math.max(a, b), -Infinity);
 
 describe('WriteAdmission', () => {
-  it.each([2, 10])('refuses only a connection at %d times the capacity, and keeps the capacity in use', (factor) => {
-    const [member, flood, leases] = [new Member(), clientOf('pods', 3 * factor, 5000), clientOf('leases', 0.5, 500)];
-    member.run(10_000, flood, leases);
-    expect(leases.refused).toBe(0);
-    expect(slowest(leases)).toBeLessThan(100);
-    expect(flood.refused).toBeGreaterThan(0);
-    expect(flood.latenciesMs.length + leases.latenciesMs.length).toBeGreaterThan(0.99 * 3 * 10_000);
-    expect(member.admission.refused).toBeGreaterThanOrEqual(flood.refused);
-  });
+  it.each([2, 10])(
+    'rejects only the connection that sends %d times the capacity, and keeps full throughput',
+    (factor) => {
+      const [member, flood, leases] = [new Member(), clientOf('pods', 3 * factor, 5000), clientOf('leases', 0.5, 500)];
+      member.run(10_000, flood, leases);
+      expect(leases.refused).toBe(0);
+      expect(slowest(leases)).toBeLessThan(100);
+      expect(flood.refused).toBeGreaterThan(0);
+      expect(flood.latenciesMs.length + leases.latenciesMs.length).toBeGreaterThan(0.99 * 3 * 10_000);
+      expect(member.admission.refused).toBeGreaterThanOrEqual(flood.refused);
+    },
+  );
 
   it("keeps serving an overloaded connection within its client's deadline", () => {
     const flood = clientOf('pods', 6, 500, { timeoutMs: 1000 });
@@ -175,7 +178,7 @@ describe('WriteAdmission', () => {
     expect([flood.refused, leases.refused]).toEqual([600 - pendingMiB, 0]);
   });
 
-  it("adds nothing to the backlog of a flood's first burst", () => {
+  it("keeps another client's latency low during the first burst of a flood", () => {
     const [member, flood] = [new Member(), closedLoop('pods', 10_000, 100, { applyMs: 0.04 })];
     const leases = clientOf('leases', 0.1, 500, { applyMs: 0.04 });
     member.run(400, flood);
@@ -183,7 +186,7 @@ describe('WriteAdmission', () => {
     expect(slowest(leases)).toBeLessThan(50);
   });
 
-  it('presumes a bounded cost for scans, however many have failed', () => {
+  it('bounds the estimated cost of a scan, however many admitted scans were never applied', () => {
     const cost = new ApplyCosts().of('locks', SCAN);
     for (let scan = 0; scan < 100_000; scan++) cost.noteAdmitted();
     expect(cost.ms).toBe(250);
@@ -317,7 +320,7 @@ describe('WriteAdmission', () => {
   });
 });
 
-describe('behind a full queue', () => {
+describe('behind a full write queue', () => {
   const client = callerOf('apiserver');
   const txn = (op: object) => received('txn', encodeTxnRequest({ success: [op] }));
   const requests = {
@@ -341,7 +344,7 @@ describe('behind a full queue', () => {
     ['revocation with PriorityRequest', true],
     ['revocation', false],
     ['delete txn', false],
-  ] as const)('the %s overtakes: %s', async (name, overtakes) => {
+  ] as const)('the %s overtakes queued puts: %s', async (name, overtakes) => {
     const cluster = new ClusterRig(3);
     await cluster.elect(1);
     const member = cluster.member(2);

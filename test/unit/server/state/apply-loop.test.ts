@@ -20,13 +20,13 @@ function alarm(index: number, id: bigint): Entry {
   return entry(index, encodeInternalRaftRequest({ header: { ID: id }, alarm: { action: 0, memberID: 0n, alarm: 0 } }));
 }
 
-class World {
+class Rig {
   readonly clock = new ManualClock();
   readonly proposals = new Proposals(7000);
   readonly log: string[] = [];
   result: ApplyResult | EntryJob = OK;
   isBlocked = false;
-  /** Set the alarm, which the loop waits for. */
+  /** Resolving this raises the alarm that the loop waits for. */
   raised = Promise.withResolvers<void>();
   readonly loop: ApplyLoop;
 
@@ -55,76 +55,76 @@ class World {
 }
 
 describe('ApplyLoop', () => {
-  test('applies every kind of entry, in order, and tells once for a run of them', () => {
-    const world = new World(4);
+  test('applies every kind of entry in order, and reports the applied index once per batch', () => {
+    const rig = new Rig(4);
     const legacy = encodeRequest({ ID: 1n, method: 'PUT', path: '/0/version', val: '3.5.0' });
     const change = encodeConfChange({ id: 7n, type: 0, nodeId: 2n, context: new Uint8Array(0) });
-    world.loop.push([
+    rig.loop.push([
       entry(5, new Uint8Array(0), EntryType.EntryNormal, 3),
       alarm(6, 1n),
       entry(7, change, EntryType.EntryConfChange),
       entry(8, legacy),
     ]);
-    expect(world.log).toEqual(['term 3', 'alarm', 'confChange', 'clusterVersionSet', 'applied 8']);
-    expect([world.loop.appliedIndex, world.loop.appliedTerm]).toEqual([8, 1]);
+    expect(rig.log).toEqual(['term 3', 'alarm', 'confChange', 'clusterVersionSet', 'applied 8']);
+    expect([rig.loop.appliedIndex, rig.loop.appliedTerm]).toEqual([8, 1]);
   });
 
-  test('a gap is a bug', () => {
-    expect(() => new World(4).loop.push([alarm(6, 1n)])).toThrow('a gap in the committed log');
+  test('throws on a gap in the committed log', () => {
+    expect(() => new Rig(4).loop.push([alarm(6, 1n)])).toThrow('a gap in the committed log');
   });
 
   test('settles each proposal with its response or its error', async () => {
-    const world = new World();
+    const rig = new Rig();
     const command: Command = { kind: 'none' };
-    const answered = world.proposals.add(1n, command, 0, utf8Encode('x'));
-    const refused = world.proposals.add(7n, command, 0, utf8Encode('y'));
-    world.loop.push([alarm(1, 1n), entry(2, new Uint8Array(0), EntryType.EntryConfChange)]);
-    expect(await answered).toEqual({ header: { revision: 9 } });
+    const succeeded = rig.proposals.add(1n, command, 0, utf8Encode('x'));
+    const refused = rig.proposals.add(7n, command, 0, utf8Encode('y'));
+    rig.loop.push([alarm(1, 1n), entry(2, new Uint8Array(0), EntryType.EntryConfChange)]);
+    expect(await succeeded).toEqual({ header: { revision: 9 } });
     await expect(refused).rejects.toThrow('etcdserver: member ID already exist');
   });
 
-  test('the one whose write used up the space hears of it when the alarm is set', async () => {
-    const world = new World();
-    world.result = { response: undefined, error: etcdError('NoSpace'), raisesNoSpace: true };
+  test('rejects the write that exceeded the quota only after the NOSPACE alarm is raised', async () => {
+    const rig = new Rig();
+    rig.result = { response: undefined, error: etcdError('NoSpace'), raisesNoSpace: true };
     let outcome = 'waiting';
-    const answer = world.proposals.add(1n, { kind: 'none' }, 0, utf8Encode('x'));
-    answer.catch((error: unknown) => (outcome = String(error)));
-    world.loop.push([alarm(1, 1n)]);
-    await world.settle();
-    expect([outcome, world.loop.appliedIndex]).toEqual(['waiting', 1]);
-    world.raised.resolve();
-    await world.settle();
+    const response = rig.proposals.add(1n, { kind: 'none' }, 0, utf8Encode('x'));
+    response.catch((error: unknown) => (outcome = String(error)));
+    rig.loop.push([alarm(1, 1n)]);
+    await rig.settle();
+    expect([outcome, rig.loop.appliedIndex]).toEqual(['waiting', 1]);
+    rig.raised.resolve();
+    await rig.settle();
     expect(outcome).toContain('database space exceeded');
   });
 
   test('yields to the event loop in the middle of many entries', () => {
-    const world = new World();
-    world.clock.costMs = 3;
-    world.loop.push(Array.from({ length: 200 }, (_, at) => alarm(at + 1, 1n)));
-    const first = world.loop.appliedIndex;
+    const rig = new Rig();
+    rig.clock.costMs = 3;
+    rig.loop.push(Array.from({ length: 200 }, (_, at) => alarm(at + 1, 1n)));
+    const first = rig.loop.appliedIndex;
     expect(first).toBeLessThan(200);
-    expect(world.loop.backlog).toBe(200 - first);
-    world.loop.push([alarm(201, 1n)]);
-    expect(world.loop.appliedIndex).toBe(first);
-    world.clock.costMs = 0;
-    world.clock.advance(1000);
-    expect([world.loop.appliedIndex, world.loop.backlog]).toEqual([201, 0]);
+    expect(rig.loop.backlog).toBe(200 - first);
+    rig.loop.push([alarm(201, 1n)]);
+    expect(rig.loop.appliedIndex).toBe(first);
+    rig.clock.costMs = 0;
+    rig.clock.advance(1000);
+    expect([rig.loop.appliedIndex, rig.loop.backlog]).toEqual([201, 0]);
   });
 
   test('waits while the write buffer is full', () => {
-    const world = new World();
-    world.isBlocked = true;
-    world.loop.push([alarm(1, 1n)]);
-    world.clock.advance(1000);
-    expect(world.loop.appliedIndex).toBe(0);
-    world.isBlocked = false;
-    world.loop.resume();
-    expect(world.loop.appliedIndex).toBe(1);
+    const rig = new Rig();
+    rig.isBlocked = true;
+    rig.loop.push([alarm(1, 1n)]);
+    rig.clock.advance(1000);
+    expect(rig.loop.appliedIndex).toBe(0);
+    rig.isBlocked = false;
+    rig.loop.resume();
+    expect(rig.loop.appliedIndex).toBe(1);
   });
 
-  describe('an entry that takes several slices', () => {
-    /** Whose next entry does; `left` says how many steps it still takes, and `closed` how often it was closed. */
-    class LargeWorld extends World {
+  describe('an entry that takes several time slices to apply', () => {
+    /** The next entry is such an entry. `left` counts its remaining steps, and `closed` the calls of close(). */
+    class LargeEntryRig extends Rig {
       left = 50;
       closed = 0;
       mustWait = false;
@@ -144,61 +144,61 @@ describe('ApplyLoop', () => {
       }
     }
 
-    test('is applied with its last step; those behind it wait, and others get their turn', async () => {
-      const world = new LargeWorld();
-      const answer = world.proposals.add(1n, { kind: 'none' }, 0, utf8Encode('x'));
-      const told: number[] = [];
-      world.loop.whenApplied(1, () => told.push(world.left));
-      expect([world.loop.appliedIndex, world.loop.backlog, world.loop.isWithinEntry]).toEqual([0, 2, true]);
-      expect(world.left).toBeGreaterThan(40);
-      expect(world.log).toEqual(['alarm']);
-      world.clock.advance(1000);
-      expect(await answer).toEqual({ header: { revision: 9 } });
-      expect([told, world.loop.appliedIndex, world.loop.backlog, world.closed]).toEqual([[0], 2, 0, 1]);
+    test('counts as applied after its last step, blocks later entries, and yields to the event loop', async () => {
+      const rig = new LargeEntryRig();
+      const response = rig.proposals.add(1n, { kind: 'none' }, 0, utf8Encode('x'));
+      const notified: number[] = [];
+      rig.loop.whenApplied(1, () => notified.push(rig.left));
+      expect([rig.loop.appliedIndex, rig.loop.backlog, rig.loop.isWithinEntry]).toEqual([0, 2, true]);
+      expect(rig.left).toBeGreaterThan(40);
+      expect(rig.log).toEqual(['alarm']);
+      rig.clock.advance(1000);
+      expect(await response).toEqual({ header: { revision: 9 } });
+      expect([notified, rig.loop.appliedIndex, rig.loop.backlog, rig.closed]).toEqual([[0], 2, 0, 1]);
     });
 
-    test('does not wait for the write buffer, and waits for what it has to', () => {
-      const world = new LargeWorld();
-      world.isBlocked = true;
-      world.mustWait = true;
-      world.clock.advance(1000);
-      const { left } = world;
-      world.clock.advance(1000);
-      expect([world.left, world.loop.appliedIndex]).toEqual([left, 0]);
-      world.mustWait = false;
-      world.loop.resume();
-      world.clock.advance(1000);
-      expect([world.left, world.loop.appliedIndex]).toEqual([0, 1]);
+    test('continues while the write buffer is full, but pauses while its own job is blocked', () => {
+      const rig = new LargeEntryRig();
+      rig.isBlocked = true;
+      rig.mustWait = true;
+      rig.clock.advance(1000);
+      const { left } = rig;
+      rig.clock.advance(1000);
+      expect([rig.left, rig.loop.appliedIndex]).toEqual([left, 0]);
+      rig.mustWait = false;
+      rig.loop.resume();
+      rig.clock.advance(1000);
+      expect([rig.left, rig.loop.appliedIndex]).toEqual([0, 1]);
     });
 
-    test('is given up by a stop', () => {
-      const world = new LargeWorld();
-      world.loop.stop();
-      world.clock.advance(1000);
-      expect([world.loop.appliedIndex, world.closed, world.loop.isWithinEntry]).toEqual([0, 1, false]);
+    test('is aborted and closed by stop()', () => {
+      const rig = new LargeEntryRig();
+      rig.loop.stop();
+      rig.clock.advance(1000);
+      expect([rig.loop.appliedIndex, rig.closed, rig.loop.isWithinEntry]).toEqual([0, 1, false]);
     });
   });
 
-  test('tells who waits for an index, at once or when it is applied', () => {
-    const world = new World(4);
-    const told: number[] = [];
-    for (const index of [4, 5, 5, 6, 8]) world.loop.whenApplied(index, () => told.push(index));
-    expect(told).toEqual([4]);
-    world.loop.push([alarm(5, 1n), alarm(6, 1n), alarm(7, 1n)]);
-    expect(told).toEqual([4, 5, 5, 6]);
-    // Only what is complete is seen: the index is that of the run.
-    expect(world.log.at(-1)).toBe('applied 7');
+  test('whenApplied() calls back immediately for an applied index, and otherwise once it is applied', () => {
+    const rig = new Rig(4);
+    const notified: number[] = [];
+    for (const index of [4, 5, 5, 6, 8]) rig.loop.whenApplied(index, () => notified.push(index));
+    expect(notified).toEqual([4]);
+    rig.loop.push([alarm(5, 1n), alarm(6, 1n), alarm(7, 1n)]);
+    expect(notified).toEqual([4, 5, 5, 6]);
+    // Only the last index of the batch is reported.
+    expect(rig.log.at(-1)).toBe('applied 7');
   });
 
-  test('after a stop applies nothing, whatever was under way', () => {
-    const world = new World();
-    world.clock.costMs = 3;
-    world.loop.push(Array.from({ length: 200 }, (_, at) => alarm(at + 1, 1n)));
-    const before = world.loop.appliedIndex;
-    world.loop.stop();
-    world.loop.push([alarm(201, 1n)]);
-    world.loop.resume();
-    world.clock.advance(1000);
-    expect(world.loop.appliedIndex).toBe(before);
+  test('applies nothing after stop(), even in the middle of a batch', () => {
+    const rig = new Rig();
+    rig.clock.costMs = 3;
+    rig.loop.push(Array.from({ length: 200 }, (_, at) => alarm(at + 1, 1n)));
+    const before = rig.loop.appliedIndex;
+    rig.loop.stop();
+    rig.loop.push([alarm(201, 1n)]);
+    rig.loop.resume();
+    rig.clock.advance(1000);
+    expect(rig.loop.appliedIndex).toBe(before);
   });
 });

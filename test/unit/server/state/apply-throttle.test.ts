@@ -1,4 +1,4 @@
-/** What writers wait for while a flush takes long, as it does after a large write on a slow or busy disk. */
+/** Write latency during a long flush, such as one after a large write on a slow or busy disk. */
 import { describe, expect, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
@@ -10,39 +10,39 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 
 const MB = 1024 ** 2;
 const OPTIONS = { freeBytes: 24 * MB, bytesMax: 96 * MB };
-/** Of the least time after which a proposal is given up: 5 s and two elections. */
+/** The shortest proposal timeout: 5 s plus two election timeouts. */
 const TIMEOUT_MS = 7000;
 
 describe('ApplyThrottle', () => {
-  test('slows nothing down while little is pending', () => {
+  test('does not pause while few bytes are pending', () => {
     let bytes = 0;
-    const pace = new ApplyThrottle(OPTIONS, () => bytes);
-    for (; bytes < 24 * MB; bytes += MB) expect(pace.takePauseMs()).toBe(0);
+    const throttle = new ApplyThrottle(OPTIONS, () => bytes);
+    for (; bytes < 24 * MB; bytes += MB) expect(throttle.takePauseMs()).toBe(0);
   });
 
-  test('asks for more rest the less room there is, and for none twice', () => {
+  test('pauses longer as the buffer fills, and only once for the same bytes', () => {
     let bytes = 24 * MB;
-    const pace = new ApplyThrottle(OPTIONS, () => bytes);
-    const rests: number[] = [];
-    for (; bytes < 90 * MB; bytes += MB) rests.push(pace.takePauseMs(), pace.takePauseMs());
-    expect(rests[2]).toBeCloseTo(5000 / 71, 0);
-    expect(rests.at(-2)).toBeCloseTo(5000 / 7, 0);
-    expect(rests.filter((_, i) => i % 2 === 1).every((ms) => ms === 0)).toBe(true);
+    const throttle = new ApplyThrottle(OPTIONS, () => bytes);
+    const pauses: number[] = [];
+    for (; bytes < 90 * MB; bytes += MB) pauses.push(throttle.takePauseMs(), throttle.takePauseMs());
+    expect(pauses[2]).toBeCloseTo(5000 / 71, 0);
+    expect(pauses.at(-2)).toBeCloseTo(5000 / 7, 0);
+    expect(pauses.filter((_, i) => i % 2 === 1).every((ms) => ms === 0)).toBe(true);
     bytes = 0;
-    expect(pace.takePauseMs()).toBe(0);
+    expect(throttle.takePauseMs()).toBe(0);
   });
 
-  test('puts short rests together', () => {
+  test('accumulates short pauses into longer ones', () => {
     let bytes = 24 * MB;
-    const pace = new ApplyThrottle(OPTIONS, () => bytes);
-    let restMs = 0;
-    for (let i = 0; i < 10_000; i++, bytes += 100) restMs += pace.takePauseMs();
-    expect(restMs).toBeGreaterThan(60);
-    expect(restMs).toBeLessThan(75);
+    const throttle = new ApplyThrottle(OPTIONS, () => bytes);
+    let pauseMs = 0;
+    for (let i = 0; i < 10_000; i++, bytes += 100) pauseMs += throttle.takePauseMs();
+    expect(pauseMs).toBeGreaterThan(60);
+    expect(pauseMs).toBeLessThan(75);
   });
 });
 
-/** Writers that write again as soon as they are answered, while a flush of a large write takes `flushMs`. */
+/** Closed-loop writers that run while the flush of a large write takes `flushMs`. */
 class Writers {
   readonly clock = new ManualClock();
   readonly #proposals = new Proposals(TIMEOUT_MS);
@@ -53,8 +53,8 @@ class Writers {
   worstMs = 0;
   #index = 0;
 
-  constructor(entryBytes: number, pace: boolean) {
-    const rests = new ApplyThrottle(OPTIONS, () => this.bytes);
+  constructor(entryBytes: number, throttle: boolean) {
+    const pauses = new ApplyThrottle(OPTIONS, () => this.bytes);
     this.loop = new ApplyLoop({ clock: this.clock, proposals: this.#proposals }, 0, 0);
     this.loop.start({
       apply: () => {
@@ -64,8 +64,8 @@ class Writers {
       applyConfChange: () => ({ id: 0n, error: undefined }),
       onTermBegun: () => {},
       onApplied: () => {},
-      isBlocked: () => this.bytes >= (pace ? OPTIONS.bytesMax : OPTIONS.freeBytes),
-      takePauseMs: pace ? () => rests.takePauseMs() : undefined,
+      isBlocked: () => this.bytes >= (throttle ? OPTIONS.bytesMax : OPTIONS.freeBytes),
+      takePauseMs: throttle ? () => pauses.takePauseMs() : undefined,
       raiseNoSpace: () => Promise.resolve(),
       applySeconds: () => {},
     });
@@ -77,7 +77,7 @@ class Writers {
     while (this.clock.nowMs < endMs) {
       this.clock.advance(5);
       this.#proposals.expire(this.clock.nowMs);
-      // Those that were answered write again.
+      // Writers that got a response write again.
       await new Promise((resolve) => setImmediate(resolve));
     }
     this.bytes = 0;
@@ -91,9 +91,9 @@ class Writers {
       const startMs = this.clock.nowMs;
       const id = BigInt(++this.#index);
       const entry = { type: EntryType.EntryNormal, term: 1, index: this.#index, data: dataOf(id) } as Entry;
-      const answer = this.#proposals.add(id, { kind: 'none' }, startMs, utf8Encode('x'));
+      const response = this.#proposals.add(id, { kind: 'none' }, startMs, utf8Encode('x'));
       this.loop.push([entry]);
-      await answer.then(
+      await response.then(
         () => this.written++,
         () => this.timeouts++,
       );
@@ -107,7 +107,7 @@ function dataOf(ID: bigint): Uint8Array {
 }
 
 describe('writers during a flush of 20 seconds', () => {
-  test('time out where applying waits for its end', async () => {
+  test('time out without the throttle, because applying blocks until the flush ends', async () => {
     const writers = new Writers(5000, false);
     await writers.run(50, 20_000);
     expect(writers.timeouts).toBeGreaterThan(0);
@@ -116,7 +116,7 @@ describe('writers during a flush of 20 seconds', () => {
   test.each([
     [50, 5000],
     [500, 1000],
-  ])('%i writers of %i bytes are answered in time where it slows down', async (count, bytes) => {
+  ])('%i writers of %i bytes do not time out with the throttle', async (count, bytes) => {
     const writers = new Writers(bytes, true);
     await writers.run(count, 20_000);
     expect(writers.timeouts).toBe(0);

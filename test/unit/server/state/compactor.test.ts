@@ -6,7 +6,7 @@ import type { Flusher } from '#server/state/flusher.ts';
 import { JobRunner } from '#server/job-runner.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-/** When a compaction of so many revisions is done, in ms. */
+/** How long a compaction of the given number of revisions takes, in ms. */
 function durationOf(revisions: number, pauses: CompactionPauses | undefined): number {
   const clock = new ManualClock();
   let left = revisions;
@@ -37,19 +37,19 @@ function durationOf(revisions: number, pauses: CompactionPauses | undefined): nu
   return doneMs ?? NaN;
 }
 
-test('without pauses, a compaction only gives way', () => {
+test('a compaction without configured pauses does not sleep', () => {
   expect(durationOf(10_000, undefined)).toBeLessThan(5);
 });
 
-test('with pauses, one after each batch', () => {
+test('a compaction with configured pauses sleeps after each batch', () => {
   const shortMs = durationOf(10_000, { batchRevisions: 1000, sleepMs: 10 });
-  // Nine pauses; a pause is noticed to be over within 5 ms.
+  // Nine pauses. The end of each is detected within 5 ms.
   expect(shortMs).toBeGreaterThanOrEqual(90);
   expect(shortMs).toBeLessThan(180);
   expect(durationOf(10_000, { batchRevisions: 100, sleepMs: 50 })).toBeGreaterThanOrEqual(99 * 50);
 });
 
-test('a compaction gathers one batch while the last is written unless others write, and leaves gaps between commits', () => {
+test('a compaction prepares the next batch during a commit unless clients write, and leaves gaps between commits', () => {
   const clock = new ManualClock();
   let pendingBytes = 0;
   const commits: (() => void)[] = [];
@@ -74,7 +74,7 @@ test('a compaction gathers one batch while the last is written unless others wri
   expect([commits.length, pendingBytes]).toEqual([1, 256 * 1024]);
 
   commits[0]?.();
-  // A defragmentation that waits begins at this moment, unless the next commit has.
+  // A waiting defragmentation starts here, unless the next commit already has.
   expect(commits).toHaveLength(1);
   clock.advance(1000);
   expect([commits.length, pendingBytes]).toEqual([2, 256 * 1024]);
@@ -89,7 +89,7 @@ test('a compaction gathers one batch while the last is written unless others wri
   expect([commits.length, pendingBytes]).toEqual([4, 256 * 1024]);
 });
 
-/** Runs an endless compaction for 10 s beside so many writes per second. Returns the versions that it deleted per second. */
+/** Runs an endless compaction for 10 s at the given write rate. Returns the versions deleted per second. */
 function rateBeside(writesPerSecond: number, isAwaited = false): number {
   const clock = new ManualClock();
   let [pendingBytes, versions] = [0, 0];
@@ -119,7 +119,7 @@ function rateBeside(writesPerSecond: number, isAwaited = false): number {
   return versions / 10;
 }
 
-test('beside writes a compaction runs a little above their rate, and never below its minimum rate', () => {
+test('under write load, a compaction runs slightly faster than the writes, and never below its minimum rate', () => {
   expect(rateBeside(10_000) / 12_500).toBeCloseTo(1, 1);
   expect(rateBeside(500) / 1500).toBeCloseTo(1, 1);
 });

@@ -18,7 +18,7 @@ function setUp() {
   const errors: Error[] = [];
   let applied = 0;
   const disk = { hasRoom: true };
-  const room: (string | undefined)[] = [];
+  const noSpaceReports: (string | undefined)[] = [];
   const raft = { committed: Infinity, durableIndex: Infinity };
   const log = new LogBarrier({ raft, clock, timeoutMs: 7000 });
   const syncTo = (index: number): void => {
@@ -40,7 +40,7 @@ function setUp() {
       onError: (error) => errors.push(error),
       metrics: createEtcdMetrics(new MetricRegistry()).disk,
       hasRoom: () => disk.hasRoom,
-      onNoSpace: (error) => room.push(error?.message),
+      onNoSpace: (error) => noSpaceReports.push(error?.message),
     },
   );
   const apply = (bytes = 10): void => {
@@ -54,7 +54,7 @@ function setUp() {
     view.close();
     return row === undefined ? 0 : Number(new TextDecoder().decode(row));
   };
-  return { clock, backend, flusher, disk, room, flushed, errors, apply, stored, syncTo };
+  return { clock, backend, flusher, disk, noSpaceReports, flushed, errors, apply, stored, syncTo };
 }
 
 describe('Flusher', () => {
@@ -90,7 +90,7 @@ describe('Flusher', () => {
     expect([done, stored()]).toEqual([1, index]);
   });
 
-  it('writes about every interval, the applied index with the changes', () => {
+  it('commits the changes together with the applied index once per interval', () => {
     const { clock, flushed, apply, stored } = setUp();
     apply();
     apply();
@@ -102,7 +102,7 @@ describe('Flusher', () => {
     expect(flushed).toEqual([2]);
   });
 
-  it('writes at once when much has gathered, and then what came meanwhile', () => {
+  it('commits immediately when many bytes are pending, and then commits the changes made meanwhile', () => {
     const { clock, flushed, apply } = setUp();
     apply(10_000);
     apply(10_000);
@@ -110,7 +110,7 @@ describe('Flusher', () => {
     expect(flushed).toEqual([1, 2]);
   });
 
-  describe('a disk that does not take a commit, whatever it said before', () => {
+  describe('a commit that fails with ENOSPC despite reported free space', () => {
     function refusing(): ReturnType<typeof setUp> & { readonly refusals: { left: number } } {
       const made = setUp();
       const refusals = { left: 0 };
@@ -122,33 +122,33 @@ describe('Flusher', () => {
       return { ...made, refusals };
     }
 
-    it('is asked again until it does; what came meanwhile follows', () => {
-      const { clock, flusher, refusals, room, flushed, errors, apply, stored } = refusing();
+    it('is retried until it succeeds, and later changes are committed after it', () => {
+      const { clock, flusher, refusals, noSpaceReports, flushed, errors, apply, stored } = refusing();
       refusals.left = 3;
       apply();
       let done = 0;
       flusher.flush(() => done++);
       clock.advance(600);
       apply();
-      expect([flushed, done, errors, room]).toEqual([[], 0, [], ['no blocks']]);
+      expect([flushed, done, errors, noSpaceReports]).toEqual([[], 0, [], ['no blocks']]);
       clock.advance(2000);
-      expect([flushed, stored(), done, errors, room]).toEqual([[1, 2], 2, 1, [], ['no blocks', undefined]]);
+      expect([flushed, stored(), done, errors, noSpaceReports]).toEqual([[1, 2], 2, 1, [], ['no blocks', undefined]]);
     });
 
-    it('is reported again every minute while it lasts, since it may be broken', () => {
-      const { clock, refusals, room, apply } = refusing();
+    it('is reported again every minute while it keeps failing', () => {
+      const { clock, refusals, noSpaceReports, apply } = refusing();
       refusals.left = Infinity;
       apply();
       clock.advance(59_000);
-      expect(room).toEqual(['no blocks']);
+      expect(noSpaceReports).toEqual(['no blocks']);
       clock.advance(123_000);
-      expect(room).toEqual(Array(4).fill('no blocks'));
+      expect(noSpaceReports).toEqual(Array(4).fill('no blocks'));
       refusals.left = 0;
       clock.advance(1000);
-      expect(room.at(-1)).toBeUndefined();
+      expect(noSpaceReports.at(-1)).toBeUndefined();
     });
 
-    it('keeps it only until those are done that hold commits back and have let them go', () => {
+    it('delays finish() only until a resumed hold is released', () => {
       const { clock, flusher, refusals, apply } = refusing();
       refusals.left = 1000;
       flusher.hold(
@@ -165,7 +165,7 @@ describe('Flusher', () => {
       expect(done).toBe(1);
     });
 
-    it.each([0, 7, 507])('does not keep the server from ending, %d ms after a first try', (ms) => {
+    it.each([0, 7, 507])('does not block a shutdown that begins %d ms after the first attempt', (ms) => {
       const { clock, flusher, refusals, flushed, errors, apply } = refusing();
       refusals.left = 1000;
       apply();
@@ -181,7 +181,7 @@ describe('Flusher', () => {
     });
   });
 
-  it('waits while a commit would not fit on the disk, and keeps what has to be flushed', () => {
+  it('delays a commit that would not fit on the disk, and keeps the pending changes', () => {
     const { clock, flusher, disk, flushed, errors, apply, stored } = setUp();
     disk.hasRoom = false;
     apply();
@@ -195,7 +195,7 @@ describe('Flusher', () => {
     expect([flushed.at(-1), done, stored(), flusher.isFull]).toEqual([2, 1, 2, false]);
   });
 
-  it('tries a commit that is said not to fit all the same, now and then: it may be what gives room back', () => {
+  it('periodically attempts a commit that appears not to fit, because it may free space', () => {
     const { clock, disk, flushed, apply, stored } = setUp();
     disk.hasRoom = false;
     apply();
@@ -210,7 +210,7 @@ describe('Flusher', () => {
     expect([flushed, stored()]).toEqual([[1, 2], 2]);
   });
 
-  it('says when it is full, and that it has room again', () => {
+  it('reports isFull while the buffer is over its limit, and clears it after a commit', () => {
     const { clock, flusher, apply } = setUp();
     flusher.hold(() => {});
     apply(25_000);
@@ -232,7 +232,7 @@ describe('Flusher', () => {
     expect(seen).toBe(2);
   });
 
-  it('holds commits back for a defragmentation, which waits for the one under way', () => {
+  it('hold() waits for the commit in progress, and blocks further commits until release()', () => {
     const { clock, flusher, flushed, apply } = setUp();
     apply(10_000);
     let held = false;
@@ -250,13 +250,13 @@ describe('Flusher', () => {
     expect(flushed).toEqual([1, 2]);
   });
 
-  it('asks who holds commits back to let them go when half of what may wait does', () => {
+  it('asks the holder to let commits resume once the buffer is half full', () => {
     const { clock, flusher, flushed, apply } = setUp();
-    let asked = 0;
-    let mayGo = false;
+    let resumeRequests = 0;
+    let mayResume = false;
     const tryResume = (): boolean => {
-      asked++;
-      return mayGo;
+      resumeRequests++;
+      return mayResume;
     };
     flusher.hold(() => {}, tryResume);
     let isNextReady = false;
@@ -265,11 +265,11 @@ describe('Flusher', () => {
     });
     apply(9000);
     clock.advance(1000);
-    expect([asked, flushed]).toEqual([0, []]);
+    expect([resumeRequests, flushed]).toEqual([0, []]);
     apply(1000);
     clock.advance(1000);
-    expect([asked > 0, flushed]).toEqual([true, []]);
-    mayGo = true;
+    expect([resumeRequests > 0, flushed]).toEqual([true, []]);
+    mayResume = true;
     apply();
     clock.advance(10);
     apply();
@@ -280,7 +280,7 @@ describe('Flusher', () => {
     flusher.release();
   });
 
-  it('does not end before those are done that hold commits back, even if they have let them go', () => {
+  it('finish() waits for release(), even if the holder has let commits resume', () => {
     const { clock, flusher, flushed, apply } = setUp();
     flusher.hold(
       () => {},
@@ -300,7 +300,7 @@ describe('Flusher', () => {
     expect([flushed, isDone]).toEqual([[1, 2], true]);
   });
 
-  it('holds no commits back while one is under way that somebody began when the last one ended', () => {
+  it('hold() waits for a commit that was started from the callback of the previous one', () => {
     const { clock, backend, flusher, apply } = setUp();
     apply();
     flusher.flush(() => {
@@ -315,7 +315,7 @@ describe('Flusher', () => {
     expect(writing).toEqual([false]);
   });
 
-  it('is held by one at a time, also by who asks for it when a commit has ended', () => {
+  it("grants one hold at a time, including a hold requested from a commit's callback", () => {
     const { clock, flusher, apply } = setUp();
     apply();
     const holders: string[] = [];

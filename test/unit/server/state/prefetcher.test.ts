@@ -39,7 +39,7 @@ it('delays each entry until its keys are read', async () => {
   expect(reads.map(({ keys }) => keys)).toEqual([['k1', 'k2'], ['k3']]);
 });
 
-it('waits only once for a thread that hangs', () => {
+it('stops waiting for prefetches once the worker thread has hung', () => {
   const { reads, clock, prefetcher, waiting } = setUp(true);
   clock.advance(500);
   prefetcher.add([update(4)]);

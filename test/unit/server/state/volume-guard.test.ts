@@ -32,7 +32,7 @@ function setUp(...spaces: (VolumeSpace | undefined)[]) {
   return { state, guard };
 }
 
-test('a twentieth of a small volume is kept free, and what is not on disk yet', () => {
+test('reserves 5% of a small volume, plus space for unflushed changes', () => {
   const { state, guard } = setUp({ freeBytes: 20 * MIB, totalBytes: 100 * MIB });
   expect(guard.hasRoom(4.9 * MIB)).toBe(true);
   state.clock.advance(100);
@@ -43,7 +43,7 @@ test('a twentieth of a small volume is kept free, and what is not on disk yet', 
   expect(guard.hasRoom(3.1 * MIB)).toBe(false);
 });
 
-test('of a large one, 128 MiB', () => {
+test('reserves at most 128 MiB of a large volume', () => {
   const { state, guard } = setUp({ freeBytes: 129 * MIB, totalBytes: 1e6 * MIB });
   expect(guard.hasRoom(1000)).toBe(true);
   state.spaces[0] = { freeBytes: 128 * MIB, totalBytes: 1e6 * MIB };
@@ -62,7 +62,7 @@ test('admitted writes count as used between two samples', () => {
   expect(guard.hasRoom(MIB / 4)).toBe(true);
 });
 
-test('the fullest volume decides; one of which nothing is known does not', () => {
+test('the fullest volume decides, and a volume of unknown size is ignored', () => {
   const roomy = { freeBytes: 1000 * MIB, totalBytes: 2000 * MIB };
   const full = { freeBytes: MIB, totalBytes: 2000 * MIB };
   expect(setUp(roomy, full).guard.hasRoom(1)).toBe(false);
@@ -71,7 +71,7 @@ test('the fullest volume decides; one of which nothing is known does not', () =>
   expect(setUp(undefined, full).guard.hasRoom(1)).toBe(false);
 });
 
-test('it is said once when space runs out, and once when there is room again', () => {
+test('logs once when space runs out, and once when it is available again', () => {
   const { state, guard } = setUp({ freeBytes: MIB, totalBytes: 100 * MIB });
   for (let i = 0; i < 3; i++) guard.hasRoom(1);
   state.spaces[0] = { freeBytes: 50 * MIB, totalBytes: 100 * MIB };
@@ -80,14 +80,14 @@ test('it is said once when space runs out, and once when there is room again', (
   expect(state.lines).toEqual(['the volume of the data is nearly full', 'the volume of the data has room again']);
 });
 
-test('the reserve is there for commits', () => {
+test('commits may use the reserve that new writes may not', () => {
   const { state, guard } = setUp({ freeBytes: 3 * MIB, totalBytes: 100 * MIB });
   expect([guard.hasRoom(1), guard.hasSpaceToCommit()]).toEqual([false, true]);
   state.pendingBytes = 2 * MIB;
   expect(guard.hasSpaceToCommit()).toBe(false);
 });
 
-test('free pages of the database are room for commits', () => {
+test('free pages in the database count as space for commits', () => {
   const { state, guard } = setUp({ freeBytes: MIB, totalBytes: 100 * MIB });
   state.pendingBytes = 2 * MIB;
   expect(guard.hasSpaceToCommit()).toBe(false);
@@ -95,7 +95,7 @@ test('free pages of the database are room for commits', () => {
   expect(guard.hasSpaceToCommit()).toBe(true);
 });
 
-test('what a deletion takes in the database need not be free on the volume of the log', () => {
+test("the reserve for deletions applies only to the database's volume, not to the WAL's", () => {
   const roomy = { freeBytes: 1000 * MIB, totalBytes: 2000 * MIB };
   const { state, guard } = setUp(roomy, { freeBytes: 20 * MIB, totalBytes: 100 * MIB });
   state.keys = { count: 1_000_000, bytes: 40_000_000 };
@@ -104,7 +104,7 @@ test('what a deletion takes in the database need not be free on the volume of th
   expect(guard.hasSpaceToCommit()).toBe(true);
 });
 
-test('where writes are refused, there is room for a deletion of all keys', () => {
+test('refuses writes while there is still space to delete all keys', () => {
   const { state, guard } = setUp({ freeBytes: 50 * MIB, totalBytes: 100 * MIB });
   state.keys = { count: 100_000, bytes: 4_000_000 };
   expect(guard.hasRoom(MIB)).toBe(true);

@@ -4,7 +4,7 @@ import { WatchDriver } from '#server/state/watch-driver.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
 import { FakeClock } from '../../adapters/rpc/fake-clock.ts';
 
-test('catching up gives way to writes, still goes on beside them, and is at full speed after them', () => {
+test('unsynced watchers catch up slowly while writes are waiting, and at full speed afterwards', () => {
   const clock = new FakeClock();
   let [slices, isWaiting] = [0, true];
   const hub = { behind: true, currentRev: 1, catchUp: () => ++slices < 100 };
@@ -13,7 +13,7 @@ test('catching up gives way to writes, still goes on beside them, and is at full
   expect(slices).toBe(0);
   clock.advance(5);
   expect(slices).toBe(5);
-  // Between two writes of one client nothing waits.
+  // No write is waiting between two sequential writes of one client.
   isWaiting = false;
   hub.currentRev++;
   clock.advance(1);
@@ -22,7 +22,7 @@ test('catching up gives way to writes, still goes on beside them, and is at full
   expect(slices).toBe(100);
 });
 
-test('a watcher gains on writers that make 500 revisions in each turn', () => {
+test('an unsynced watcher catches up with writers that add 500 revisions per event-loop iteration', () => {
   const clock = new FakeClock();
   let position = 0;
   // An event of 1 kB takes a unit to read and one to send.
@@ -32,7 +32,7 @@ test('a watcher gains on writers that make 500 revisions in each turn', () => {
     catchUp: (units: number) => (position += units / 2) < hub.currentRev,
   };
   new WatchDriver(clock, () => true, new SeededRandom(1), 60_000).start(hub as unknown as WatchHub);
-  for (let turn = 0; turn < 50; turn++) {
+  for (let iteration = 0; iteration < 50; iteration++) {
     if (position < hub.currentRev) hub.currentRev += 500;
     clock.advance(1);
   }

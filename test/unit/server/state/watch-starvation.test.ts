@@ -54,11 +54,11 @@ function flood(bytesPerIteration: number, shortensSlices: boolean): { iterations
   return { iterations, slowWatchers: hub.stats.slowWatchers };
 }
 
-it('keeps a watcher with a window of 64 kB synced, which full slices do not', () => {
+it('shortened apply slices keep a watcher with a 64 kB window synced, unlike full slices', () => {
   expect(flood(65_535, true).slowWatchers).toBe(0);
   expect(flood(65_535, false).slowWatchers).toBe(1);
 });
 
-it('keeps full slices for a client that reads slowly', () => {
+it('apply slices are not shortened for a client that reads slowly', () => {
   expect(flood(2000, true)).toEqual(flood(2000, false));
 });

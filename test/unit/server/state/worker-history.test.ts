@@ -1,4 +1,4 @@
-/** History that other threads read: the hub makes of it what it makes of its own. */
+/** The watch hub sends the same events whether worker threads or the main thread read the history. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { fromBinaryString } from '#core/base/bytes.ts';
@@ -17,7 +17,7 @@ const SEEDS = 80;
 const STEPS = 120;
 const HEADERS = { clusterId: 1n, memberId: 2n, raftTerm: 3, leaderId: 2n };
 const OPTIONS = { ...DEFAULT_WATCH_HUB_OPTIONS, revisionEventsMax: 4 };
-/** No watcher begins before it, so that compactions below it take nothing from any, nor the values before their first events. */
+/** No watcher starts below this revision, so compactions below it remove no event or previous value that one needs. */
 const FIRST_START = 12;
 const COMPACTIONS_MAX = FIRST_START - 1;
 
@@ -29,7 +29,7 @@ class Threads {
   reads = 0;
   failures = 0;
   wakes = 0;
-  /** Reads that no thread has come to yet. */
+  /** Reads that no worker has started yet. */
   held: (() => void)[] = [];
   isBusy = false;
   readonly #random: SeededRandom;
@@ -54,8 +54,8 @@ class Threads {
     const isFailure = this.#random.below(8) === 0;
     const view = this.rig.backend.view();
     this.reads++;
-    const turn = this.isBusy ? new Promise<void>((resolve) => this.held.push(resolve)) : setImmediate();
-    return turn.then(() => {
+    const scheduled = this.isBusy ? new Promise<void>((resolve) => this.held.push(resolve)) : setImmediate();
+    return scheduled.then(() => {
       const history = encodeHistory(packedState(view, []), query);
       view.close();
       if (isFailure) throw new Error('a thread that ended');
@@ -64,71 +64,74 @@ class Threads {
   }
 }
 
-test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('watchers cannot tell who read, seed %i', async (seed) => {
-  const random = new SeededRandom(seed);
-  const threads = new Threads(random);
-  const { rig, clock } = threads;
-  const { store } = rig;
-  const plain = new WatchHub(new WatchSource(store, undefined), HEADERS, OPTIONS, () => {});
-  const hubs = [threads.hub, plain];
-  const sinks = hubs.map(() => new RecordingSink());
-  const streams = hubs.map((hub, i) => hub.openStream(sinks[i]!));
-  const ids: bigint[] = [];
-  for (let step = 0; step < STEPS; step++) {
-    const choice = random.below(12);
-    if (choice === 0 && store.currentRev > FIRST_START) {
-      const request = createRequest({
-        key: fromBinaryString(pick(random, KEYS)),
-        rangeEnd: fromBinaryString(pick(random, ['', '\0', '\xff'])),
-        startRevision: FIRST_START + random.below(store.currentRev - FIRST_START + 1),
-        prevKv: random.below(2) === 0,
-        filters: pick(random, [[], [], [0], [1]]),
-        watchId: BigInt(step + 1),
-      });
-      for (const stream of streams) stream.request(request);
-      ids.push(BigInt(step + 1));
-    } else if (choice === 1) threads.hub.catchUp(1 + random.below(20));
-    else if (choice === 2) await setImmediate();
-    else if (choice === 3) rig.beginFlush();
-    else if (choice === 4) rig.endFlush();
-    else if (choice === 5) {
-      if (random.below(10) === 0) clock.advance(10_000);
-      threads.isBusy = random.below(4) === 0;
-      if (!threads.isBusy) threads.release();
-    } else if (choice === 6 && store.compactRev < COMPACTIONS_MAX && store.currentRev > FIRST_START) {
-      const from = Math.max(store.compactRev, 0) + 1;
-      store.compact(from + random.below(COMPACTIONS_MAX - from + 1));
-      store.compactionJob()?.close();
-    } else {
-      const txn = store.begin();
-      for (let ops = random.below(6); ops >= 0; ops--) {
-        const key = fromBinaryString(pick(random, KEYS));
-        if (random.below(4) === 0) txn.deleteRange(key, fromBinaryString(''));
-        else txn.put(key, new Uint8Array(random.below(300)).fill(step), 0n);
+test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+  'watchers get the same events from worker threads as from the main thread, seed %i',
+  async (seed) => {
+    const random = new SeededRandom(seed);
+    const threads = new Threads(random);
+    const { rig, clock } = threads;
+    const { store } = rig;
+    const plain = new WatchHub(new WatchSource(store, undefined), HEADERS, OPTIONS, () => {});
+    const hubs = [threads.hub, plain];
+    const sinks = hubs.map(() => new RecordingSink());
+    const streams = hubs.map((hub, i) => hub.openStream(sinks[i]!));
+    const ids: bigint[] = [];
+    for (let step = 0; step < STEPS; step++) {
+      const choice = random.below(12);
+      if (choice === 0 && store.currentRev > FIRST_START) {
+        const request = createRequest({
+          key: fromBinaryString(pick(random, KEYS)),
+          rangeEnd: fromBinaryString(pick(random, ['', '\0', '\xff'])),
+          startRevision: FIRST_START + random.below(store.currentRev - FIRST_START + 1),
+          prevKv: random.below(2) === 0,
+          filters: pick(random, [[], [], [0], [1]]),
+          watchId: BigInt(step + 1),
+        });
+        for (const stream of streams) stream.request(request);
+        ids.push(BigInt(step + 1));
+      } else if (choice === 1) threads.hub.catchUp(1 + random.below(20));
+      else if (choice === 2) await setImmediate();
+      else if (choice === 3) rig.beginFlush();
+      else if (choice === 4) rig.endFlush();
+      else if (choice === 5) {
+        if (random.below(10) === 0) clock.advance(10_000);
+        threads.isBusy = random.below(4) === 0;
+        if (!threads.isBusy) threads.release();
+      } else if (choice === 6 && store.compactRev < COMPACTIONS_MAX && store.currentRev > FIRST_START) {
+        const from = Math.max(store.compactRev, 0) + 1;
+        store.compact(from + random.below(COMPACTIONS_MAX - from + 1));
+        store.compactionJob()?.close();
+      } else {
+        const txn = store.begin();
+        for (let ops = random.below(6); ops >= 0; ops--) {
+          const key = fromBinaryString(pick(random, KEYS));
+          if (random.below(4) === 0) txn.deleteRange(key, fromBinaryString(''));
+          else txn.put(key, new Uint8Array(random.below(300)).fill(step), 0n);
+        }
+        const before = store.currentRev;
+        const events = txn.end();
+        if (store.currentRev > before) for (const hub of hubs) hub.notify(store.currentRev, events);
       }
-      const before = store.currentRev;
-      const events = txn.end();
-      if (store.currentRev > before) for (const hub of hubs) hub.notify(store.currentRev, events);
     }
-  }
-  threads.isBusy = false;
-  threads.release();
-  for (const hub of hubs) {
-    for (let turns = 0; hub.behind; turns++) {
-      expect(turns).toBeLessThan(10_000);
-      if (!hub.catchUp(20)) await setImmediate();
+    threads.isBusy = false;
+    threads.release();
+    for (const hub of hubs) {
+      for (let iterations = 0; hub.behind; iterations++) {
+        expect(iterations).toBeLessThan(10_000);
+        if (!hub.catchUp(20)) await setImmediate();
+      }
     }
-  }
-  for (const id of ids) {
-    const [distant, own] = sinks.map((sink) => eventsOf({ sink }, id));
-    expect(distant, `watch ${id}`).toEqual(own);
-  }
-  totals.reads += threads.reads;
-  totals.failures += threads.failures;
-  totals.events += sinks[0]!.responses.reduce((sum, { events }) => sum + events.length, 0);
-});
+    for (const id of ids) {
+      const [fromWorkers, fromMainThread] = sinks.map((sink) => eventsOf({ sink }, id));
+      expect(fromWorkers, `watch ${id}`).toEqual(fromMainThread);
+    }
+    totals.reads += threads.reads;
+    totals.failures += threads.failures;
+    totals.events += sinks[0]!.responses.reduce((sum, { events }) => sum + events.length, 0);
+  },
+);
 
-/** With a watcher of all that begins long before the end of what is stored. */
+/** Sets up a watcher on all keys that starts far behind the stored revision. */
 function farBehind(): { threads: Threads; sink: RecordingSink } {
   const threads = new Threads(new SeededRandom(1));
   const { rig, hub } = threads;
@@ -147,7 +150,7 @@ function farBehind(): { threads: Threads; sink: RecordingSink } {
 const eventsIn = ({ responses }: RecordingSink): number =>
   responses.reduce((sum, { events }) => sum + events.length, 0);
 
-test('while threads have no time, history is read here', () => {
+test('history is read on the main thread while the workers are busy', () => {
   const { threads, sink } = farBehind();
   threads.isBusy = true;
   while (threads.hub.catchUp(20));
@@ -160,7 +163,7 @@ test('while threads have no time, history is read here', () => {
   expect(threads.held.length).toBeLessThan(5);
 });
 
-test('nothing is left to do once it is stopped', async () => {
+test('no timer or wake-up remains after stop()', async () => {
   const { threads } = farBehind();
   threads.isBusy = true;
   while (threads.hub.catchUp(20));
@@ -173,7 +176,7 @@ test('nothing is left to do once it is stopped', async () => {
   expect(threads.wakes).toBe(wakes);
 });
 
-test('previous values take no more memory than a batch may, however many one revision replaced', async () => {
+test("previous values stay within the batch's memory limit, however many keys one revision replaced", async () => {
   const threads = new Threads(new SeededRandom(1));
   const { rig, hub } = threads;
   const keys = Array.from({ length: 4 }, (_, i) => fromBinaryString(`k${i}`));
@@ -201,7 +204,7 @@ test('previous values take no more memory than a batch may, however many one rev
   expect(previous).toEqual(Array.from({ length: 240 }, (_, i) => (i < 4 ? 200_000 : 1)));
 });
 
-test('a value before an event is not told once its revision is compacted, though it was read before', async () => {
+test('a prefetched previous value is omitted if its revision is compacted before the event is sent', async () => {
   const threads = new Threads(new SeededRandom(1));
   const { rig, hub } = threads;
   for (let i = 0; i < 40; i++) {
@@ -223,8 +226,8 @@ test('a value before an event is not told once its revision is compacted, though
 
 const totals = { reads: 0, failures: 0, events: 0 };
 
-test('there were reads of all kinds', () => {
-  console.log('distant history:', totals);
+test('the random runs covered many worker reads, failures and events', () => {
+  console.log('worker history:', totals);
   expect(totals.reads).toBeGreaterThan(500);
   expect(totals.failures).toBeGreaterThan(20);
   expect(totals.events).toBeGreaterThan(5000);

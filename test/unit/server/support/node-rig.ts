@@ -1,4 +1,4 @@
-/** Members as the server drives them, Raft node and all, on a clock, a log and a network that do what the test says. */
+/** Members with a real Raft node, on a clock, log and network that the test controls. */
 import type { ApplyResult } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
 import { EtcdError } from '#core/base/etcd-error.ts';
@@ -24,7 +24,7 @@ export const ELECTION_TICKS = 10;
 export const ELECTION_MS = TICK_MS * ELECTION_TICKS;
 export const REQUEST_MS = 5000 + 2 * ELECTION_MS;
 
-/** Like the event loop: timers first, then what the network brought, then what was put off. */
+/** Mimics the event loop's order: timers, then network input, then deferred callbacks. */
 class LoopClock extends ManualClock {
   #soon: (() => void)[] = [];
 
@@ -32,7 +32,7 @@ class LoopClock extends ManualClock {
     this.#soon.push(run);
   }
 
-  /** Runs what was put off until now; what that puts off waits for the next turn. */
+  /** Runs the callbacks deferred so far. Callbacks that they defer wait for the next iteration. */
   runSoon(): void {
     const due = this.#soon;
     this.#soon = [];
@@ -40,7 +40,7 @@ class LoopClock extends ManualClock {
   }
 }
 
-/** A log whose writes end when the test, or its own haste, says so. */
+/** A log whose writes complete automatically, or on sync() if it is slow. */
 export class HeldLog implements DurableLog {
   hold(): void {}
 
@@ -83,9 +83,9 @@ export class NodeRig {
   isBlocked = false;
   /** Writes are applied, and their responses wait for an alarm that never commits. */
   isRaisingNoSpace = false;
-  /** As the feature gates have them unless told otherwise. */
+  /** Defaults to the feature gates' defaults. */
   readonly gates = { hasFastKeepAlive: true, hasPriorities: false };
-  /** Its own: a process that stands still has a clock that jumps when it goes on. */
+  /** Each member has its own clock, which jumps when a paused process resumes. */
   readonly clock = new LoopClock();
   readonly log: HeldLog;
   readonly raft: Raft;
@@ -98,7 +98,7 @@ export class NodeRig {
   readonly leases: LeaseApi;
   /** What was applied, by kind. */
   readonly applied: Command[] = [];
-  /** What the transport says of the others. */
+  /** Since when each peer has been connected, as the transport reports it. */
   readonly activeSince = new Map<bigint, number>();
   outbox: Message[] = [];
 
@@ -235,12 +235,12 @@ function clusterOf(voters: readonly bigint[]): Pick<Cluster, 'member' | 'members
   };
 }
 
-/** Members that exchange messages at once, except those that stand still or are cut off. */
+/** Members that exchange messages without delay, unless they are paused or partitioned. */
 export class ClusterRig {
   readonly members: readonly NodeRig[];
-  /** Their processes do not run: time passes without them, and what is sent to them waits. */
+  /** Paused members do not run, and messages to them are queued. */
   readonly paused = new Set<bigint>();
-  /** What they send or would get is lost. */
+  /** Messages from and to these members are dropped. */
   readonly cutOff = new Set<bigint>();
   readonly #inboxes = new Map<bigint, Message[]>();
 
@@ -255,7 +255,7 @@ export class ClusterRig {
     return found;
   }
 
-  /** Lets time pass, and messages with it, in small steps. Promises get their turn. */
+  /** Advances time in small steps, delivering messages and running promise callbacks. */
   async advance(byMs: number): Promise<void> {
     for (let passed = 0; passed < byMs; passed += 10) {
       const awake = this.members.filter(({ id }) => !this.paused.has(id));
@@ -266,14 +266,14 @@ export class ClusterRig {
     }
   }
 
-  /** Member `id` leads, and everybody knows. */
+  /** Makes member `id` the leader, known to all members. */
   async elect(id: number): Promise<void> {
     this.member(id).node.campaign();
     await this.advance(300);
     if (!this.member(id).node.isLeader) throw new Error(`member ${id} does not lead`);
   }
 
-  /** The process goes on: its clock jumps by `stoodMs`, and what was sent to it meanwhile arrives when `messages` says so. */
+  /** Resumes a paused member. Its clock jumps by `stoodMs`, and `messages` decides the fate of its queued messages. */
   wake(id: number, stoodMs: number, messages: 'kept' | 'lost'): void {
     const member = this.member(id);
     member.clock.nowMs += stoodMs;
@@ -287,7 +287,7 @@ export class ClusterRig {
         if (this.cutOff.has(from.id) || this.cutOff.has(message.to)) continue;
         const inbox = this.#inboxes.get(message.to) ?? [];
         this.#inboxes.set(message.to, inbox);
-        // What a socket holds is limited.
+        // A socket buffers only a limited number of messages.
         if (inbox.length < 1000) inbox.push(message);
       }
     }
