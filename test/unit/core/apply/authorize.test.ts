@@ -16,11 +16,11 @@ const keys: LeaseKeys = {
 
 let auth: AuthStore;
 
-/** Logs in before somebody changes a role. */
+/** Logs in, and then changes a role so that the login is stale. */
 function loggedInBefore(username: string): AuthInfo {
-  const who = { username, revision: auth.revision };
+  const identity = { username, revision: auth.revision };
   auth.addRole(`after ${username}`);
-  return who;
+  return identity;
 }
 
 beforeEach(() => {
@@ -36,30 +36,30 @@ beforeEach(() => {
 
 const revocation = { kind: 'leaseRevoke', request: { ID: LEASE } } as const;
 
-describe('a login from before the last change of users and roles', () => {
-  test('lets root do everything with leases, as in etcd since 3.5.10', () => {
-    const who = loggedInBefore('root');
+describe('a login that predates the last change to users and roles', () => {
+  test('still allows root all lease operations, as in etcd since 3.5.10', () => {
+    const identity = loggedInBefore('root');
     for (const check of [
-      () => authorize(auth, keys, who, revocation),
-      () => authorizeLeaseWrite(auth, keys, who, LEASE),
-      () => authorizeLeaseRead(auth, keys, who, LEASE),
+      () => authorize(auth, keys, identity, revocation),
+      () => authorizeLeaseWrite(auth, keys, identity, LEASE),
+      () => authorizeLeaseRead(auth, keys, identity, LEASE),
     ]) {
       expect(check).not.toThrow();
     }
   });
 
-  test('lets root write no key, nor attach one to a lease', () => {
-    const who = loggedInBefore('root');
+  test('does not allow root to put a key, with or without a lease', () => {
+    const identity = loggedInBefore('root');
     for (const lease of [0n, LEASE]) {
       const request = decodePutRequest(encodePutRequest({ key: KEY, lease }));
-      expect(() => authorize(auth, keys, who, { kind: 'put', request })).toThrow('revision of auth store is old');
+      expect(() => authorize(auth, keys, identity, { kind: 'put', request })).toThrow('revision of auth store is old');
     }
   });
 
-  test('is too old for anybody else where a lease has keys', () => {
-    const who = loggedInBefore('user');
-    expect(() => authorize(auth, keys, who, revocation)).toThrow('revision of auth store is old');
-    authorize(auth, keys, who, { kind: 'leaseRevoke', request: { ID: 8n } });
+  test('does not allow other users to revoke a lease that has keys', () => {
+    const identity = loggedInBefore('user');
+    expect(() => authorize(auth, keys, identity, revocation)).toThrow('revision of auth store is old');
+    authorize(auth, keys, identity, { kind: 'leaseRevoke', request: { ID: 8n } });
     authorize(auth, keys, { username: 'user', revision: auth.revision }, revocation);
   });
 });

@@ -18,12 +18,16 @@ test.each<[string, 'deleteRange' | 'txn', Build]>([
   ['a range in a txn', 'txn', (end) => Buffer.concat([PUT, field(2, field(1, KEY, end(2)))])],
   ['a delete in the failure branch', 'txn', (end) => Buffer.concat([PUT, field(3, field(3, KEY, end(2)))])],
   ['a delete in a nested txn', 'txn', (end) => field(2, field(4, field(2, field(3, KEY, end(2)))))],
-])('%s goes into the log without it, and any other request unchanged', (_, kind, build) => {
-  const absent = build(() => new Uint8Array());
-  const overridden = build((number) => Buffer.concat([field(number, 'z'), field(number)]));
-  for (const bytes of [build(field), overridden]) expect(hex(received(kind, bytes).entry)).toBe(hex(absent));
-  for (const bytes of [absent, build((number) => field(number, '\0'))]) expect(received(kind, bytes).entry).toBe(bytes);
-});
+])(
+  'an empty range_end in %s is stripped from the log entry, and other requests are logged unchanged',
+  (_, kind, build) => {
+    const absent = build(() => new Uint8Array());
+    const overridden = build((number) => Buffer.concat([field(number, 'z'), field(number)]));
+    for (const bytes of [build(field), overridden]) expect(hex(received(kind, bytes).entry)).toBe(hex(absent));
+    for (const bytes of [absent, build((number) => field(number, '\0'))])
+      expect(received(kind, bytes).entry).toBe(bytes);
+  },
+);
 
 test.each<[string, (bytes: Uint8Array) => unknown, number]>([
   ['RangeRequest', rpc.decodeRangeRequest, 2],
@@ -32,7 +36,7 @@ test.each<[string, (bytes: Uint8Array) => unknown, number]>([
   ['WatchCreateRequest', rpc.decodeWatchCreateRequest, 2],
   ['Permission', decodePermission, 3],
   ['AuthRoleRevokePermissionRequest', rpc.decodeAuthRoleRevokePermissionRequest, 3],
-])('%s decodes as if it were absent', (_, decode, number) => {
+])('an empty range_end in %s decodes as if it were absent', (_, decode, number) => {
   expect(decode(field(number, 'z'))).toMatchObject({ rangeEnd: Uint8Array.of(0x7a) });
   expect(decode(field(number))).toEqual(decode(new Uint8Array()));
 });

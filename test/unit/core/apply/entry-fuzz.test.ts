@@ -1,4 +1,4 @@
-/** Entries of the log as members of other versions may write them: read, or refused in a way that says so. */
+/** Log entries from members of other versions either decode or fail with a clear error. */
 import { expect, test } from 'vitest';
 import { commandOf, entryId } from '#core/apply/command.ts';
 import { encodeProposal, received } from '#core/apply/proposal.ts';
@@ -28,7 +28,7 @@ const ENTRIES = [
   }),
 ];
 
-function altered(bytes: Uint8Array, random: SeededRandom): Uint8Array {
+function mutated(bytes: Uint8Array, random: SeededRandom): Uint8Array {
   const out = random.below(4) === 0 ? bytes.slice(0, random.below(bytes.length + 1)) : bytes.slice();
   for (let changes = random.below(3); changes > 0 && out.length > 0; changes--) {
     out[random.below(out.length)] = random.below(256);
@@ -36,16 +36,16 @@ function altered(bytes: Uint8Array, random: SeededRandom): Uint8Array {
   return out;
 }
 
-function isKnown(error: unknown): boolean {
+function isExpectedError(error: unknown): boolean {
   return error instanceof WireError || error instanceof SyntaxError || error instanceof AssertionError;
 }
 
-test('entries, altered', () => {
+test('a randomly mutated log entry either decodes or throws an expected error type', () => {
   let read = 0;
   let refused = 0;
   for (let seed = 0; seed < 6000; seed++) {
     const random = new SeededRandom(seed);
-    const bytes = altered(ENTRIES[seed % ENTRIES.length] as Uint8Array, random);
+    const bytes = mutated(ENTRIES[seed % ENTRIES.length] as Uint8Array, random);
     for (const work of [
       () => {
         const entry = decodeInternalRaftRequest(bytes);
@@ -58,7 +58,7 @@ test('entries, altered', () => {
         work();
         read++;
       } catch (error) {
-        if (!isKnown(error)) throw new Error(`seed ${seed}`, { cause: error });
+        if (!isExpectedError(error)) throw new Error(`seed ${seed}`, { cause: error });
         refused++;
       }
     }
@@ -67,15 +67,15 @@ test('entries, altered', () => {
   expect(refused).toBeGreaterThan(300);
 });
 
-test('stored conf states, altered', () => {
+test('a randomly mutated ConfState either decodes or throws an expected error type', () => {
   const text =
     '{"voters":[9372538179322589801,2],"learners":[3],"voters_outgoing":[2],"learners_next":[],"auto_leave":true}';
   for (let seed = 0; seed < 2000; seed++) {
-    const bytes = altered(utf8Encode(text), new SeededRandom(seed));
+    const bytes = mutated(utf8Encode(text), new SeededRandom(seed));
     try {
       for (const id of decodeConfState(bytes).voters) expect(id).toBeTypeOf('bigint');
     } catch (error) {
-      if (!isKnown(error)) throw new Error(`seed ${seed}`, { cause: error });
+      if (!isExpectedError(error)) throw new Error(`seed ${seed}`, { cause: error });
     }
   }
 });

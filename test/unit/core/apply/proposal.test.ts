@@ -56,7 +56,7 @@ const PROPOSALS: [Proposal, string][] = [
 ];
 
 test.each(PROPOSALS)(
-  'entries are those of the first release, and say what the proposer carries out: %#',
+  'proposal %# encodes to the same entry as in the first release, and decodes to the same command',
   (proposal, hex) => {
     const entry = encodeProposal(proposal, { ID: 5n, username: 'ann', authRevision: 3 });
     expect(Buffer.from(entry).toString('hex')).toBe(hex);

@@ -3,9 +3,9 @@ import { SeededRandom } from '#core/base/random.ts';
 import { encodeRangeResponse } from '#core/gen/rpc.ts';
 import { RangeResponseBuilder } from '#core/apply/range-response-builder.ts';
 
-const join = (pieces: readonly Uint8Array[]): Uint8Array => Buffer.concat(pieces);
+const join = (segments: readonly Uint8Array[]): Uint8Array => Buffer.concat(segments);
 
-it('makes the bytes that the codec makes, whatever the sizes', () => {
+it('produces the same bytes as the generated codec, for any number and size of values', () => {
   for (let seed = 1; seed <= 30; seed++) {
     const random = new SeededRandom(seed);
     const kvs = Array.from({ length: random.below(400) }, () => {
@@ -19,7 +19,7 @@ it('makes the bytes that the codec makes, whatever the sizes', () => {
       const shared = new Uint8Array(kv.length + 2);
       shared.set(kv, 1);
       builder.take(shared, 1, 1 + kv.length);
-      // The lender reuses its buffer.
+      // The store reuses the buffer that it passes in.
       shared.fill(0xee);
     }
     const expected = encodeRangeResponse({ header, kvs, count, more });

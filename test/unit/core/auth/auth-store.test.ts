@@ -33,25 +33,25 @@ beforeEach(() => {
   store = new AuthStore(tables);
 });
 
-function switchOn(): void {
+function enableAuth(): void {
   store.addUser('root', HASH);
   store.grantRole('root', 'root');
   store.enable();
 }
 
 describe('the auth store', () => {
-  test('begins empty, off and at revision 1, and leaves no trace of that', () => {
+  test('starts empty, disabled and at revision 1, without writing any row', () => {
     expect([store.enabled, store.revision, store.userNames(), store.roleNames()]).toEqual([false, 1, [], []]);
     expect(tables.rows('auth')).toEqual([]);
   });
 
-  test('writes rows in etcd’s bytes', () => {
-    switchOn();
+  test("writes rows in etcd's encoding", () => {
+    enableAuth();
     store.addRole('r');
     store.grantPermission('r', { permType: PermissionType.WRITE, key: bytes('k'), rangeEnd: bytes('l') });
     expect(tables.tables.auth.get('authEnabled')).toEqual(new Uint8Array([1]));
     expect(tables.tables.auth.get('authRevision')).toEqual(new Uint8Array([0, 0, 0, 0, 0, 0, 0, 5]));
-    // name, password, roles, and options that are there though empty.
+    // Name, password, roles, and options that are present but empty.
     expect(Buffer.from(tables.tables.authUsers.get('root')).toString('latin1')).toBe(
       '\n\x04root\x12\x0b$2a$10$hash\x1a\x04root"\x00',
     );
@@ -61,7 +61,7 @@ describe('the auth store', () => {
   });
 
   test('reads back what it wrote', () => {
-    switchOn();
+    enableAuth();
     store.addUser('bare', undefined);
     store.addRole('r');
     store.grantPermission('r', { permType: PermissionType.READ, key: bytes('k'), rangeEnd: END });
@@ -74,8 +74,8 @@ describe('the auth store', () => {
     expect(() => again.checkWrite({ username: 'bare', revision: again.revision }, bytes('k'), END)).toThrow('denied');
   });
 
-  test('counts each change once, and refusals and what is so already not at all', () => {
-    switchOn();
+  test('increments its revision once per change, but not for rejected or no-op requests', () => {
+    enableAuth();
     const before = store.revision;
     store.enable();
     store.grantRole('root', 'root');
@@ -86,7 +86,7 @@ describe('the auth store', () => {
     store.addUser('u', HASH);
     store.grantRole('u', 'r');
     expect(store.revision).toBe(before + 3);
-    // Though it takes the role from its users too.
+    // One increment, although the role is also removed from its users.
     store.deleteRole('r');
     expect(store.rolesOf('u')).toEqual([]);
     expect(store.revision).toBe(before + 4);
@@ -95,13 +95,13 @@ describe('the auth store', () => {
     expect(store.revision).toBe(before + 5);
   });
 
-  test('keeps names in byte order, beyond the basic plane too', () => {
+  test('sorts names by UTF-8 bytes, including characters outside the BMP', () => {
     const names = ['b', 'a', '\u{1f600}', '\uffee', 'é'];
     for (const name of names) store.addUser(name, HASH);
     expect(store.userNames()).toEqual(['a', 'b', 'é', '\uffee', '\u{1f600}']);
   });
 
-  test('a password is replaced, except where there is none', () => {
+  test('changes a password, except for a user without one', () => {
     store.addUser('u', HASH);
     store.addUser('bare', undefined);
     store.changePassword('u', bytes('other'));
@@ -110,7 +110,7 @@ describe('the auth store', () => {
     expect(store.credentialsOf('bare')?.passwordHash).toEqual(END);
   });
 
-  test('a permission that is given again replaces its like, if that is the first of its key', () => {
+  test('replaces a permission that is granted again only if it is the first one for its key, as etcd does', () => {
     store.addRole('r');
     const grant = (permType: number, key: string, end: string): void =>
       store.grantPermission('r', { permType, key: bytes(key), rangeEnd: bytes(end) });
@@ -118,7 +118,7 @@ describe('the auth store', () => {
     grant(PermissionType.READ, 'b', 'c');
     grant(PermissionType.READ, 'a', '');
     grant(PermissionType.WRITE, 'b', 'd');
-    // As etcd: it looks at the first only, and adds what it does not find there.
+    // etcd checks only the first permission of the key, and otherwise adds a new one.
     grant(PermissionType.WRITE, 'b', 'c');
     const shown = store.permissionsOf('r').map(({ permType, key, rangeEnd }) => [permType, key, rangeEnd].join('/'));
     expect(shown).toEqual(['0/97/', '1/98/100', '0/98/99', '1/98/99']);
@@ -127,7 +127,7 @@ describe('the auth store', () => {
     expect(store.permissionsOf('r')).toHaveLength(2);
   });
 
-  test('does not keep the bytes of a request', () => {
+  test('copies keys instead of retaining the request buffer', () => {
     store.addRole('r');
     const key = Buffer.from('k');
     store.grantPermission('r', { permType: PermissionType.READ, key, rangeEnd: END });
@@ -135,7 +135,7 @@ describe('the auth store', () => {
     expect(store.permissionsOf('r')[0]?.key).toEqual(new Uint8Array([0x6b]));
   });
 
-  test('users of old, without options, stay so', () => {
+  test('does not add options to a stored user record that has none', () => {
     tables.put('authUsers', bytes('old'), bytes('\n\x03old\x12\x01x'));
     const again = new AuthStore(tables);
     again.grantRole('old', 'root');
@@ -143,26 +143,26 @@ describe('the auth store', () => {
   });
 });
 
-describe('checks', () => {
+describe('permission checks', () => {
   const at = (username: string, revision = store.revision) => ({ username, revision });
 
-  test('refuse nobody while auth is off', () => {
+  test('allow everything while auth is disabled', () => {
     store.checkRead(NOBODY, bytes('k'), END);
     store.checkWrite(NOBODY, bytes('k'), END);
     store.checkAdmin(NOBODY);
     store.checkUser(NOBODY);
   });
 
-  test('look at the name, at the revision, at the user, at the ranges, in this order', () => {
-    switchOn();
+  test('check the user name, the auth revision, the user and the key ranges, in this order', () => {
+    enableAuth();
     store.addUser('u', HASH);
-    const read = (who: { username: string; revision: number }) => () => store.checkRead(who, bytes('k'), END);
+    const read = (identity: { username: string; revision: number }) => () => store.checkRead(identity, bytes('k'), END);
     expect(read(NOBODY)).toThrow('etcdserver: user name is empty');
     expect(read(at('u', store.revision - 1))).toThrow('etcdserver: revision of auth store is old');
     expect(read(at('gone', store.revision - 1))).toThrow('etcdserver: revision of auth store is old');
     expect(read(at('gone'))).toThrow('etcdserver: permission denied');
     expect(read(at('u'))).toThrow('etcdserver: permission denied');
-    // What another member knows already may be ahead of this one.
+    // Another member's auth revision may be ahead of this one's.
     expect(read(at('root', store.revision + 1))).not.toThrow();
     expect(() => store.checkAdmin(at('root', 1))).not.toThrow();
     expect(() => store.checkAdmin(at('u'))).toThrow('etcdserver: permission denied');
@@ -170,8 +170,8 @@ describe('checks', () => {
     expect(() => store.checkAdmin(NOBODY)).toThrow('etcdserver: user name is empty');
   });
 
-  test('know of a change at once', () => {
-    switchOn();
+  test('reflect a permission change immediately', () => {
+    enableAuth();
     store.addUser('u', HASH);
     store.addRole('r');
     store.grantRole('u', 'r');

@@ -31,20 +31,20 @@ describe('a set of ranges', () => {
     [[['b', OPEN_END]], ['a', OPEN_END], false],
     [[['a', OPEN_END]], ['\u00ff\u00ff', ''], true],
     [[['\0', OPEN_END]], ['\0', OPEN_END], true],
-    // Touching, overlapping, one in the other; and a gap of one key.
+    // Adjacent, overlapping and nested ranges, and a gap of one key.
     [[['a', 'b'], ['b', 'c']], ['a', 'c'], true], // prettier-ignore
     [[['a', 'd'], ['b', 'c']], ['a', 'd'], true], // prettier-ignore
     [[['a', ''], ['a\0', 'c']], ['a', 'c'], true], // prettier-ignore
     [[['a', ''], ['a\0\0', 'c']], ['a', 'c'], false], // prettier-ignore
-    // Ranges that end before they begin: what etcd answers.
+    // Ranges that end before they begin, with the results that etcd gives.
     [[['b', 'd']], ['c', 'a'], true],
     [[['b', 'd']], ['e', 'c'], false],
     [[['a', 'c'], ['d', ''], ['a', 'c'], ['f', OPEN_END]], ['f', 'b'], false], // prettier-ignore
     [[['a', 'c'], ['b', 'c'], ['c', 'd'], ['e', OPEN_END]], ['e', 'c'], false], // prettier-ignore
     [[], ['d', 'd'], false],
-  ])('%j covers %j: %s', (ranges, asked, expected) => expect(covers(ranges, asked)).toBe(expected));
+  ])('%j covers %j: %s', (ranges, requested, expected) => expect(covers(ranges, requested)).toBe(expected));
 
-  test('keeps disjoint intervals only, in order', () => {
+  test('merges overlapping intervals and keeps them sorted', () => {
     const merged = rangesOf([['m', 'p'], ['a', 'c'], ['b', 'e'], ['o', OPEN_END], ['z', '']]).intervals; // prettier-ignore
     expect(merged.map(({ begin, end }) => [Buffer.from(begin).toString(), end && Buffer.from(end).toString()])).toEqual(
       [
@@ -55,41 +55,41 @@ describe('a set of ranges', () => {
   });
 });
 
-/** All keys of up to two letters of an alphabet of four: small enough to look at each. */
+/** All keys of up to two letters from an alphabet of four: few enough to check exhaustively. */
 const LETTERS = ['\0', 'a', 'b', '\u00ff'];
 const KEYS = [...LETTERS, ...LETTERS.flatMap((one) => LETTERS.map((two) => one + two))];
 
-/** Key by key; and no key beyond the last one, unless the range has no end. */
+/** Checks key by key. Keys beyond the last one are covered only by an open-ended range. */
 function modelCovers(ranges: readonly Range[], [key, end]: Range): boolean {
   const includes = ([from, to]: Range, probe: string): boolean => {
     const below = compareBytes(bytes(from), bytes(probe)) <= 0;
     if (to === '') return from === probe;
     return below && (to === OPEN_END || compareBytes(bytes(probe), bytes(to)) < 0);
   };
-  const asked = [...KEYS, BEYOND].filter((probe) => probe === key || includes([key, end], probe));
-  return asked.every((probe) => ranges.some((range) => includes(range, probe)));
+  const requested = [...KEYS, BEYOND].filter((probe) => probe === key || includes([key, end], probe));
+  return requested.every((probe) => ranges.some((range) => includes(range, probe)));
 }
 const BEYOND = '\u00ff\u00ff\u00ff\u00ff\u00ff';
 
-describe('against a set of single keys', () => {
+describe('KeyRanges compared with a key-by-key model', () => {
   const key = fc.constantFrom(...KEYS);
   const end = fc.oneof(fc.constantFrom('', OPEN_END), key);
   const range = fc.tuple(key, end);
 
-  test('covers every key that it is asked for, and never says so otherwise', () => {
+  test('covers() is true only if every key in the range is covered', () => {
     fc.assert(
-      fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, asked) => {
+      fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, requested) => {
         const granted = ranges.filter(([from, to]) => to === '' || to === OPEN_END || from < to);
-        const found = covers(granted, asked);
-        // Between two keys of the alphabet are others that only the real thing knows of.
-        if (found) expect(modelCovers(granted, asked)).toBe(true);
-        if (asked[1] === '') expect(found).toBe(modelCovers(granted, asked));
+        const found = covers(granted, requested);
+        // Between two keys of the alphabet lie keys that the model does not know.
+        if (found) expect(modelCovers(granted, requested)).toBe(true);
+        if (requested[1] === '') expect(found).toBe(modelCovers(granted, requested));
       }),
       { numRuns: 2000 },
     );
   });
 
-  test('has of an interval what is in both', () => {
+  test('within() returns the intersection with an interval', () => {
     fc.assert(
       fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, [from, to]) => {
         const wanted = intervalOf(bytes(from), bytes(to));
@@ -103,7 +103,7 @@ describe('against a set of single keys', () => {
     );
   });
 
-  test('ranges that share their borders are exact', () => {
+  test('covers() is exact for ranges that share boundaries', () => {
     const borders = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
     const border = fc.constantFrom(...borders);
     const interval = fc
@@ -111,7 +111,7 @@ describe('against a set of single keys', () => {
       .filter(([a, b]) => b === OPEN_END || a < b);
     fc.assert(
       fc.property(fc.array(interval, { maxLength: 6 }), interval, (ranges, [from, to]) => {
-        // One probe for each piece between two borders stands for all of its keys.
+        // One probe represents all keys between two boundaries.
         const wanted = borders.filter((probe) => probe >= from && (to === OPEN_END || probe < to));
         const model = wanted.every((probe) => ranges.some(([a, b]) => probe >= a && (b === OPEN_END || probe < b)));
         expect(covers(ranges, [from, to])).toBe(model && (to !== OPEN_END || ranges.some(([, b]) => b === OPEN_END)));
@@ -120,7 +120,7 @@ describe('against a set of single keys', () => {
     );
   });
 
-  test('the tree answers the same of ranges that hold keys', () => {
+  test('the interval tree gives the same result for non-empty ranges', () => {
     const proper = range.filter(
       ([from, to]) => to === '' || to === OPEN_END || compareBytes(bytes(from), bytes(to)) < 0,
     );

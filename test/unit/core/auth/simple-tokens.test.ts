@@ -7,17 +7,17 @@ function tokensUpTo(tokensMax: number): SimpleTokens {
   return new SimpleTokens({ ttlMs: TTL_MS, tokensMax });
 }
 
-test('a token carries the number of the entry before its own', () => {
+test('a token contains the index of the log entry before its own', () => {
   expect(simpleToken('abc', 31)).toBe('abc.30');
   expect(indexOfToken('abc.30')).toBe(31);
 });
 
 test.each(['', 'abc', 'abc.', 'abc.x', 'abc.-1', 'abc.1.2', 'abc.99999999999999999999', 'abc.1 '])(
-  '%j is no token',
+  '%j is not a valid token',
   (text) => expect(indexOfToken(text)).toBeUndefined(),
 );
 
-test('a token lives on by being used', () => {
+test('using a token extends its TTL', () => {
   const tokens = tokensUpTo(10);
   tokens.assign('a.1', 'u', 0);
   expect(tokens.use('a.1', 900)).toBe('u');
@@ -26,7 +26,7 @@ test('a token lives on by being used', () => {
   expect(tokens.use('a.1', 2800)).toBeUndefined();
 });
 
-test('what has ended takes no memory for longer than until the next login', () => {
+test('expired tokens are removed at the next login', () => {
   const tokens = tokensUpTo(10);
   for (let i = 0; i < 5; i++) tokens.assign(`a.${i}`, 'u', i);
   tokens.use('a.0', 500);
@@ -34,7 +34,7 @@ test('what has ended takes no memory for longer than until the next login', () =
   expect(tokens.size).toBe(2);
 });
 
-test('the ones unused for longest make room', () => {
+test('the least recently used token is evicted at the limit', () => {
   const tokens = tokensUpTo(2);
   tokens.assign('a.1', 'u', 0);
   tokens.assign('a.2', 'u', 1);
@@ -43,7 +43,7 @@ test('the ones unused for longest make room', () => {
   expect(['a.1', 'a.2', 'a.3'].map((token) => tokens.use(token, 4))).toEqual(['u', undefined, 'u']);
 });
 
-test('end with their user, or all together', () => {
+test('tokens can be invalidated per user or all at once', () => {
   const tokens = tokensUpTo(10);
   tokens.assign('a.1', 'u', 0);
   tokens.assign('a.2', 'v', 0);

@@ -1,4 +1,4 @@
-/** Long messages in blocks of frames, and the memory that these are made of. */
+/** Large messages written as blocks of frames, and the pool of their memory. */
 import { expect, test } from 'vitest';
 import { BlockPool } from '#core/base/block-pool.ts';
 import { BlockWriter } from '#core/base/block-writer.ts';
@@ -30,7 +30,7 @@ function expectSameMessage(lengths: readonly number[]): void {
   for (const block of blocks) expect(block.buffer.byteLength).toBeLessThanOrEqual(2 * block.length);
 }
 
-test('has the same bytes wherever a frame or a block ends, within the length of a field too', () => {
+test('BlockWriter produces the same bytes as SegmentWriter wherever a frame or block ends, even inside a length prefix', () => {
   expectSameMessage([]);
   for (const end of [PAYLOAD_BYTES, 16 * PAYLOAD_BYTES, 32 * PAYLOAD_BYTES]) {
     for (let before = 0; before < 12; before++) {
@@ -39,21 +39,21 @@ test('has the same bytes wherever a frame or a block ends, within the length of 
   }
 });
 
-test('has the same bytes with fields of any size', () => {
+test('BlockWriter produces the same bytes as SegmentWriter for fields of any size', () => {
   const random = new SeededRandom(3);
   for (const bytesMax of [10, 300, 5000, 100_000, 1_000_000]) {
     expectSameMessage(Array.from({ length: Math.min(4000, 5e6 / bytesMax) }, () => random.below(bytesMax)));
   }
 });
 
-test('a block is found by its segments, and only if all of them are there', () => {
+test('a block is found from its first segment, and only if all its segments are present', () => {
   const block = new FramedBlock(new Uint8Array(40_000));
   const segments = [new Uint8Array(1), ...block.segments];
   expect(segments.map((_, at) => FramedBlock.at(segments, at))).toEqual([undefined, block, undefined, undefined]);
   expect(() => FramedBlock.at(segments.slice(0, -1), 1)).toThrow('only a part of a block');
 });
 
-test('memory is used again only when all have let go of it, and they cannot look into it then', () => {
+test('a shared block returns to the pool only after all holders release it, and their views are then detached', () => {
   const pool = new BlockPool(1);
   const block = pool.take().fill(7);
   reuseAfterwards(block, (buffer) => pool.give(buffer));
@@ -65,7 +65,7 @@ test('memory is used again only when all have let go of it, and they cannot look
   expect(pool.take()[0]).toBe(7);
 });
 
-test('a pool keeps no more than its limit, and after a while only what is in use', () => {
+test('a pool keeps at most its limit of blocks, and drops those that stay unused', () => {
   const pool = usedPool();
   const extra = new ArrayBuffer(BLOCK_BYTES);
   pool.give(extra);

@@ -3,8 +3,8 @@ import { crc32c, crc32cOfView, crc32cRange } from '#core/base/crc32c.ts';
 import { FoldedCrc32c } from '#core/base/folded-crc32c.ts';
 import { SeededRandom } from '#core/base/random.ts';
 
-/** Bit by bit, as the polynomial says. */
-function slowly(bytes: Uint8Array): number {
+/** Reference implementation: bit by bit from the polynomial. */
+function referenceCrc(bytes: Uint8Array): number {
   let crc = ~0;
   for (const byte of bytes) {
     crc ^= byte;
@@ -13,13 +13,13 @@ function slowly(bytes: Uint8Array): number {
   return ~crc >>> 0;
 }
 
-test('is the checksum of RFC 3720, B.4', () => {
+test('matches the test vectors of RFC 3720, B.4', () => {
   expect(crc32c(0, Buffer.from('123456789'))).toBe(0xe3069283);
   expect(crc32c(0, new Uint8Array(32))).toBe(0x8a9136aa);
   expect(crc32c(0, new Uint8Array(32).fill(0xff))).toBe(0x62a8ab43);
 });
 
-test('is the same wherever the bytes lie, and however they are cut', () => {
+test('gives the same checksum for any alignment and any split of the input', () => {
   const random = new SeededRandom(11);
   const memory = Uint8Array.from({ length: 2000 }, () => random.below(256));
   for (let run = 0; run < 2000; run++) {
@@ -27,14 +27,14 @@ test('is the same wherever the bytes lie, and however they are cut', () => {
     const start = random.below(300);
     const end = start + random.below(run % 2 === 0 ? 40 : 1600);
     const cut = start + random.below(end - start + 1);
-    const expected = slowly(view.subarray(start, end));
+    const expected = referenceCrc(view.subarray(start, end));
     expect(crc32cRange(0, view, start, end)).toBe(expected);
     expect(crc32cOfView(0, new DataView(view.buffer, view.byteOffset), start, end)).toBe(expected);
     expect(crc32cRange(crc32cRange(0, view, start, cut), view, cut, end)).toBe(expected);
   }
 });
 
-test('folded, it is the same at every length, however the bytes are cut', () => {
+test('FoldedCrc32c gives the same checksum as crc32c at every length, for any split of the input', () => {
   const random = new SeededRandom(12);
   const memory = Uint8Array.from({ length: 40_000 }, () => random.below(256));
   for (const bytesMax of [3, 20, 700, 40_000]) {

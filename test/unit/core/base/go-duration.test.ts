@@ -15,6 +15,6 @@ test.each([
   [3_600_000, '1h0m0s'],
   [7_384_100, '2h3m4.1s'],
   [-2000, '-2s'],
-])('%d ms is %s', (ms, text) => {
+])('formats %d ms as %s', (ms, text) => {
   expect(goDuration(ms)).toBe(text);
 });

@@ -27,7 +27,7 @@ test.each([
   ['s3://b/p?endpoint=http://id:SE/CRET@h:9000', 's3://b/p?endpoint=http://***@h:9000'],
   ['s3://b/p?endpoint=http%3A%2F%2Fid%3ASECRET%40h', 's3://b/p?endpoint=http://***@h'],
   ['s3://b/p?endpoint=http://h?token=SECRET', 's3://b/p?endpoint=***'],
-])('%s becomes %s', (url, redacted) => {
+])('%s is redacted to %s', (url, redacted) => {
   expect(redactUrl(url)).toBe(redacted);
 });
 

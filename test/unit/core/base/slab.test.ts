@@ -6,7 +6,7 @@ describe('a slab', () => {
   test('allocates zeroed arrays of the requested length that do not overlap', () => {
     const random = new SeededRandom(1);
     const slab = new Slab(1024, 100);
-    const pieces: { bytes: Uint8Array; fill: number }[] = [];
+    const allocations: { bytes: Uint8Array; fill: number }[] = [];
     for (let i = 0; i < 2_000; i++) {
       const length = random.below(130);
       const bytes = slab.take(length);
@@ -14,12 +14,12 @@ describe('a slab', () => {
       expect(bytes.every((byte) => byte === 0)).toBe(true);
       const fill = 1 + random.below(255);
       bytes.fill(fill);
-      pieces.push({ bytes, fill });
+      allocations.push({ bytes, fill });
     }
-    for (const { bytes, fill } of pieces) expect(bytes.every((byte) => byte === fill)).toBe(true);
+    for (const { bytes, fill } of allocations) expect(bytes.every((byte) => byte === fill)).toBe(true);
   });
 
-  test('is shared by small arrays, and not by large ones', () => {
+  test('shares one buffer among small arrays, and gives large arrays their own', () => {
     const slab = new Slab(1024, 100);
     const first = slab.take(100);
     expect(slab.take(100).buffer).toBe(first.buffer);

@@ -25,7 +25,7 @@ test('encodes as TextEncoder does, lone surrogates included', () => {
   }
 });
 
-test('every code point survives', () => {
+test('code points across the Unicode range round-trip', () => {
   for (let code = 0; code <= 0x10ffff; code += code < 0x3000 ? 1 : 37) {
     if (code >= 0xd800 && code <= 0xdfff) continue;
     const text = String.fromCodePoint(code);
@@ -52,7 +52,7 @@ test('accepts and refuses exactly what a strict TextDecoder does', () => {
   expect(accepted).toBeGreaterThan(500);
 });
 
-test('long text, across the chunk size, and a range of a larger buffer', () => {
+test('decodes text longer than the chunk size, and a range of a larger buffer', () => {
   const text = 'x'.repeat(10_000) + 'é'.repeat(100) + 'tail';
   expect(utf8Decode(utf8Encode(text))).toBe(text);
   expect(utf8Decode(encoder.encode('..abc..'), 2, 5)).toBe('abc');

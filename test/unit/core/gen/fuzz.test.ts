@@ -22,18 +22,18 @@ function encoded(codec: Codec, seed: number): Uint8Array {
   return codec.encode(randomMessage(new SeededRandom(seed), codec.type, 2).ours);
 }
 
-test('truncated messages', () => {
+test('decoders accept a truncated message or throw WireError', () => {
   let refused = 0;
   for (const [index, codec] of codecs.entries()) {
-    const whole = encoded(codec, index);
-    for (let end = 0; end < Math.min(whole.length, 600); end++) {
-      if (!decodes(codec, whole.subarray(0, end), `seed ${index} cut at ${end}`)) refused++;
+    const complete = encoded(codec, index);
+    for (let end = 0; end < Math.min(complete.length, 600); end++) {
+      if (!decodes(codec, complete.subarray(0, end), `seed ${index} cut at ${end}`)) refused++;
     }
   }
   expect(refused).toBeGreaterThan(1000);
 });
 
-test('messages with some bytes changed', () => {
+test('decoders accept a message with mutated bytes or throw WireError', () => {
   let refused = 0;
   let accepted = 0;
   for (const [index, codec] of codecs.entries()) {
@@ -51,7 +51,7 @@ test('messages with some bytes changed', () => {
   expect(accepted).toBeGreaterThan(1000);
 });
 
-test('random bytes', () => {
+test('decoders accept random bytes or throw WireError', () => {
   let refused = 0;
   for (const [index, codec] of codecs.entries()) {
     const random = new SeededRandom(50_000 + index);

@@ -14,7 +14,7 @@ test('every .proto file is listed and every message has a codec', () => {
   expect(lacking.map(({ type }) => type.fullName)).toEqual([]);
 });
 
-describe('against protobufjs, an independent codec', () => {
+describe('generated codecs agree with protobufjs on random messages', () => {
   test.each(codecs.map((codec, index) => [codec.type.fullName, codec, index] as const))('%s', (name, codec, index) => {
     for (let round = 0; round < ROUNDS; round++) {
       const seed = index * 1000 + round;

@@ -1,4 +1,4 @@
-/** The rules of the format that a round trip of well-formed messages does not reach. */
+/** Wire format rules that a round trip of well-formed messages does not cover. */
 import { expect, test } from 'vitest';
 import { WireError } from '#core/base/wire.ts';
 import { decodeMetadata, decodeRequest } from '#core/gen/etcdserver.ts';
@@ -12,7 +12,7 @@ const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex
 const hex = (buf: Uint8Array): string => Buffer.from(buf).toString('hex');
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-test('decoding nothing gives every field its default', () => {
+test('decoding an empty buffer gives every field its default', () => {
   expect(rpc.decodePutRequest(bytes(''))).toStrictEqual({
     key: new Uint8Array(0),
     value: new Uint8Array(0),
@@ -23,7 +23,7 @@ test('decoding nothing gives every field its default', () => {
   });
 });
 
-test('64-bit ids are exact at both ends', () => {
+test('64-bit IDs round-trip exactly at their minimum and maximum', () => {
   for (const lease of [2n ** 63n - 1n, -(2n ** 63n), -1n]) {
     expect(rpc.decodePutRequest(rpc.encodePutRequest({ lease })).lease).toBe(lease);
   }
@@ -32,7 +32,7 @@ test('64-bit ids are exact at both ends', () => {
   expect(() => rpc.encodePutRequest({ lease: 2n ** 64n })).toThrow(WireError);
 });
 
-test('64-bit numbers keep their sign, and round instead of wrapping at the top', () => {
+test('int64 fields decoded as numbers keep their sign, and round instead of wrapping at the maximum', () => {
   const limits = [-1, -(2 ** 53) + 1, 2 ** 53 - 1, 2 ** 63];
   for (const limit of limits) {
     expect(rpc.decodeRangeRequest(rpc.encodeRangeRequest({ limit })).limit).toBe(limit);
@@ -43,7 +43,7 @@ test('64-bit numbers keep their sign, and round instead of wrapping at the top',
   expect(() => rpc.encodeRangeRequest({ limit: Number.NaN })).toThrow(WireError);
 });
 
-test('of several members of a oneof the last one on the wire wins', () => {
+test('the last member of a oneof on the wire wins', () => {
   const first = rpc.encodeRequestOp({ requestPut: { key: text('a') } });
   const second = rpc.encodeRequestOp({ requestRange: { key: text('b') } });
   const op = rpc.decodeRequestOp(Buffer.concat([first, second]));
@@ -51,7 +51,7 @@ test('of several members of a oneof the last one on the wire wins', () => {
   expect(op.requestRange?.key).toStrictEqual(text('b'));
 });
 
-test('a zero inside a oneof is written, outside it is not', () => {
+test('a zero value is encoded inside a oneof, and omitted elsewhere', () => {
   expect(hex(rpc.encodeCompare({ version: 0 }))).toBe('2000');
   expect(hex(rpc.encodeCompare({ result: 0, value: new Uint8Array(0) }))).toBe('3a00');
 });
@@ -64,7 +64,7 @@ test('repeated numbers are read packed and unpacked', () => {
   expect(hex(raftpb.encodeConfState({ voters: [1n, 2n] }))).toBe('080108022800');
 });
 
-test('unknown fields of every wire type are passed over; a known one under a foreign type is refused', () => {
+test('unknown fields of every wire type are skipped, and a known field with the wrong wire type is rejected', () => {
   const unknown = ['9a0603616263', '980601', '99060102030405060708', '9d0601020304', '9b0608019c06'].join('');
   expect(rpc.decodePutRequest(bytes(`${unknown}0a0161`)).key).toStrictEqual(text('a'));
   expect(() => rpc.decodePutRequest(bytes('08010a0161'))).toThrow('wrong wireType = 0 for field 1');
@@ -108,11 +108,11 @@ test('messages may nest 100 deep, no deeper', () => {
   expect(() => rpc.decodeTxnRequest(wrap(txn))).toThrow(WireError);
 });
 
-test('groups nested without end are refused', () => {
+test('endlessly nested groups are rejected', () => {
   expect(() => rpc.decodePutRequest(new Uint8Array(100_000).fill(0x53))).toThrow(WireError);
 });
 
-test('raw fields carry encoded messages through, and tell absent from empty', () => {
+test('raw fields pass encoded messages through, and distinguish absent from empty', () => {
   const put = rpc.encodePutRequest({ key: text('k'), value: text('v') });
   expect(decodeInternalRaftRequest(encodeInternalRaftRequest({ put })).put).toStrictEqual(put);
   expect(decodeInternalRaftRequest(encodeInternalRaftRequest({ range: new Uint8Array(0) })).range).toHaveLength(0);
@@ -120,7 +120,7 @@ test('raw fields carry encoded messages through, and tell absent from empty', ()
   expect(decodeEvent(bytes('1200')).kv).toHaveLength(0);
 });
 
-test('a decoded byte string is a view, and no Buffer even when the input is one', () => {
+test('a decoded bytes field is a plain Uint8Array view of the input, even if that is a Buffer', () => {
   const input = Buffer.from(rpc.encodePutRequest({ key: text('key') }));
   const { key } = rpc.decodePutRequest(input);
   expect(Object.getPrototypeOf(key)).toBe(Uint8Array.prototype);
@@ -134,7 +134,7 @@ test('an encoder does not share memory with an earlier result', () => {
   expect(hex(first)).toBe(kept);
 });
 
-test('an encoder that failed leaves nothing behind for the next one', () => {
+test('a failed encoding does not affect the next one', () => {
   expect(() => rpc.encodePutRequest({ key: text('x'), lease: 2n ** 70n })).toThrow(WireError);
   expect(hex(rpc.encodePutRequest({ key: text('k') }))).toBe('0a016b');
 });
@@ -157,7 +157,7 @@ test('records of a WAL written by etcd 3.5.30 decode, and encode to the same byt
   expect(hex(raftpb.encodeEntry(raftpb.decodeEntry(bytes('080010021802'))))).toBe('080010021802');
 });
 
-test('a v2 request logged by etcd 3.5.30 is no InternalRaftRequest', () => {
+test('a v2 request logged by etcd 3.5.30 decodes as a Request, not as an InternalRaftRequest', () => {
   const logged =
     '0882e88fe7b1bfa8992b12035055541a0a2f302f76657273696f6e2205332e352e30' +
     '2800320038004800500058006000680070007800800100';

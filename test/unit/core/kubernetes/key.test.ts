@@ -16,7 +16,7 @@ describe('Kubernetes keys', () => {
     ['/registry/example.com/gadgets/g', 'gadgets.example.com', '', 'g'],
     ['/registry/apiregistration.k8s.io/apiservices/v1.apps', 'apiservices.apiregistration.k8s.io', '', 'v1.apps'],
     ['/registry/constructor/é', 'constructor', '', 'é'],
-  ])('%s', (key, resource, namespace, name) => {
+  ])('%s is parsed into resource, namespace and name', (key, resource, namespace, name) => {
     expect(parseKey(Buffer.from(key))).toEqual({ resource, namespace, name });
   });
 
@@ -29,16 +29,16 @@ describe('Kubernetes keys', () => {
     '/registry//x',
     '/registry/example.com/widgets',
     '/registryx/pods/a/b',
-  ])('"%s" names no object', (key) => {
+  ])('"%s" is not an object key', (key) => {
     expect(parseKey(Buffer.from(key))).toBeUndefined();
   });
 
-  test('another --etcd-prefix', () => {
+  test('are parsed under a custom --etcd-prefix', () => {
     const parsed = parseKey(Buffer.from('/kubernetes.io/secrets/a/b'), Buffer.from('/kubernetes.io/'));
     expect(parsed).toEqual({ resource: 'secrets', namespace: 'a', name: 'b' });
   });
 
-  test('a key that is not UTF-8', () => {
+  test('are parsed even if they are not valid UTF-8', () => {
     expect(parseKey(Buffer.from('/registry/pods/\xff/\0', 'latin1'))).toMatchObject({ namespace: 'ÿ', name: '\0' });
   });
 
@@ -46,7 +46,7 @@ describe('Kubernetes keys', () => {
     ['/registry/services/specs/shop/web', '/registry/services/specs/', '/registry/services/specs/shop/'],
     ['/registry/minions/n1', '/registry/minions/', ''],
     ['/other/a/b', '', ''],
-  ])('the prefixes of %s', (key, resource, namespace) => {
+  ])('the resource and namespace prefixes of %s are found', (key, resource, namespace) => {
     const length = resourcePrefixLength(Buffer.from(key));
     expect(key.slice(0, length)).toBe(resource);
     expect(key.slice(0, namespacePrefixLength(Buffer.from(key), length))).toBe(namespace);

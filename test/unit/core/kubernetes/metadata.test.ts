@@ -59,14 +59,14 @@ const VALUES = {
   cbor: Buffer.concat([CBOR_MAGIC, cbor(DOCUMENT)]),
 };
 
-describe.each(Object.entries(VALUES))('an object in %s', (type, value) => {
-  test('is recognised and read', () => {
+describe.each(Object.entries(VALUES))('a Kubernetes object encoded as %s', (type, value) => {
+  test('has its encoding detected and its metadata parsed', () => {
     expect(encodingOf(value)).toEqual({ type });
     expect(metadataOf(value)).toEqual(EXPECTED);
     expect(lastManager(metadataOf(value)!)?.manager).toBe('operator');
   });
 
-  test('never throws when it is truncated or altered', () => {
+  test('never makes the parser throw when it is truncated or mutated', () => {
     const edits = fc.array(fc.tuple(fc.nat(value.length - 1), fc.nat(255)), { maxLength: 4 });
     fc.assert(
       fc.property(edits, fc.nat(2 * value.length), (changes, length) => {
@@ -89,7 +89,7 @@ describe('other values', () => {
     ['', { type: 'unknown' }],
     ['k8s', { type: 'unknown' }],
     ['{"a":1}', { type: 'json' }],
-  ])('value %# has no metadata', (value, encoding) => {
+  ])('the encrypted or unrecognized value %# has no metadata', (value, encoding) => {
     expect(encodingOf(Buffer.from(value))).toEqual(encoding);
     expect(metadataOf(Buffer.from(value))).toBeUndefined();
   });

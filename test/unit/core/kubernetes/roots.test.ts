@@ -20,12 +20,12 @@ test.each([
   ['/openshift.io/images/a', object('image.openshift.io/v1', 'Image'), '/openshift.io/'],
   ['/app/secrets/shop/a', Buffer.from('{"kind":1}'), undefined],
   ['/app/manifests/a', object('v1', 'Pod'), undefined],
-])('the root of %s', (key, value, expected) => {
+])('infers the Kubernetes storage root from the key %s', (key, value, expected) => {
   const root = rootOf(Buffer.from(key), value);
   expect(root && text(root)).toBe(expected);
 });
 
-test('an API group is no root, in either order, but a nested cluster is', () => {
+test('an API group folder is not taken for a storage root, in either key order, but a nested cluster is', () => {
   const keys = ['/t/example.com/secrets/shop/a', '/t/secrets/shop/a', '/t/inner/secrets/shop/a'];
   for (const order of [keys, keys.toReversed()]) {
     const roots = new Roots(Buffer.from('/registry/'));

@@ -4,19 +4,22 @@ import { DeadlineHeap } from '#core/lease/deadline-heap.ts';
 
 interface Item {
   readonly name: string;
-  place: number;
+  position: number;
 }
 
 function newHeap(): DeadlineHeap<Item> {
-  return new DeadlineHeap<Item>({ get: (item) => item.place, set: (item, place) => void (item.place = place) });
+  return new DeadlineHeap<Item>({
+    get: (item) => item.position,
+    set: (item, position) => void (item.position = position),
+  });
 }
 
 function items(): [Item, Item, Item, Item] {
   return [
-    { name: 'a', place: 0 },
-    { name: 'b', place: 0 },
-    { name: 'c', place: 0 },
-    { name: 'd', place: 0 },
+    { name: 'a', position: 0 },
+    { name: 'b', position: 0 },
+    { name: 'c', position: 0 },
+    { name: 'd', position: 0 },
   ];
 }
 
@@ -27,7 +30,7 @@ function takeAll(heap: DeadlineHeap<Item>, nowMs: number): string[] {
 }
 
 describe('DeadlineHeap', () => {
-  it('gives out what is due, earliest first, once', () => {
+  it('returns each due item once, earliest first', () => {
     const heap = newHeap();
     const [a, b, c] = items();
     heap.set(c, 30);
@@ -39,7 +42,7 @@ describe('DeadlineHeap', () => {
     expect(heap.size).toBe(0);
   });
 
-  it('follows a deadline that moves later and one that moves earlier', () => {
+  it('reorders items whose deadlines move later or earlier', () => {
     const heap = newHeap();
     const [a, b] = items();
     heap.set(a, 10);
@@ -50,7 +53,7 @@ describe('DeadlineHeap', () => {
     expect(takeAll(heap, 100)).toEqual(['b', 'a']);
   });
 
-  it('forgets a deleted item, also when it comes back', () => {
+  it('drops the deadline of a deleted item, even if the item is added again', () => {
     const heap = newHeap();
     const [a] = items();
     heap.set(a, 10);
@@ -63,7 +66,7 @@ describe('DeadlineHeap', () => {
     expect(takeAll(heap, 200)).toEqual(['a']);
   });
 
-  it('takes many at once, in place of all before', () => {
+  it('replaceAll() replaces all items at once', () => {
     const heap = newHeap();
     const [a, b, c, d] = items();
     heap.set(a, 1);
@@ -75,10 +78,10 @@ describe('DeadlineHeap', () => {
     expect(takeAll(heap, 100)).toEqual(['a', 'c']);
   });
 
-  it('gives out what a plain map would, whatever is done to it', () => {
+  it('agrees with a plain map under random operations', () => {
     const random = new SeededRandom(1);
     const heap = newHeap();
-    const all = Array.from({ length: 100 }, (_, at) => ({ name: String(at), place: 0 }));
+    const all = Array.from({ length: 100 }, (_, at) => ({ name: String(at), position: 0 }));
     const deadlines = new Map<Item, number>();
     for (let step = 0; step < 100_000; step++) {
       const item = all[random.below(all.length)] as Item;

@@ -7,7 +7,7 @@ import { leaseTableKey } from '#core/lease/lease-table.ts';
 import { Lessor, type LessorOptions } from '#core/lease/lessor.ts';
 import { toHex } from '../../../support/hex.ts';
 
-/** CPU time of this process: unlike the wall's, not that of whatever else the machine does. */
+/** CPU time of this process, which unlike wall time is not affected by other load. */
 const cpuMs = (): number => {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
@@ -60,7 +60,7 @@ describe('Lessor.grant', () => {
     expect(lessor.grant(4n, 3, 0)).toBe(3);
   });
 
-  it('refuses too large TTLs, ids in use and id 0, and leaves no trace of them', () => {
+  it('rejects too large TTLs, IDs in use and ID 0, without storing anything', () => {
     const { lessor, rows } = new Fixture();
     lessor.grant(1n, 10, 0);
     expect(errorOf(() => lessor.grant(2n, 9_000_000_001, 0))).toBe('etcdserver: too large lease TTL');
@@ -105,7 +105,7 @@ describe('Lessor as the primary', () => {
     expect(lessor.expired(10_999, 10)).toEqual([1n]);
   });
 
-  it('does not renew what has expired, found or not, and says when it is settled', () => {
+  it('does not renew an expired lease, whether or not it was reported yet, and notifies waiters when it is revoked', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     lessor.grant(1n, 5, 0);
@@ -124,7 +124,7 @@ describe('Lessor as the primary', () => {
     expect(settled).toEqual(['first', 'notFound', 'at once']);
   });
 
-  it('settles who waits when it is demoted', () => {
+  it('notifies the waiters of expired leases when it is demoted', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     lessor.grant(1n, 5, 0);
@@ -134,7 +134,7 @@ describe('Lessor as the primary', () => {
     expect(settled).toEqual(['notPrimary']);
   });
 
-  it('gives an expired lease out again after the retry time, until it is revoked', () => {
+  it('reports an expired lease again after the retry time, until it is revoked', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     lessor.grant(1n, 5, 0);
@@ -146,7 +146,7 @@ describe('Lessor as the primary', () => {
     expect(lessor.totals).toMatchObject({ granted: 1, revoked: 1, expired: 1 });
   });
 
-  it('hands expired leases out in batches, longest expired first', () => {
+  it('reports expired leases in batches, longest expired first', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     for (let id = 1n; id <= 50n; id++) lessor.grant(id, 100 - Number(id), 0);
@@ -156,7 +156,7 @@ describe('Lessor as the primary', () => {
     expect(lessor.expired(1_000_000, 100)).toEqual([]);
   });
 
-  it('tells remaining time truncated, and orders leases by expiry', () => {
+  it('rounds the remaining TTL down, and lists leases by expiry', () => {
     const { lessor } = new Fixture();
     lessor.grant(1n, 30, 0);
     expect(lessor.timeToLive(1n, 0)).toEqual({ grantedTtlSeconds: 30, remainingSeconds: undefined });
@@ -178,7 +178,7 @@ describe('Lessor as the primary', () => {
   });
 });
 
-describe('Lessor, changes of the primary', () => {
+describe('Lessor across leader changes', () => {
   it('never expires a lease while it is not the primary', () => {
     const { lessor } = new Fixture();
     lessor.grant(1n, 5, 0);
@@ -189,7 +189,7 @@ describe('Lessor, changes of the primary', () => {
     expect(lessor.expired(1e12, 10)).toEqual([]);
   });
 
-  it('starts every lease anew, with the extension, and frees those whose revoke was under way', () => {
+  it('restarts every TTL with an extension on promotion, including leases whose revocation was pending', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     lessor.grant(1n, 5, 0);
@@ -206,7 +206,7 @@ describe('Lessor, changes of the primary', () => {
     expect(lessor.expired(25_000, 10)).toEqual([1n]);
   });
 
-  it('spreads expiries so that no second has more than its share', () => {
+  it('spreads expiries after a promotion to a limited number per second', () => {
     const { lessor } = new Fixture();
     for (let id = 1n; id <= 3500n; id++) lessor.grant(id, 5, 0);
     lessor.promote(0, 0);
@@ -214,7 +214,7 @@ describe('Lessor, changes of the primary', () => {
     expect(perSecond).toEqual([PROMOTED_EXPIRIES_PER_SECOND, 1000, 1000, 500, 0]);
   });
 
-  it('gives 5000 leases of any length their time, in order, and forgets none', () => {
+  it('expires 5,000 leases with random TTLs in order, none early and none missed', () => {
     const { lessor } = new Fixture();
     const random = new SeededRandom(1);
     const ttls = new Map<bigint, number>();
@@ -240,7 +240,7 @@ describe('Lessor, changes of the primary', () => {
     expect(expiries).toHaveLength(5000);
   });
 
-  it('survives a restart with its rows, TTLs below a new minimum raised', () => {
+  it('reloads leases after a restart, and raises TTLs that are below a new minimum', () => {
     const before = new Fixture();
     before.lessor.grant(7n, 2, 0);
     before.lessor.grant(8n, 60, 0);
@@ -258,7 +258,7 @@ describe('Lessor, changes of the primary', () => {
 describe('Lessor checkpoints', () => {
   const CHECKPOINTS = { checkpointIntervalMs: 300_000, checkpointPersist: () => true };
 
-  it('come due every interval for long leases only, in batches', () => {
+  it('are due once per interval, only for long leases, in batches', () => {
     const { lessor } = new Fixture(CHECKPOINTS);
     lessor.promote(0, 0);
     lessor.grant(1n, 1000, 0);
@@ -277,7 +277,7 @@ describe('Lessor checkpoints', () => {
     expect(lessor.checkpointsDue(950_000, 10)).toEqual([]);
   });
 
-  it('shorten the time a new primary gives, survive a restart, and are cleared by a renewal', () => {
+  it('shorten the TTL under a new primary, survive a restart, and are cleared by a renewal', () => {
     const before = new Fixture(CHECKPOINTS);
     before.lessor.grant(1n, 1000, 0);
     before.lessor.checkpoint(1n, 400);
@@ -287,14 +287,14 @@ describe('Lessor checkpoints', () => {
     next.promote(1000, 0);
     expect(next.expired(400_999, 10)).toEqual([]);
     expect(next.renew(1n, 400_999)).toEqual({ status: 'renewed', ttlSeconds: 1000, clearCheckpoint: true });
-    // Until that has gone through the log.
+    // Until the clearing checkpoint is applied.
     expect(next.renew(1n, 400_999)).toEqual({ status: 'renewed', ttlSeconds: 1000, clearCheckpoint: true });
     next.checkpoint(1n, 0);
     expect(next.renew(1n, 400_999)).toEqual({ status: 'renewed', ttlSeconds: 1000, clearCheckpoint: false });
     expect(errorOf(() => next.checkpoint(5n, 1))).toBe('etcdserver: requested lease not found');
   });
 
-  it('that were given out and not applied yet are cleared by a renewal too', () => {
+  it('are cleared by a renewal even if they are proposed but not yet applied', () => {
     const { lessor } = new Fixture(CHECKPOINTS);
     lessor.promote(0, 0);
     lessor.grant(1n, 1000, 0);
@@ -306,7 +306,7 @@ describe('Lessor checkpoints', () => {
     expect(lessor.renew(1n, 300_002)).toMatchObject({ clearCheckpoint: false });
   });
 
-  it('are not stored unless asked for', () => {
+  it('are not stored unless checkpoint persistence is enabled', () => {
     const { lessor, rows } = new Fixture({ ...CHECKPOINTS, checkpointPersist: () => false });
     lessor.grant(1n, 1000, 0);
     lessor.checkpoint(1n, 400);
@@ -314,8 +314,8 @@ describe('Lessor checkpoints', () => {
   });
 });
 
-describe('Lessor, size', () => {
-  it('takes 50,000 leases that expire together, in batches, in well under a second', () => {
+describe('Lessor performance', () => {
+  it('expires 50,000 leases in batches in well under a second', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     for (let id = 1n; id <= 50_000n; id++) lessor.grant(id, 60, 0);
@@ -329,7 +329,7 @@ describe('Lessor, size', () => {
     expect(cpuMs() - started).toBeLessThan(1000);
   });
 
-  it('takes 300,000 renewals of 10,000 leases in well under a second', () => {
+  it('handles 300,000 renewals of 10,000 leases in well under a second', () => {
     const { lessor } = new Fixture();
     lessor.promote(0, 0);
     for (let id = 1n; id <= 10_000n; id++) lessor.grant(id, 60, 0);

@@ -24,7 +24,7 @@ function tables() {
 
 const member = (id: bigint, url: string) => ({ id, name: '', peerURLs: [url], clientURLs: [], isLearner: false });
 
-describe('ids', () => {
+describe('member and cluster IDs', () => {
   it('are those that etcd derives', () => {
     const id = memberId(sha1, ['https://localhost:20001'], 'new');
     expect(id).toBe(0x00a8f3458387986dn);
@@ -38,22 +38,22 @@ describe('ids', () => {
 });
 
 describe('member JSON', () => {
-  it('has etcd’s fields in its order, and exact ids', () => {
-    const whole = {
+  it("has etcd's fields in etcd's order, and exact 64-bit IDs", () => {
+    const complete = {
       ...member(0x8e9e05c52164694dn, 'http://a:1'),
       name: 'n<1>',
       clientURLs: ['http://c:1'],
       isLearner: true,
     };
-    const encoded = encodeMember(whole);
+    const encoded = encodeMember(complete);
     expect(text(encoded)).toBe(
       '{"id":10276657743932975437,"peerURLs":["http://a:1"],"isLearner":true,"name":"n\\u003c1\\u003e","clientURLs":["http://c:1"]}',
     );
-    expect(decodeMember(encoded)).toEqual({ ...whole, isPromote: false });
+    expect(decodeMember(encoded)).toEqual({ ...complete, isPromote: false });
     expect(decodeMember(encodePromotion(2n ** 64n - 1n))).toMatchObject({ id: 2n ** 64n - 1n, isPromote: true });
   });
 
-  it('is refused when it is none', () => {
+  it('fails to decode if it is malformed or not an object', () => {
     for (const bad of ['', '{', 'null', '[1', '"x"']) {
       expect(() => decodeMember(new TextEncoder().encode(bad))).toThrow();
     }
@@ -80,7 +80,7 @@ describe('Cluster', () => {
     expect([again.isRemoved(3n), again.version]).toEqual([true, '3.6.0']);
   });
 
-  it('refuses a known id, a used URL, and an id that was removed', () => {
+  it('rejects adding a member with an existing ID, a URL in use, or a removed ID', () => {
     const cluster = new Cluster(tables());
     cluster.add(member(1n, 'http://a:1'));
     expect(() => cluster.checkAdd(member(1n, 'http://b:1'))).toThrow('member ID already exist');

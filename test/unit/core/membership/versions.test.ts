@@ -15,14 +15,14 @@ import {
 
 const to = (targetVersion: string) => ({ isEnabled: true, targetVersion });
 
-test('a target is X.Y or X.Y.Z', () => {
+test('a downgrade target must have the form X.Y or X.Y.Z', () => {
   expect(['3.5', '3.5.7', '3.05.0', '10.0'].map(parseTarget)).toEqual(['3.5.0', '3.5.0', '3.5.0', '10.0.0']);
   expect(['', 'x', '3', '3.', '3.5.', '3.5.x', 'v3.5', '3.5.0.1', '-3.5', '3.5.0-rc.1'].map(parseTarget)).toEqual(
     Array(10).fill(undefined),
   );
 });
 
-test('what a member runs may be a release to come', () => {
+test('minorRelease accepts pre-release and build suffixes, and rejects invalid versions', () => {
   expect(['3.6.12', '3.7.0-rc.1', '3.7.0+git', 'banana', ''].map(minorRelease)).toEqual([
     '3.6.0',
     '3.7.0',
@@ -32,7 +32,7 @@ test('what a member runs may be a release to come', () => {
   ]);
 });
 
-describe('the next version of the cluster', () => {
+describe('the next cluster version', () => {
   test.each([
     [undefined, undefined, NO_DOWNGRADE, '3.0.0'],
     [undefined, '3.5.30', NO_DOWNGRADE, '3.5.0'],
@@ -47,34 +47,34 @@ describe('the next version of the cluster', () => {
     ['3.6.0', '3.6.1', to('3.4.0'), undefined],
     ['3.6.0', undefined, to('3.5.0'), undefined],
     ['3.6.0', '3.6.1', to('nonsense'), undefined],
-  ])('of one at %s whose members have at least %s, with %o: %s', (current, lowest, downgrade, next) => {
+  ])('from cluster version %s, lowest member version %s and downgrade %o is %s', (current, lowest, downgrade, next) => {
     expect(nextClusterVersion(current, lowest, downgrade)).toBe(next);
   });
 });
 
 test.each<[string, (string | undefined)[], boolean]>([
-  ['a cluster of its own version', ['3.7.0', '3.7.0'], true],
-  ['one of an earlier version', ['3.5.0', '3.0.0'], true],
-  ['one where somebody does not answer', [undefined, '3.6.0'], true],
-  ['one where nobody answers', [undefined], false],
-  ['one of a later version', ['3.8.0', '3.7.0'], false],
-  ['one from before the protocol', ['2.3.0'], false],
-])('a member joins %s or not', (_, versions, may) => {
-  expect(canJoin(versions, '3.7.4')).toBe(may);
+  ['accepts a cluster of the same version', ['3.7.0', '3.7.0'], true],
+  ['accepts a cluster of an earlier version', ['3.5.0', '3.0.0'], true],
+  ['accepts a cluster in which one peer does not respond', [undefined, '3.6.0'], true],
+  ['refuses a cluster in which no peer responds', [undefined], false],
+  ['refuses a cluster of a later version', ['3.8.0', '3.7.0'], false],
+  ['refuses a cluster older than 3.0', ['2.3.0'], false],
+])('the version check of a joining member %s', (_, versions, isAllowed) => {
+  expect(canJoin(versions, '3.7.4')).toBe(isAllowed);
 });
 
 test.each([
-  ['its own version, whatever the cluster has', '3.5.0', NO_DOWNGRADE, '3.7.4'],
-  ["the cluster's where that is newer", '3.8.0', NO_DOWNGRADE, '3.8.0'],
-  ['its own version where the cluster has none', undefined, to('3.6.0'), '3.7.4'],
-  ["the cluster's while that is to go down", '3.7.0', to('3.6.0'), '3.7.4'],
-  ["the cluster's once that is down", '3.6.0', to('3.6.0'), '3.6.0'],
-  ["the cluster's on the way further down", '3.6.0', to('3.5.0'), '3.6.0'],
-])('a member stands for %s', (_, clusterVersion, downgrade, version) => {
+  ['its own version if the cluster version is lower', '3.5.0', NO_DOWNGRADE, '3.7.4'],
+  ['the cluster version if that is newer', '3.8.0', NO_DOWNGRADE, '3.8.0'],
+  ['its own version if the cluster has no version', undefined, to('3.6.0'), '3.7.4'],
+  ['its own version until a downgrade has lowered the cluster version', '3.7.0', to('3.6.0'), '3.7.4'],
+  ['the cluster version once a downgrade has lowered it', '3.6.0', to('3.6.0'), '3.6.0'],
+  ['the cluster version during a second downgrade', '3.6.0', to('3.5.0'), '3.6.0'],
+])('a member advertises %s', (_, clusterVersion, downgrade, version) => {
   expect(standsFor('3.7.4', clusterVersion, downgrade)).toBe(version);
 });
 
-test('a downgrade is reached when every member is there', () => {
+test('a downgrade target is reached only when every member reports it', () => {
   const [quorate, etcd] = [{ server: '3.6.0', newest: '3.7.4' }, { server: '3.6.17' }];
   expect(isReached('3.6.0', [quorate, etcd])).toBe(true);
   expect(isReached('3.6.0', [quorate, undefined])).toBe(false);
@@ -84,7 +84,7 @@ test('a downgrade is reached when every member is there', () => {
   expect(wouldRise('3.6.0', [quorate, undefined])).toBe(false);
 });
 
-test('a member below the version of the cluster has to go', () => {
+test('a member older than the cluster version gets an "invalid downgrade" error', () => {
   expect(tooOldFor(undefined, '3.6.12')).toBeUndefined();
   expect(tooOldFor('3.6.0', '3.6.12')).toBeUndefined();
   expect(tooOldFor('3.5.0', '3.6.12')).toBeUndefined();
@@ -93,7 +93,7 @@ test('a member below the version of the cluster has to go', () => {
   );
 });
 
-test('the schema follows the cluster; up to 3.5 the database does not say', () => {
+test('the storage version follows the cluster version, and is stored only from 3.6 on', () => {
   const versions = [undefined, '3.0.0', '3.5.0', '3.6.0'];
   expect(versions.map(storageVersionOf)).toEqual([undefined, undefined, '3.5.0', '3.6.0']);
   expect(versions.map(storedStorageVersion)).toEqual([undefined, undefined, undefined, '3.6.0']);

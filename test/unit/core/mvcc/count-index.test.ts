@@ -17,7 +17,7 @@ function bytes(text: string): Uint8Array {
   return fromBinaryString(text);
 }
 
-/** Passes reads on and counts the rows that cursors come to. */
+/** Forwards reads, and counts the rows that cursors visit. */
 class CountingReader implements ScanReader {
   rows = 0;
   readonly #inner: ScanReader;
@@ -62,7 +62,7 @@ class CountingReader implements ScanReader {
 }
 
 describe('CountIndex', () => {
-  test.each([1, 2, 3])('counts any interval at any revision it remembers, seed %i', (seed) => {
+  test.each([1, 2, 3])('counts the keys in any range at any retained revision, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const rig = StoreRig.inMemory();
     const live = new Set<string>();
@@ -79,7 +79,7 @@ describe('CountIndex', () => {
       }
     };
     for (let i = 0; i < 400; i++) {
-      // It grows first and shrinks later, so that runs are cut and joined.
+      // The key set grows and then shrinks, so that runs are split and merged.
       const growing = i < 250;
       const txn = rig.store.begin();
       for (let k = 0; k < 20; k++) {
@@ -105,7 +105,7 @@ describe('CountIndex', () => {
     rig.close();
   });
 
-  test('walks no more than the outermost runs, also after a restart', () => {
+  test('scans only the runs at the two ends of a range, also after a restart', () => {
     const rig = StoreRig.inMemory();
     const txn = rig.store.begin();
     for (let i = 0; i < 10_000; i++) txn.put(bytes(`k${String((i * 7919) % 10_000).padStart(4, '0')}`), NO_VALUE, 0n);
@@ -126,7 +126,7 @@ describe('CountIndex', () => {
     rig.close();
   });
 
-  test('forgets old changes, and says so', () => {
+  test('returns undefined for a revision whose changes it no longer retains', () => {
     const rig = StoreRig.inMemory();
     for (let i = 0; i < 20_000; i++) {
       const txn = rig.store.begin();
@@ -145,7 +145,7 @@ describe('CountIndex', () => {
     rig.close();
   });
 
-  test('is cut anew where the table is missing', () => {
+  test('is rebuilt if its table is missing', () => {
     const rig = StoreRig.inMemory();
     const txn = rig.store.begin();
     for (let i = 0; i < 1000; i++) txn.put(bytes(keyName(i)), NO_VALUE, 0n);
@@ -163,7 +163,7 @@ describe('CountIndex', () => {
   });
 });
 
-test('how many bytes the keys have is told from a part of them', () => {
+test('estimates the total size of the keys from a sample', () => {
   const rig = StoreRig.inMemory();
   expect(rig.store.liveKeys()).toEqual({ count: 0, bytes: 0 });
   let bytesInKeys = 0;
@@ -174,7 +174,7 @@ test('how many bytes the keys have is told from a part of them', () => {
     txn.put(bytes(key), NO_VALUE, 0n);
     txn.end();
   }
-  const { count, bytes: told } = rig.store.liveKeys();
+  const { count, bytes: estimated } = rig.store.liveKeys();
   expect(count).toBe(2000);
-  expect(Math.abs(told / bytesInKeys - 1)).toBeLessThan(0.3);
+  expect(Math.abs(estimated / bytesInKeys - 1)).toBeLessThan(0.3);
 });

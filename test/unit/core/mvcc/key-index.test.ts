@@ -35,7 +35,7 @@ describe('key index', () => {
     for (let i = 1; i < rows.length; i++) expect(compareBytes(rows[i - 1]!, rows[i]!)).toBeLessThan(0);
   });
 
-  test('a history row gives back its key and revision', () => {
+  test('a history row decodes to its key and revision', () => {
     for (const key of KEYS) {
       for (const [main, sub] of REVISIONS) {
         const row = histKey(fromBinaryString(key), main, sub);
@@ -60,14 +60,14 @@ describe('key index', () => {
     }
   });
 
-  test('seeking to a revision comes to the newest sub of it', () => {
+  test('seeking to a revision lands on its newest sub-revision', () => {
     const key = fromBinaryString('k\0');
     const sought = histSeekKey(histKey(key, 9, 9), 5);
     expect(compareBytes(histKey(key, 6, 0), sought)).toBeLessThan(0);
     expect(compareBytes(sought, histKey(key, 5, 1000))).toBeLessThan(0);
   });
 
-  test('versions keep all their fields', () => {
+  test('version pointers round-trip with all their fields', () => {
     for (const lease of [0n, 1n, 2n ** 32n, 2n ** 63n - 1n, -1n, -(2n ** 63n)]) {
       for (const [main, sub] of REVISIONS) {
         const version = { main, sub, createRevision: 2 ** 40 + 3, version: 2 ** 33, valueBytes: 2 ** 31 + 5, lease };

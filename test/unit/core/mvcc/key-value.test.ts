@@ -16,8 +16,8 @@ const LEASES = [0n, 1n, 128n, 2n ** 32n, 2n ** 63n - 1n, -1n];
 const KEYS = ['k', '\0\xff', 'x'.repeat(127), 'x'.repeat(128), 'x'.repeat(5000)];
 const VALUES = ['', 'v', 'y'.repeat(127), 'y'.repeat(128), 'y'.repeat(20_000)];
 
-describe('KeyValue bytes', () => {
-  test('are those of the generated codec', () => {
+describe('encoded KeyValue messages', () => {
+  test('match the generated codec', () => {
     let cases = 0;
     for (const number of NUMBERS) {
       for (const lease of LEASES) {
@@ -40,7 +40,7 @@ describe('KeyValue bytes', () => {
     expect(cases).toBe(300);
   });
 
-  test('of a tombstone hold the key alone, of a delete event the revision too', () => {
+  test('hold only the key for a tombstone, and the key and revision for a delete event', () => {
     const key = fromBinaryString('gone');
     expect(toHex(encodeTombstone(key))).toBe('0a04676f6e65');
     expect(toHex(encodeDeleted(key, 5))).toBe('0a04676f6e651805');

@@ -6,7 +6,7 @@ import { PackedRows } from '#core/mvcc/packed-rows.ts';
 import type { RowCursor } from '#core/mvcc/sorted-rows.ts';
 import { DELETED } from '#core/mvcc/row-bytes.ts';
 
-/** More than one buffer holds, by their number and by their size. */
+/** Enough rows, and a large enough value, to need several buffers. */
 const ROWS = 20_000;
 const LARGE_BYTES = 300_000;
 
@@ -20,7 +20,7 @@ function at(cursor: RowCursor): string {
   return show(cursor.live ? cursor : undefined);
 }
 
-test.each([1, 2, 3])('packed rows read as those of a sorted map, seed %i', (seed) => {
+test.each([1, 2, 3])('PackedRows reads like a sorted map, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const packed = new PackedRows();
   const map = new RowMap();

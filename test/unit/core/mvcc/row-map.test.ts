@@ -10,7 +10,7 @@ function randomKey(random: SeededRandom): string {
   return Array.from({ length }, () => 'ab\0\xff'[random.below(4)]).join('') + String(random.below(300));
 }
 
-/** Values are stored in three ways, and the lengths lie on both sides of the border between two of them. */
+/** Values are stored in three ways. The lengths lie on both sides of the threshold between two of them. */
 function randomValue(random: SeededRandom): Uint8Array {
   const length = [0, 1, 63, 64, 65, 66, 300][random.below(8)];
   return length === undefined ? DELETED : Uint8Array.from({ length }, () => random.below(256));
@@ -35,7 +35,7 @@ describe('RowMap', () => {
     const model = new Map<string, string | undefined>();
     let key = fromBinaryString('a');
     for (let i = 0; i < 4000; i++) {
-      // The same object comes again at times, because the map remembers where it has looked for one.
+      // The same key object is sometimes reused, because the map caches its last lookup.
       if (random.below(2) === 0) key = fromBinaryString(randomKey(random));
       const value = randomValue(random);
       expect(map.set(key, value)).toBe(!model.has(toBinaryString(key)));
@@ -65,7 +65,7 @@ describe('RowMap', () => {
     }
   });
 
-  test('holds keys that fill a block, or more, between short ones', () => {
+  test("stores keys of a block's size or larger between short ones", () => {
     const map = new RowMap();
     const lengths = [1, 65_526, 2, 65_527, 3, 65_528, 4, 1_500_000, 5];
     for (const length of lengths) map.set(new Uint8Array(length), fromBinaryString('v'));
@@ -73,7 +73,7 @@ describe('RowMap', () => {
     expect(rows).toEqual(lengths.toSorted((a, b) => a - b).map((length) => [length, 'v']));
   });
 
-  test('a value that was read stays as it is when its row is replaced', () => {
+  test('does not change a returned value when its row is replaced', () => {
     const map = new RowMap();
     const key = fromBinaryString('k');
     map.set(key, fromBinaryString('old'));
@@ -87,7 +87,7 @@ describe('RowMap', () => {
     expect([map.size, map.last(), map.get(new Uint8Array([1])), walk(map)]).toEqual([0, undefined, undefined, []]);
   });
 
-  test('a layer counts the memory of replaced rows, so that a flush comes', () => {
+  test('a layer counts the memory of replaced rows, so that they trigger a flush', () => {
     const layer = new MapLayer();
     for (let i = 0; i < 100; i++) layer.set('meta', new Uint8Array(1), new Uint8Array(1000));
     expect(layer.rows).toBe(1);

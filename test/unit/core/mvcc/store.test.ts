@@ -76,7 +76,7 @@ describe('MvccStore', () => {
     expect(rig.store.currentRev).toBe(2);
   });
 
-  test('has one write transaction at a time', () => {
+  test('allows only one write transaction at a time', () => {
     const { store } = StoreRig.inMemory();
     const txn = store.begin();
     expect(() => store.begin()).toThrow('within another');
@@ -111,7 +111,7 @@ describe('MvccStore', () => {
     expect(store).toEqual(model);
   });
 
-  test('hashes what is left when no key is live', () => {
+  test('computes the right HashKV when no key is live', () => {
     const rig = StoreRig.inMemory();
     put(rig, 'a');
     put(rig, 'b');
@@ -119,20 +119,20 @@ describe('MvccStore', () => {
     rig.compact(4);
     remove(rig, 'a');
     remove(rig, 'b');
-    // The values at or before the compact revision count although no key keeps them.
+    // Values at or before the compaction revision count, although their keys are deleted.
     const pending = hashes(rig);
     expect(pending.store).toEqual(pending.model);
     scrub(rig);
     const scrubbed = hashes(rig);
     expect(scrubbed.store).toEqual(scrubbed.model);
-    // Of the compact revision itself the compaction has hashed what it then deleted.
+    // The compaction's hash of its own revision includes the rows that it then deleted.
     expect(scrubbed.store.slice(1)).toEqual(pending.store.slice(1));
     put(rig, 'c');
     const after = hashes(rig);
     expect(after.store).toEqual(after.model);
   });
 
-  test('responds with what a compaction has hashed, until ten later ones have', () => {
+  test('keeps the hashes of the last ten compactions', () => {
     const rig = StoreRig.inMemory();
     for (let i = 0; i < 12; i++) {
       put(rig, 'a', String(i));
@@ -154,7 +154,7 @@ describe('MvccStore', () => {
     expect(() => run(rig.store.hashKvJob(4))).toThrow('compacted');
   });
 
-  test('of a store that is empty: with and without a compaction there, each tells the other', () => {
+  test('HashKV of an empty store also returns the alternative hash, with or without a compaction at that revision', () => {
     const rig = StoreRig.inMemory();
     put(rig, 'a', '1');
     put(rig, 'a', '2');
@@ -170,7 +170,7 @@ describe('MvccStore', () => {
     expect([made.hash, made.twin]).toEqual([before.twin, before.hash]);
   });
 
-  test('does not store the hash of a compaction that follows one cut short', () => {
+  test('does not store the hash of a compaction that follows an interrupted one', () => {
     const rig = StoreRig.inMemory();
     for (let i = 0; i < 30; i++) put(rig, 'a', String(i));
     rig.compact(20);
@@ -184,7 +184,7 @@ describe('MvccStore', () => {
     expect([rig.store.finishedCompactRev, rig.store.compactionHashes]).toEqual([30, []]);
   });
 
-  test('never goes back to an earlier revision, whatever compaction leaves', () => {
+  test('keeps its revision across a restart, even if compaction removed the last rows', () => {
     const rig = StoreRig.inMemory();
     put(rig, 'a');
     put(rig, 'a');
@@ -200,7 +200,7 @@ describe('MvccStore', () => {
     expect(rig.store.currentRev).toBe(6);
   });
 
-  test('goes on with a compaction that a crash interrupted', () => {
+  test('resumes a compaction that a crash interrupted', () => {
     const rig = StoreRig.inMemory();
     for (let i = 0; i < 40; i++) {
       put(rig, `k${i % 5}`);
@@ -211,7 +211,7 @@ describe('MvccStore', () => {
     expect(job.step(10)).toBe(false);
     rig.flush();
     job.step(10);
-    // What was deleted since the flush is lost with the process.
+    // Deletions since the flush are lost in the crash.
     const buffer = new WriteBuffer(rig.backend.afterCrash());
     const reopened = new MvccStore(buffer);
     expect([reopened.compactRev, reopened.finishedCompactRev]).toEqual([40, -1]);
@@ -243,7 +243,7 @@ describe('MvccStore', () => {
     expect([...rig.buffer.pins()]).toEqual([]);
   });
 
-  test('makes no new cursor per read: a view keeps them until it is closed', () => {
+  test('reuses cursors across reads until the view is closed', () => {
     const backend = new MemoryBackend();
     let made = 0;
     const view = backend.view.bind(backend);
@@ -282,7 +282,7 @@ describe('MvccStore', () => {
     expect(made).toBeLessThan(40);
   });
 
-  test('the hash of the whole database sees every bucket, but not what may differ between members', () => {
+  test('the database hash covers every bucket, except rows that may differ between members', () => {
     const rig = StoreRig.inMemory();
     const hash = (): number => run(rig.store.hashJob()).hash;
     const empty = hash();
@@ -313,7 +313,7 @@ describe('MvccStore', () => {
   });
 });
 
-test.each([0, 1, 4])('a range that descends by target %d gives few large values in a step', (sortTarget) => {
+test.each([0, 1, 4])('a descending range with sort target %d emits only a few large values per step', (sortTarget) => {
   const rig = StoreRig.inMemory();
   for (let i = 0; i < 20; i++) put(rig, `k${i}`, 'v'.repeat(100_000));
   let given = 0;

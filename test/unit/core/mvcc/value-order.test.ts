@@ -3,7 +3,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { encodeKeyValue } from '#core/mvcc/key-value.ts';
 import { ValueOrder } from '#core/mvcc/value-order.ts';
 
-test('values compare as their bytes do, also empty ones, equal ones, and those that differ late', () => {
+test('values sort by their bytes, including empty values, equal values and long common prefixes', () => {
   const random = new SeededRandom(3);
   const order = new ValueOrder();
   const all = Array.from({ length: 400 }, (_, at) => {

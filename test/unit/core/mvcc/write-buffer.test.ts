@@ -33,51 +33,54 @@ function put(buffer: WriteBuffer, key: string, value: string): void {
 }
 
 describe('WriteBuffer', () => {
-  test.each([1, 2, 3, 4, 5, 6, 7, 8])('reads, pins and flushes as a plain map would, seed %i', (seed) => {
-    const random = new SeededRandom(seed);
-    const { backend, buffer, later, beginFlush } = setUp();
-    const models = new Map(TABLES.map((table) => [table, new Map<string, string>()]));
-    const sorted = (table: (typeof TABLES)[number]): [string, string][] =>
-      [...models.get(table)!].sort(([a], [b]) => (a < b ? -1 : 1));
-    const pins: { snapshot: Snapshot; expected: [string, string][][]; flushes: number }[] = [];
-    for (let i = 0; i < 600; i++) {
-      const table = TABLES[random.below(2)]!;
-      const key = `k${random.below(30)}`;
-      const choice = random.below(12);
-      if (choice < 4) {
-        const value = 'v'.repeat(random.below(3));
-        buffer.put(table, fromBinaryString(key), fromBinaryString(value));
-        models.get(table)!.set(key, value);
-      } else if (choice < 7) {
-        buffer.delete(table, fromBinaryString(key));
-        models.get(table)!.delete(key);
-      } else if (choice === 7) {
-        pins.push({ snapshot: buffer.pin(), expected: TABLES.map(sorted), flushes: buffer.flushes });
-      } else if (choice === 8) {
-        pins.splice(random.below(pins.length), 1)[0]?.snapshot.release();
-      } else if (choice === 9 && !buffer.flushing) beginFlush();
-      else if (choice === 10) later.shift()?.();
-      else if (!buffer.flushing) buffer.refreshBase();
+  test.each([1, 2, 3, 4, 5, 6, 7, 8])(
+    'agrees with a plain map under random writes, pins and flushes, seed %i',
+    (seed) => {
+      const random = new SeededRandom(seed);
+      const { backend, buffer, later, beginFlush } = setUp();
+      const models = new Map(TABLES.map((table) => [table, new Map<string, string>()]));
+      const sorted = (table: (typeof TABLES)[number]): [string, string][] =>
+        [...models.get(table)!].sort(([a], [b]) => (a < b ? -1 : 1));
+      const pins: { snapshot: Snapshot; expected: [string, string][][]; flushes: number }[] = [];
+      for (let i = 0; i < 600; i++) {
+        const table = TABLES[random.below(2)]!;
+        const key = `k${random.below(30)}`;
+        const choice = random.below(12);
+        if (choice < 4) {
+          const value = 'v'.repeat(random.below(3));
+          buffer.put(table, fromBinaryString(key), fromBinaryString(value));
+          models.get(table)!.set(key, value);
+        } else if (choice < 7) {
+          buffer.delete(table, fromBinaryString(key));
+          models.get(table)!.delete(key);
+        } else if (choice === 7) {
+          pins.push({ snapshot: buffer.pin(), expected: TABLES.map(sorted), flushes: buffer.flushes });
+        } else if (choice === 8) {
+          pins.splice(random.below(pins.length), 1)[0]?.snapshot.release();
+        } else if (choice === 9 && !buffer.flushing) beginFlush();
+        else if (choice === 10) later.shift()?.();
+        else if (!buffer.flushing) buffer.refreshBase();
 
-      expect(contents(buffer, table, key)).toEqual(sorted(table).filter(([k]) => k >= key));
-      const got = buffer.get(table, fromBinaryString(key));
-      expect(got && toBinaryString(got)).toBe(models.get(table)!.get(key));
-      const last = buffer.last(table, fromBinaryString(key));
-      expect(last && toBinaryString(last.key)).toBe(sorted(table).findLast(([k]) => k < key)?.[0]);
-      expect([...buffer.pins()].length).toBe(pins.length);
-      const { snapshot, expected, flushes } = pins[random.below(pins.length)] ?? {};
-      if (snapshot === undefined) continue;
-      expect(TABLES.map((t) => contents(snapshot, t))).toEqual(expected);
-      expect(snapshot.age).toBe(buffer.flushes - flushes!);
-    }
-    for (const { snapshot } of pins) snapshot.release();
-    while (later.length > 0) later.shift()?.();
-    expect(backend.openViews()).toBe(1);
-    buffer.close();
-    backend.close();
-  });
+        expect(contents(buffer, table, key)).toEqual(sorted(table).filter(([k]) => k >= key));
+        const got = buffer.get(table, fromBinaryString(key));
+        expect(got && toBinaryString(got)).toBe(models.get(table)!.get(key));
+        const last = buffer.last(table, fromBinaryString(key));
+        expect(last && toBinaryString(last.key)).toBe(sorted(table).findLast(([k]) => k < key)?.[0]);
+        expect([...buffer.pins()].length).toBe(pins.length);
+        const { snapshot, expected, flushes } = pins[random.below(pins.length)] ?? {};
+        if (snapshot === undefined) continue;
+        expect(TABLES.map((t) => contents(snapshot, t))).toEqual(expected);
+        expect(snapshot.age).toBe(buffer.flushes - flushes!);
+      }
+      for (const { snapshot } of pins) snapshot.release();
+      while (later.length > 0) later.shift()?.();
+      expect(backend.openViews()).toBe(1);
+      buffer.close();
+      backend.close();
+    },
+  );
 
-  test('closes an old view with its last pin', () => {
+  test('closes an old view when its last pin is released', () => {
     const { backend, buffer, later, beginFlush } = setUp();
     const pins = [buffer.pin(), buffer.pin()];
     put(buffer, 'a', '1');
@@ -93,7 +96,7 @@ describe('WriteBuffer', () => {
     expect(() => pins[1]!.get('cur', fromBinaryString('a'))).toThrow('released snapshot');
   });
 
-  test('takes what is written during a flush into the next', () => {
+  test('defers writes made during a flush to the next flush', () => {
     const { backend, buffer, later, beginFlush } = setUp();
     put(buffer, 'a', '1');
     put(buffer, 'b', '1');
@@ -114,7 +117,7 @@ describe('WriteBuffer', () => {
     expect(contents(backend.view(), 'cur')).toEqual([['a', '2']]);
   });
 
-  test('has nothing to flush when nothing was written, and says how much is pending', () => {
+  test('has nothing to flush without writes, and reports the pending bytes', () => {
     const { buffer, later, beginFlush } = setUp();
     expect(buffer.beginFlush()).toBeUndefined();
     expect(buffer.bytes).toBe(0);

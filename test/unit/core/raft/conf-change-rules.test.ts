@@ -45,7 +45,7 @@ describe('dissertation §4.1: one member at a time', () => {
     expect(one.raft.proposeConfChange(v1(ConfChangeRemoveNode, 3n))).toBe('accepted');
   });
 
-  test('a forwarded change that nobody could apply leaves an empty entry in its place', () => {
+  test('a malformed forwarded conf change is replaced by an empty entry', () => {
     const three = new SmallCluster(3);
     const one = three.elect(1);
     for (const type of [EntryType.EntryConfChange, EntryType.EntryConfChangeV2]) {
@@ -61,7 +61,7 @@ describe('dissertation §4.1: one member at a time', () => {
     ]);
   });
 
-  test('a new leader assumes that a change may be pending until all it inherited is applied', () => {
+  test('a new leader refuses conf changes until it has applied all inherited entries', () => {
     const c = cluster(4, 3);
     c.elect(1);
     c.propose(1, 'a');
@@ -84,7 +84,7 @@ describe('dissertation §4.1: one member at a time', () => {
     expect(three.raft.proposeConfChange(v1(ConfChangeAddNode, 4n))).toBe('conf-change-pending');
   });
 
-  test('two voters at once without a joint configuration are refused, as is removing the last one', () => {
+  test('removing the last voter, or leaving a joint configuration that does not exist, is refused', () => {
     const c = cluster(1, 1);
     const { raft } = c.elect(1);
     expect(raft.proposeConfChange(v1(ConfChangeRemoveNode, 1n))).toBe('conf-change-invalid');
@@ -92,14 +92,14 @@ describe('dissertation §4.1: one member at a time', () => {
     expect(() => raft.applyConfChange(v1(ConfChangeRemoveNode, 1n))).toThrow('no voter');
   });
 
-  test('a change that was voided while being applied (node 0), and an update, leave the configuration alone', () => {
+  test('a rejected change (node ID 0) and a member update leave the configuration unchanged', () => {
     const { raft } = cluster(3, 3).elect(1);
     const before = raft.confState();
     expect(raft.applyConfChange(v1(ConfChangeAddNode, 0n))).toEqual(before);
     expect(raft.applyConfChange(v1(ConfChangeUpdateNode, 2n))).toEqual(before);
   });
 
-  test('a smaller quorum can commit what the larger one could not', () => {
+  test('after a removal, the smaller quorum commits entries that the old one could not', () => {
     const c = cluster(4, 4);
     c.elect(1);
     c.member(1).raft.proposeConfChange(v1(ConfChangeRemoveNode, 4n));
@@ -110,7 +110,7 @@ describe('dissertation §4.1: one member at a time', () => {
     expect(c.member(1).raft.committed).toBe(3);
   });
 
-  test('removal in flight: the entry after it commits with the new majority as soon as the removal is applied', () => {
+  test('an entry after a removal commits with the new quorum as soon as the removal is applied', () => {
     const c = cluster(2, 2);
     const one = c.elect(1);
     one.raft.proposeConfChange(v1(ConfChangeRemoveNode, 2n));
@@ -128,7 +128,7 @@ describe('dissertation §4.1: one member at a time', () => {
 });
 
 describe('dissertation §4.2.1: learners', () => {
-  test('get the log, do not vote, do not count, do not campaign', () => {
+  test('receive the log, but do not count towards the quorum or campaign', () => {
     const conf = confState([1n, 2n], { learners: [3n] });
     const c = new SmallCluster(3, {}, () => emptyDisk(conf));
     c.elect(1);
@@ -141,7 +141,7 @@ describe('dissertation §4.2.1: learners', () => {
     expect(c.member(3).raft.role).toBe('follower');
   });
 
-  test('still answer a candidate: they may have been promoted without knowing it yet', () => {
+  test('still grant votes, because they may have been promoted without knowing it yet', () => {
     const conf = confState([1n, 2n], { learners: [3n] });
     const three = new SmallCluster(3, {}, () => emptyDisk(conf)).member(3);
     three.raft.step(message(MessageType.MsgVote, { from: 1n, term: 1 }));
@@ -151,7 +151,7 @@ describe('dissertation §4.2.1: learners', () => {
 });
 
 describe('members that are not in the configuration', () => {
-  test('cannot depose a leader with their answers, whatever the term', () => {
+  test('cannot depose a leader with responses of a higher term', () => {
     const c = cluster(4, 3);
     const one = c.elect(1);
     for (const type of [MsgAppResp, MsgHeartbeatResp, MessageType.MsgVoteResp, MessageType.MsgPreVoteResp]) {
@@ -161,8 +161,8 @@ describe('members that are not in the configuration', () => {
   });
 });
 
-describe('a change of the members that is committed', () => {
-  test('is known to be so after a crash before anybody acts on it', () => {
+describe('a committed conf change', () => {
+  test('has its commit index synced to disk before it is applied', () => {
     const c = cluster(2, 2);
     const one = c.elect(1);
     one.raft.proposeConfChange(v1(ConfChangeRemoveNode, 2n));
@@ -172,7 +172,7 @@ describe('a change of the members that is committed', () => {
     one.raft.step(message(MsgAppResp, { from: 2n, term: 1, index: 2 }));
     one.takeReadys();
     expect(one.raft.committed).toBe(2);
-    // With its vote, the member that was removed may take away what it would need to commit the change once more.
+    // Otherwise, after a crash, committing the change again could need the vote of the removed member.
     one.apply();
     expect([sent(one), one.raft.appliedIndex]).toEqual([[], 1]);
     one.sync();
@@ -184,14 +184,14 @@ describe('a change of the members that is committed', () => {
 });
 
 describe('dissertation §4.2.2: a leader that removes itself', () => {
-  test('manages the group until a voter certainly knows, then tells it to campaign', () => {
+  test('keeps leading until a voter is known to have committed the removal, then sends it MsgTimeoutNow', () => {
     const c = cluster(3, 3);
     const one = c.elect(1);
     one.raft.proposeConfChange(v1(ConfChangeRemoveNode, 1n));
     c.settle();
     expect(one.raft.role).toBe('leader');
     expect(one.raft.propose([new Uint8Array(1)])).toBe('not-a-voter');
-    // An answer to a heartbeat from before the removal proves nothing.
+    // A response to a heartbeat from before the removal proves nothing.
     one.raft.step(message(MsgHeartbeatResp, { from: 2n, term: 1 }));
     expect(one.raft.role).toBe('leader');
     one.raft.tick();
@@ -203,7 +203,7 @@ describe('dissertation §4.2.2: a leader that removes itself', () => {
     expect(one.raft.role).toBe('follower');
   });
 
-  test('hands over to nobody whose log is behind', () => {
+  test('does not transfer leadership to a voter whose log is behind', () => {
     const c = cluster(3, 3);
     const one = c.elect(1);
     c.cutOff.add(3n);
@@ -257,7 +257,7 @@ describe('dissertation §4.3: joint consensus', () => {
     }
   });
 
-  test('the leader leaves an implicit one by itself, an explicit one when told', () => {
+  test('the leader leaves an implicit joint configuration automatically, and an explicit one on request', () => {
     const c = cluster(4, 3);
     const { raft } = c.elect(1);
     raft.proposeConfChange(joint(AUTO, [ConfChangeRemoveNode, 3n], [ConfChangeAddNode, 4n]));
@@ -273,7 +273,7 @@ describe('dissertation §4.3: joint consensus', () => {
     expect(c.members.map((m) => m.raft.confState().voters.length)).toEqual([2, 2, 3, 2]);
   });
 
-  test('a configuration survives a restart, joint and all', () => {
+  test('a joint configuration survives a restart', () => {
     const c = cluster(3, 3);
     const one = c.elect(1);
     one.raft.proposeConfChange(joint(EXPLICIT, [ConfChangeAddLearnerNode, 3n]));

@@ -14,8 +14,8 @@ import type { ConfChangeV2, ConfState } from '#core/raft/types.ts';
 import { confState } from './support/member.ts';
 
 /**
- * The second implementation: each member has one state word for the configuration being entered and one for the one being
- * left, and rules move single members.
+ * A reference model: each member has one role in the incoming configuration and one in the outgoing configuration, and
+ * every rule changes a single member.
  */
 interface Model {
   members: Map<bigint, { now?: 'voter' | 'learner'; before?: 'voter' }>;
@@ -83,7 +83,7 @@ const change = fc.record({
 });
 
 describe('configuration changes', () => {
-  test('agree with the model, refusals included', () => {
+  test('agree with a reference model, including which changes are refused', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 12 }), (changes) => {
         let configuration = configurationFrom(confState([1n]));
@@ -104,7 +104,7 @@ describe('configuration changes', () => {
     );
   });
 
-  test('do not touch the configuration they start from', () => {
+  test('do not mutate the input configuration', () => {
     const from = configurationFrom(confState([1n, 2n, 3n], { learners: [4n] }));
     const before = confStateOf(from);
     applyConfChange(from, {
@@ -123,7 +123,7 @@ describe('configuration changes', () => {
     expect(() => applyConfChange(from, { id: 0n, type: 9, nodeId: 2n, context: EMPTY })).toThrow('unknown change type');
   });
 
-  test('both formats survive their encoding; leaving a joint configuration is an empty entry', () => {
+  test('round-trip in both formats, and leaving a joint configuration encodes as an empty entry', () => {
     const v1 = { id: 7n, type: 3, nodeId: 0xf123456789abcdefn, context: new Uint8Array([1, 2]) };
     expect(decodeAnyConfChange(encodeAnyConfChange(v1))).toEqual(v1);
     const v2 = { transition: 1, changes: [{ type: 1, nodeId: 2n }], context: EMPTY };
@@ -138,7 +138,7 @@ describe('configuration changes', () => {
     ['not a leaving voter', confState([1n], { learnersNext: [2n] })],
     ['parts of a joint configuration', confState([1n], { autoLeave: true })],
     ['without incoming voters', confState([], { votersOutgoing: [1n] })],
-  ])('a configuration that cannot be is not accepted: %s', (why, state) => {
+  ])('an invalid configuration is rejected with "%s"', (why, state) => {
     expect(() => configurationFrom(state)).toThrow(why);
   });
 });

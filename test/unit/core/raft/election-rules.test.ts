@@ -8,17 +8,20 @@ const { MsgVote, MsgVoteResp, MsgPreVote, MsgPreVoteResp, MsgApp, MsgAppResp, Ms
   MessageType;
 
 describe('paper §5.1: terms', () => {
-  test.each(['follower', 'candidate', 'leader'] as const)('a later term makes a %s a follower of it', (role) => {
-    const cluster = new SmallCluster(3);
-    const one = cluster.member(1);
-    if (role === 'candidate') one.raft.campaign();
-    if (role === 'leader') cluster.elect(1);
-    expect(one.raft.role).toBe(role);
-    one.raft.step(message(MsgApp, { from: 2n, term: 9 }));
-    expect(one.raft.status()).toMatchObject({ role: 'follower', term: 9, leader: 2n, vote: 0n });
-  });
+  test.each(['follower', 'candidate', 'leader'] as const)(
+    'a message with a higher term makes a %s a follower in that term',
+    (role) => {
+      const cluster = new SmallCluster(3);
+      const one = cluster.member(1);
+      if (role === 'candidate') one.raft.campaign();
+      if (role === 'leader') cluster.elect(1);
+      expect(one.raft.role).toBe(role);
+      one.raft.step(message(MsgApp, { from: 2n, term: 9 }));
+      expect(one.raft.status()).toMatchObject({ role: 'follower', term: 9, leader: 2n, vote: 0n });
+    },
+  );
 
-  test('a request of an earlier term changes nothing and is not obeyed', () => {
+  test('a request with a lower term is ignored', () => {
     const cluster = new SmallCluster(3);
     cluster.elect(1);
     cluster.elect(2);
@@ -41,7 +44,7 @@ describe('paper §5.2: leader election', () => {
     expect(one.raft.status()).toMatchObject({ role: 'candidate', term: 1, vote: 1n });
   });
 
-  test('a heartbeat starts the election timeout anew', () => {
+  test('a heartbeat resets the election timer', () => {
     const one = new SmallCluster(3, { electionTicks: 10 }).member(1);
     for (let i = 0; i < 50; i++) {
       if (i % 9 === 0) one.raft.step(message(MsgHeartbeat, { from: 2n, term: 1 }));
@@ -50,7 +53,7 @@ describe('paper §5.2: leader election', () => {
     expect(one.raft.role).toBe('follower');
   });
 
-  test('timeouts are drawn from [T, 2T), every value of it, anew for each campaign', () => {
+  test('election timeouts cover all of [T, 2T), and are drawn again for each campaign', () => {
     const one = new Member(1n, emptyDisk(confState([1n, 2n, 3n])), {
       random: new SeededRandom(7),
       electionTicks: 10,
@@ -70,16 +73,16 @@ describe('paper §5.2: leader election', () => {
     for (const count of waits.values()) expect(count).toBeGreaterThan(50);
   });
 
-  test('one vote per term, first come first served, also when asked again', () => {
+  test('a member grants one vote per term to the first candidate, and repeats it if asked again', () => {
     const one = new SmallCluster(3).member(1);
-    const ask = (from: bigint) => {
+    const requestVote = (from: bigint) => {
       one.raft.step(message(MsgVote, { from, term: 1 }));
       one.settle();
       return sent(one, MsgVoteResp).map(({ to, reject }) => ({ to, reject }));
     };
-    expect(ask(2n)).toEqual([{ to: 2n, reject: false }]);
-    expect(ask(3n)).toEqual([{ to: 3n, reject: true }]);
-    expect(ask(2n)).toEqual([{ to: 2n, reject: false }]);
+    expect(requestVote(2n)).toEqual([{ to: 2n, reject: false }]);
+    expect(requestVote(3n)).toEqual([{ to: 3n, reject: true }]);
+    expect(requestVote(2n)).toEqual([{ to: 2n, reject: false }]);
   });
 
   test('a vote survives a restart', () => {
@@ -92,7 +95,7 @@ describe('paper §5.2: leader election', () => {
     expect(sent(one, MsgVoteResp)).toMatchObject([{ to: 3n, reject: true }]);
   });
 
-  test('a granted vote leaves only when it is durable; a refusal does not wait', () => {
+  test('a granted vote is sent only once it is durable, and a rejection is sent immediately', () => {
     const one = new SmallCluster(3).member(1);
     one.raft.step(message(MsgVote, { from: 2n, term: 1 }));
     one.raft.step(message(MsgVote, { from: 3n, term: 1 }));
@@ -122,19 +125,19 @@ describe('paper §5.2: leader election', () => {
     [5, 3],
     [6, 4],
     [7, 4],
-  ])('of %i voters, %i make a leader', (size, needed) => {
+  ])('with %i voters, a candidate needs %i votes to win', (size, needed) => {
     const one = new SmallCluster(size).member(1);
     one.raft.campaign();
     for (let votes = 1; votes < needed; votes++) {
       expect(one.raft.role).toBe('candidate');
       const from = BigInt(votes + 1);
       one.raft.step(message(MsgVoteResp, { from, term: 1 }));
-      if (votes + 1 < needed) one.raft.step(message(MsgVoteResp, { from, term: 1 })); // twice counts once
+      if (votes + 1 < needed) one.raft.step(message(MsgVoteResp, { from, term: 1 })); // A duplicate vote counts once.
     }
     expect(one.raft.role).toBe('leader');
   });
 
-  test('the votes of strangers and learners do not count', () => {
+  test('the votes of non-members and learners do not count', () => {
     const conf = confState([1n, 2n, 3n], { learners: [4n] });
     const one = new SmallCluster(4, {}, () => emptyDisk(conf)).member(1);
     one.raft.campaign();
@@ -149,7 +152,7 @@ describe('paper §5.2: leader election', () => {
     expect(one.raft.status()).toMatchObject({ role: 'follower', term: 1, leader: 2n, vote: 1n });
   });
 
-  test('a candidate keeps trying while votes split, in later terms', () => {
+  test('a candidate that gets no quorum campaigns again in higher terms', () => {
     const one = new SmallCluster(3, { electionTicks: 5 }).member(1);
     for (let i = 0; i < 25; i++) one.raft.tick();
     expect(one.raft.term).toBe(5);
@@ -170,13 +173,13 @@ describe('paper §5.2: leader election', () => {
 
 describe('paper §5.4.1: only a member with all committed entries can win', () => {
   test.each([
-    { own: [1, 1], asks: { index: 2, logTerm: 1 }, granted: true, why: 'equal logs' },
-    { own: [1, 1], asks: { index: 3, logTerm: 1 }, granted: true, why: 'same term, longer' },
-    { own: [1, 1], asks: { index: 1, logTerm: 1 }, granted: false, why: 'same term, shorter' },
-    { own: [1, 1, 1], asks: { index: 1, logTerm: 2 }, granted: true, why: 'later term, shorter' },
-    { own: [1, 2], asks: { index: 9, logTerm: 1 }, granted: false, why: 'earlier term, longer' },
-    { own: [], asks: { index: 0, logTerm: 0 }, granted: true, why: 'both empty' },
-  ])('$why: $granted', ({ own, asks, granted }) => {
+    { own: [1, 1], asks: { index: 2, logTerm: 1 }, granted: true, why: 'an equal log' },
+    { own: [1, 1], asks: { index: 3, logTerm: 1 }, granted: true, why: 'the same last term and a longer log' },
+    { own: [1, 1], asks: { index: 1, logTerm: 1 }, granted: false, why: 'the same last term and a shorter log' },
+    { own: [1, 1, 1], asks: { index: 1, logTerm: 2 }, granted: true, why: 'a later last term and a shorter log' },
+    { own: [1, 2], asks: { index: 9, logTerm: 1 }, granted: false, why: 'an earlier last term and a longer log' },
+    { own: [], asks: { index: 0, logTerm: 0 }, granted: true, why: 'an empty log, to a voter with an empty log' },
+  ])('a vote request with $why is granted: $granted', ({ own, asks, granted }) => {
     for (const type of [MsgVote, MsgPreVote]) {
       const one = new SmallCluster(3, {}, () => diskWithLog(own, { term: 2 })).member(1);
       one.raft.step(message(type, { from: 2n, term: 3, ...asks }));
@@ -187,7 +190,7 @@ describe('paper §5.4.1: only a member with all committed entries can win', () =
 });
 
 describe('dissertation §9.6: pre-vote', () => {
-  test('asking changes neither term nor vote, on both sides', () => {
+  test('a pre-vote changes neither term nor vote, on the sender or the receiver', () => {
     const cluster = new SmallCluster(3, { preVote: true });
     const [one, two] = [cluster.member(1), cluster.member(2)];
     one.raft.campaign();
@@ -210,7 +213,7 @@ describe('dissertation §9.6: pre-vote', () => {
     expect(one.raft.status()).toMatchObject({ role: 'candidate', term: 1, vote: 1n });
   });
 
-  test('a quorum of refusals ends it', () => {
+  test('a quorum of rejections turns the pre-candidate back into a follower', () => {
     const one = new SmallCluster(3, { preVote: true }, () => diskWithLog([1], { term: 1 })).member(1);
     one.raft.campaign();
     one.raft.step(message(MsgPreVoteResp, { from: 2n, term: 1, reject: true }));
@@ -219,7 +222,7 @@ describe('dissertation §9.6: pre-vote', () => {
     expect(one.raft.status()).toMatchObject({ role: 'follower', term: 1 });
   });
 
-  test('answers to the other kind of question do not count', () => {
+  test('a late pre-vote response does not count as a vote', () => {
     const one = new SmallCluster(3, { preVote: true }).member(1);
     one.raft.campaign();
     one.raft.step(message(MsgPreVoteResp, { from: 2n, term: 1 }));
@@ -232,7 +235,7 @@ describe('dissertation §9.6: pre-vote', () => {
 });
 
 describe('dissertation §4.2.3: disruptive members', () => {
-  test('who hears from a leader ignores vote requests within the election timeout, terms and all', () => {
+  test('a follower that heard from its leader within the election timeout ignores vote requests and their terms', () => {
     const cluster = new SmallCluster(3, { checkQuorum: true, electionTicks: 10 });
     cluster.elect(1);
     const two = cluster.member(2);
@@ -243,14 +246,14 @@ describe('dissertation §4.2.3: disruptive members', () => {
     expect(two.raft.role).toBe('candidate');
   });
 
-  test('without check-quorum nobody is ignored', () => {
+  test('without CheckQuorum, a vote request is granted despite a live leader', () => {
     const cluster = new SmallCluster(3);
     cluster.elect(1);
     cluster.member(2).raft.step(message(MsgVote, { from: 3n, term: 5, index: 9, logTerm: 1 }));
     expect(cluster.member(2).raft.status()).toMatchObject({ term: 5, vote: 3n });
   });
 
-  test('a leader from before learns of the later term by an answer to its heartbeat', () => {
+  test('a stale leader learns of the higher term from the response to its heartbeat', () => {
     const cluster = new SmallCluster(3, { checkQuorum: true });
     cluster.elect(1);
     const two = cluster.member(2);
@@ -259,15 +262,15 @@ describe('dissertation §4.2.3: disruptive members', () => {
     sent(two);
     two.raft.step(message(MsgHeartbeat, { from: 1n, term: 1 }));
     two.settle();
-    const [answer] = sent(two);
-    expect(answer).toMatchObject({ type: MsgAppResp, to: 1n, term: 4 });
-    cluster.member(1).raft.step(answer!);
+    const [response] = sent(two);
+    expect(response).toMatchObject({ type: MsgAppResp, to: 1n, term: 4 });
+    cluster.member(1).raft.step(response!);
     expect(cluster.member(1).raft.status()).toMatchObject({ role: 'follower', term: 4 });
   });
 });
 
-describe('dissertation §6.2: a leader without a quorum steps down', () => {
-  test('within two election timeouts of losing it', () => {
+describe('dissertation §6.2: CheckQuorum', () => {
+  test('a leader steps down within two election timeouts of losing its quorum', () => {
     const cluster = new SmallCluster(5, { checkQuorum: true, electionTicks: 10 });
     const one = cluster.elect(1);
     for (const id of [3n, 4n, 5n]) cluster.cutOff.add(id);
@@ -281,7 +284,7 @@ describe('dissertation §6.2: a leader without a quorum steps down', () => {
     expect(one.raft.status()).toMatchObject({ role: 'follower', term: 1, leader: 0n });
   });
 
-  test('never, while a quorum answers', () => {
+  test('a leader does not step down while a quorum responds', () => {
     const cluster = new SmallCluster(5, { checkQuorum: true, electionTicks: 10 });
     const one = cluster.elect(1);
     for (const id of [4n, 5n]) cluster.cutOff.add(id);
@@ -294,7 +297,7 @@ describe('dissertation §6.2: a leader without a quorum steps down', () => {
 });
 
 describe('dissertation §3.10: leadership transfer', () => {
-  test('the target campaigns at once, past pre-vote and stickiness', () => {
+  test('the target campaigns immediately, bypassing pre-vote and the leader lease', () => {
     const cluster = new SmallCluster(3, { preVote: true, checkQuorum: true });
     cluster.elect(1);
     cluster.member(1).raft.transferLeader(3n);
@@ -302,7 +305,7 @@ describe('dissertation §3.10: leadership transfer', () => {
     expect(cluster.member(3).raft.status()).toMatchObject({ role: 'leader', term: 2 });
   });
 
-  test('not before its log is complete', () => {
+  test('MsgTimeoutNow is not sent until the target has the complete log', () => {
     const cluster = new SmallCluster(3);
     cluster.elect(1);
     cluster.cutOff.add(3n);
@@ -318,7 +321,7 @@ describe('dissertation §3.10: leadership transfer', () => {
     expect(cluster.member(3).raft.committed).toBe(3);
   });
 
-  test('a target that does not take over costs one election timeout of proposals', () => {
+  test('a transfer to an unreachable target blocks proposals for one election timeout', () => {
     const cluster = new SmallCluster(3, { electionTicks: 10 });
     const { raft } = cluster.elect(1);
     cluster.cutOff.add(3n);
@@ -330,7 +333,7 @@ describe('dissertation §3.10: leadership transfer', () => {
     expect(raft.propose([new Uint8Array(1)])).toBe('accepted');
   });
 
-  test('a candidate is not told twice, a learner and a stranger not at all', () => {
+  test('a transfer to the leader itself, a learner or an unknown member is ignored', () => {
     const conf = confState([1n, 2n], { learners: [3n] });
     const cluster = new SmallCluster(3, {}, () => emptyDisk(conf));
     const one = cluster.elect(1);

@@ -1,4 +1,4 @@
-/** How fast a leader sends: dissertation §10.2.2 (pipelining), §3.5 and §7 (probing, snapshots), §6.2 (who counts as alive). */
+/** Replication flow control: dissertation §10.2.2 (pipelining), §3.5 and §7 (probing, snapshots), §6.2 (liveness). */
 import { describe, expect, test } from 'vitest';
 import { MessageType } from '#core/gen/raftpb.ts';
 import type { Member } from './support/member.ts';
@@ -12,21 +12,21 @@ function propose(one: Member, bytes: number): void {
   one.sync();
 }
 
-/** The last index of each append to `to` since the last look; those without entries count as their previous one. */
+/** The last index of each append sent to `to` since the last call. An empty append yields its previous index. */
 function appendsTo(one: Member, to: bigint): number[] {
   const taken = sent(one, MsgApp).filter((append) => append.to === to);
   return taken.map(({ index, entries }) => index + entries.length);
 }
 
 describe('dissertation §10.2.2: pipelining', () => {
-  test('appends go on without waiting for answers, each from where the one before ends', () => {
+  test('appends are sent without waiting for responses, each continuing from the previous one', () => {
     const one = new SmallCluster(3).elect(1);
     for (let at = 0; at < 3; at++) propose(one, 1);
     expect(appendsTo(one, 2n)).toEqual([2, 3, 4]);
     expect(one.raft.status().progress.get(2n)).toMatchObject({ match: 1, next: 5, inflightMessages: 3 });
   });
 
-  test('one that was lost is noticed by what comes after it, and all is sent again from there', () => {
+  test('a lost append is detected by the rejection of the next one, and the entries are resent', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     propose(one, 1);
@@ -37,17 +37,17 @@ describe('dissertation §10.2.2: pipelining', () => {
     expect(cluster.members.map(({ raft }) => raft.appliedIndex)).toEqual([3, 3, 3]);
   });
 
-  test('a window limits messages under way; an answer opens it, by as much as it covers', () => {
+  test('the inflight window limits unacknowledged appends, and a response frees those that it covers', () => {
     const one = new SmallCluster(3, { inflightMessagesMax: 2 }).elect(1);
     for (let at = 0; at < 4; at++) propose(one, 1);
     expect(appendsTo(one, 2n)).toEqual([2, 3]);
     one.raft.step(message(MsgAppResp, { from: 2n, term: 1, index: 3 }));
     one.takeReadys();
-    // What waited goes together.
+    // The waiting entries are sent in one append.
     expect(appendsTo(one, 2n)).toEqual([5]);
   });
 
-  test('and their bytes; the message that crosses the limit still goes', () => {
+  test('the inflight window also limits bytes, but sends the append that crosses the limit', () => {
     const one = new SmallCluster(3, { inflightBytesMax: 100 }).elect(1);
     for (let at = 0; at < 4; at++) propose(one, 60);
     expect(appendsTo(one, 2n)).toEqual([2, 3]);
@@ -56,7 +56,7 @@ describe('dissertation §10.2.2: pipelining', () => {
     expect(appendsTo(one, 2n)).toEqual([5]);
   });
 
-  test('a full window whose messages were all lost does not stay full: an answer to a heartbeat gets an empty append', () => {
+  test('a heartbeat response triggers an empty append, so that a window full of lost appends recovers', () => {
     const cluster = new SmallCluster(3, { inflightMessagesMax: 1 });
     const one = cluster.elect(1);
     for (let at = 0; at < 3; at++) propose(one, 1);
@@ -71,7 +71,7 @@ describe('dissertation §10.2.2: pipelining', () => {
     expect(cluster.member(2).raft.appliedIndex).toBe(4);
   });
 
-  test('what was handed to a connection that broke is probed for, one message at a time', () => {
+  test('after reportUnreachable, the leader probes the follower with one append at a time', () => {
     const one = new SmallCluster(3).elect(1);
     propose(one, 1);
     sent(one);
@@ -87,7 +87,7 @@ describe('dissertation §10.2.2: pipelining', () => {
 });
 
 describe('paper §7: a member that needs a snapshot', () => {
-  /** A leader of three that has forgotten its log up to 5; the others have nothing. */
+  /** The leader of three, with its log compacted up to index 5. Member 3 lacks those entries. */
   function compacted(): Member {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
@@ -98,7 +98,7 @@ describe('paper §7: a member that needs a snapshot', () => {
     return one;
   }
 
-  test('gets nothing else meanwhile, and no second one until it is known how the first went', () => {
+  test('gets no appends and no second snapshot until the outcome of the first is reported', () => {
     const one = compacted();
     one.raft.step(message(MsgAppResp, { from: 3n, term: 1, index: 7, reject: true, rejectHint: 1, logTerm: 1 }));
     one.takeReadys();
@@ -110,11 +110,11 @@ describe('paper §7: a member that needs a snapshot', () => {
     one.raft.reportSnapshot(3n, true);
     one.raft.step(message(MsgHeartbeatResp, { from: 3n, term: 1 }));
     one.takeReadys();
-    // It goes on after the snapshot.
+    // Replication resumes after the snapshot.
     expect(appendsTo(one, 3n)).toEqual([8]);
   });
 
-  test('is not sent one while it is not heard from', () => {
+  test('is not sent one while it is inactive', () => {
     const one = compacted();
     for (let tick = 0; tick < 50; tick++) one.raft.tick();
     one.takeReadys();
@@ -122,8 +122,8 @@ describe('paper §7: a member that needs a snapshot', () => {
   });
 });
 
-describe('dissertation §3.10: a transfer', () => {
-  test('to a member that is behind sends it what it lacks, and only then tells it', () => {
+describe('dissertation §3.10: leadership transfer', () => {
+  test('a lagging target gets the missing entries first, and MsgTimeoutNow afterwards', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     propose(one, 1);
@@ -136,7 +136,7 @@ describe('dissertation §3.10: a transfer', () => {
     expect(sent(one, MsgTimeoutNow)).toMatchObject([{ to: 2n }]);
   });
 
-  test('is for a follower to do, not for a candidate of that term or a member that may not be elected', () => {
+  test('a member outside the configuration ignores MsgTimeoutNow', () => {
     const outsider = new SmallCluster(3, {}, () => diskWithLog([1], { term: 1, size: 2 })).member(3);
     outsider.raft.step(message(MsgTimeoutNow, { from: 1n, to: 3n, term: 1 }));
     expect([outsider.raft.role, outsider.raft.term]).toEqual(['follower', 1]);
@@ -157,7 +157,7 @@ describe('§4.2.3 and forgetting the leader', () => {
     expect(cluster.member(3).raft.role).toBe('leader');
   });
 
-  test('a leader and a candidate have nothing to forget', () => {
+  test('forgetLeader() has no effect on the leader', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     one.raft.forgetLeader();
@@ -182,33 +182,33 @@ describe('a commit index that is held back (holdsCommits)', () => {
     one.takeReadys();
   }
 
-  test('goes with the next entries', () => {
+  test('is sent with the next entries', () => {
     const { one } = leaderThatHolds();
     commit(one, 2);
     expect(one.raft.committed).toBe(2);
     expect(sent(one, MsgApp)).toEqual([]);
     expect(one.raft.commitHeld).toBe(2);
     propose(one, 1);
-    expect(sent(one, MsgApp).map(({ to, commit: told, entries }) => [to, told, entries.length])).toEqual([
+    expect(sent(one, MsgApp).map(({ to, commit: committed, entries }) => [to, committed, entries.length])).toEqual([
       [2n, 2, 1],
       [3n, 2, 1],
     ]);
     expect(one.raft.commitHeld).toBe(0);
   });
 
-  test('goes by itself when it is told to', () => {
+  test('is sent in an empty append by sendCommit()', () => {
     const { one } = leaderThatHolds();
     commit(one, 2);
     one.raft.sendCommit();
     one.takeReadys();
-    expect(sent(one, MsgApp).map(({ to, commit: told, entries }) => [to, told, entries.length])).toEqual([
+    expect(sent(one, MsgApp).map(({ to, commit: committed, entries }) => [to, committed, entries.length])).toEqual([
       [2n, 2, 0],
       [3n, 2, 0],
     ]);
     expect(one.raft.commitHeld).toBe(0);
   });
 
-  test('goes at once to the member whose client waits for it', () => {
+  test('is sent immediately to the follower that forwarded the proposal', () => {
     const { one } = leaderThatHolds();
     const entries = [{ type: 0, term: 0, index: 0, data: new Uint8Array(1) }];
     one.raft.step(message(MessageType.MsgProp, { from: 3n, term: 0, entries }));
@@ -217,11 +217,11 @@ describe('a commit index that is held back (holdsCommits)', () => {
     sent(one);
     one.raft.step(message(MsgAppResp, { from: 2n, term: 1, index: 2 }));
     one.takeReadys();
-    expect(sent(one, MsgApp).map(({ to, commit: told }) => [to, told])).toEqual([[3n, 2]]);
+    expect(sent(one, MsgApp).map(({ to, commit: committed }) => [to, committed])).toEqual([[3n, 2]]);
     expect(one.raft.commitHeld).toBe(2);
   });
 
-  test('is forgotten with the leadership', () => {
+  test('is dropped when the leader steps down', () => {
     const { one } = leaderThatHolds();
     commit(one, 2);
     one.raft.step(message(MsgHeartbeat, { from: 2n, term: 2 }));

@@ -21,7 +21,7 @@ const OPTIONS = {
 const { MsgApp, MsgAppResp, MsgHeartbeat, MsgSnap, MsgVoteResp, MsgProp } = MessageType;
 
 describe('paper §5.3: log replication', () => {
-  test('an entry commits when a majority has it, and is applied by everyone in order', () => {
+  test('an entry commits once a quorum has it, and members apply entries in order', () => {
     const cluster = new SmallCluster(5);
     cluster.elect(1);
     for (const id of [4n, 5n]) cluster.cutOff.add(id);
@@ -32,7 +32,7 @@ describe('paper §5.3: log replication', () => {
     expect(cluster.members.map(({ raft }) => raft.appliedIndex)).toEqual([3, 3, 3, 1, 1]);
   });
 
-  test('a follower refuses entries that do not follow its log', () => {
+  test('a follower rejects an append whose previous index or term does not match its log', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 1], { term: 2 })).member(1);
     for (const previous of [
       { index: 3, logTerm: 1 },
@@ -45,7 +45,7 @@ describe('paper §5.3: log replication', () => {
     expect(logTerms(one)).toEqual([1, 1]);
   });
 
-  test('entries that conflict with the leader go, with all after them', () => {
+  test('a follower truncates its log at the first entry that conflicts with the leader', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 1, 1, 1], { term: 2 })).member(1);
     one.raft.step(message(MsgApp, { from: 2n, term: 2, index: 1, logTerm: 1, entries: [entry(2, 2)] }));
     one.settle();
@@ -53,14 +53,14 @@ describe('paper §5.3: log replication', () => {
     expect(one.disk.entries.map(({ term }) => term)).toEqual([1, 2]);
   });
 
-  test('an old, shorter message that agrees with the log removes nothing (§5.5: repeating is harmless)', () => {
+  test('a stale or repeated append that matches the log truncates nothing (§5.5)', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 1, 1, 1], { term: 1 })).member(1);
     const old = message(MsgApp, { from: 2n, term: 1, index: 1, logTerm: 1, entries: [entry(2, 1)] });
     one.raft.step(old);
     one.raft.step(old);
     one.settle();
     expect(logTerms(one)).toEqual([1, 1, 1, 1]);
-    // It answers for what it compared, no more: the rest may not be the leader's.
+    // The response covers only the compared entries: the rest may differ from the leader's log.
     expect(sent(one)).toMatchObject([{ index: 2 }, { index: 2 }]);
   });
 
@@ -72,17 +72,17 @@ describe('paper §5.3: log replication', () => {
     expect(one.raft.committed).toBe(2);
   });
 
-  test('committed entries are never removed: a leader that would is a bug', () => {
+  test('a follower never truncates committed entries, even if an append conflicts with them', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 1], { term: 1, commit: 1 })).member(1);
     const bad = message(MsgApp, { from: 2n, term: 2, index: 0, logTerm: 0, entries: [entry(1, 2)] });
     one.raft.step(bad);
     one.settle();
-    // Below the commit index nothing is compared; it answers with what is committed.
+    // Nothing below the commit index is compared. The response carries the commit index.
     expect(sent(one)).toMatchObject([{ index: 1, reject: false }]);
     expect(logTerms(one)).toEqual([1, 1]);
   });
 
-  test('a heartbeat tells no follower to commit what it may not have', () => {
+  test("the commit index in a heartbeat does not exceed the follower's match index", () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     cluster.cutOff.add(3n);
@@ -95,7 +95,7 @@ describe('paper §5.3: log replication', () => {
     ]);
   });
 
-  test('a leader only appends to its own log', () => {
+  test('a leader never overwrites its own log', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     cluster.propose(1, 'a');
@@ -104,7 +104,7 @@ describe('paper §5.3: log replication', () => {
     expect(logTerms(one)).toEqual([1, 1]);
   });
 
-  test('rejections skip whole terms, by both logs (figure 7)', () => {
+  test('rejection hints skip entire terms in both logs (figure 7)', () => {
     // Leader: 1 1 1 4 4; follower: 1 1 1 2 2 2 3 3 3. Entry by entry this would take six exchanges.
     const one = new SmallCluster(3, {}, (id) =>
       diskWithLog(id === 1n ? [1, 1, 1, 4, 4] : [1, 1, 1, 2, 2, 2, 3, 3, 3], { term: 4 }),
@@ -144,7 +144,7 @@ describe('paper §5.4.2: entries of earlier terms', () => {
 });
 
 describe('paper §7: compaction', () => {
-  test('a follower behind the compacted log gets a snapshot and goes on from there', () => {
+  test('a follower behind the compacted log gets a snapshot, and then the following entries', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     cluster.cutOff.add(3n);
@@ -159,7 +159,7 @@ describe('paper §7: compaction', () => {
     expect(three.appliedHash).toBe(one.appliedHash);
   });
 
-  test('while the state of a snapshot is awaited, entries are stored, nothing is applied, and nobody is to be elected', () => {
+  test('while a snapshot is being installed, a follower stores entries but neither applies them nor campaigns', () => {
     const { raft } = new SmallCluster(3, {}, () => diskWithLog([1], { term: 1, commit: 1 })).member(1);
     raft.applied(raft.ready().committedEntries.at(-1)?.index ?? 0);
     const metadata = { index: 10, term: 1, confState: confState([1n, 2n, 4n]) };
@@ -175,7 +175,7 @@ describe('paper §7: compaction', () => {
     raft.step(message(MessageType.MsgTimeoutNow, { from: 2n, term: 1 }));
     expect([raft.role, raft.campaign()]).toEqual(['follower', false]);
 
-    // What is committed may leave the memory; then somebody else has to apply it before the rest is offered.
+    // Committed entries may be evicted from memory. The server must then apply them before Raft offers the rest.
     expect(raft.compactableIndex).toBe(12);
     raft.compactLog(12);
     raft.snapshotInstalled(10);
@@ -186,7 +186,7 @@ describe('paper §7: compaction', () => {
     expect(raft.ready().committedEntries.map(({ index }) => index)).toEqual([13]);
   });
 
-  test('a member that was interrupted with a snapshot goes on waiting for its state', () => {
+  test('a member that restarts during a snapshot installation keeps waiting for it', () => {
     const initial = {
       hardState: { term: 2, vote: 0n, commit: 11 },
       confState: confState([1n]),
@@ -202,7 +202,7 @@ describe('paper §7: compaction', () => {
     expect(() => new Raft({ ...OPTIONS, initial: { ...initial, awaitsSnapshot: false } })).toThrow('behind the log');
   });
 
-  test('a snapshot of what the log holds only moves the commit index, and keeps the entries after it', () => {
+  test('a snapshot that the log already covers only advances the commit index, and keeps later entries', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 1, 1, 1], { term: 1 })).member(1);
     const metadata = { index: 2, term: 1, confState: confState([1n, 2n, 3n]) };
     one.raft.step(message(MsgSnap, { from: 2n, term: 1, snapshot: { data: EMPTY, metadata } }));
@@ -211,7 +211,7 @@ describe('paper §7: compaction', () => {
     expect(sent(one)).toMatchObject([{ type: MsgAppResp, index: 2 }]);
   });
 
-  test('an old snapshot and one for another group are ignored', () => {
+  test('a stale snapshot, and one whose configuration lacks this member, are ignored', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 1], { term: 1, commit: 2 })).member(1);
     for (const [index, voters] of [
       [1, [1n, 2n, 3n]],
@@ -238,7 +238,7 @@ describe('paper §7: compaction', () => {
 });
 
 describe('paper §8: a new leader', () => {
-  test('appends an empty entry, and with it commits what earlier terms left', () => {
+  test('appends an empty entry, which commits the entries of earlier terms', () => {
     const cluster = new SmallCluster(3, {}, () => diskWithLog([1, 1], { term: 1 }));
     const one = cluster.elect(1);
     expect(logTerms(one)).toEqual([1, 1, 2]);
@@ -248,7 +248,7 @@ describe('paper §8: a new leader', () => {
 });
 
 describe('dissertation §10.2.1: writing to the disk in parallel', () => {
-  test('the leader sends entries before they are durable here, and counts itself only afterwards', () => {
+  test('the leader sends entries before they are durable locally, and counts itself only afterwards', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     one.raft.propose([new Uint8Array(1)]);
@@ -260,7 +260,7 @@ describe('dissertation §10.2.1: writing to the disk in parallel', () => {
     expect(one.raft.committed).toBe(2);
   });
 
-  test('followers alone can commit it; the leader then applies it before it is durable here', () => {
+  test('followers alone can commit an entry, which the leader then applies before its own write is durable', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     one.raft.propose([new Uint8Array(1)]);
@@ -272,7 +272,7 @@ describe('dissertation §10.2.1: writing to the disk in parallel', () => {
     expect(one.unapplied).toMatchObject([{ index: 2 }]);
   });
 
-  test('an accepted entry is acknowledged only when durable, also when it comes again meanwhile', () => {
+  test('a follower acknowledges an entry only once it is durable, even if the append is repeated', () => {
     const one = new SmallCluster(3).member(1);
     const append = message(MsgApp, { from: 2n, term: 1, entries: [entry(1, 1)] });
     one.raft.step(append);
@@ -286,7 +286,7 @@ describe('dissertation §10.2.1: writing to the disk in parallel', () => {
     expect(sent(one)).toMatchObject([{ type: MsgAppResp, index: 1 }]);
   });
 
-  test('a sole voter sends nothing to its learner in a term that a crash could take back', () => {
+  test('a sole voter sends nothing to its learner until its new term is durable', () => {
     const conf = confState([1n], { learners: [2n] });
     const one = new SmallCluster(2, {}, () => emptyDisk(conf)).member(1);
     one.raft.campaign();
@@ -300,7 +300,7 @@ describe('dissertation §10.2.1: writing to the disk in parallel', () => {
     expect(sent(one, MsgHeartbeat)).toHaveLength(1);
   });
 
-  test('one acknowledgement covers all Readys before it; acknowledging what was not offered is a bug', () => {
+  test('appended() covers all earlier Readys, and throws for a Ready that was not issued', () => {
     const cluster = new SmallCluster(1);
     const { raft } = cluster.member(1);
     raft.campaign();
@@ -317,7 +317,7 @@ describe('dissertation §10.2.1: writing to the disk in parallel', () => {
     expect(() => raft.appended(last.sequence + 1)).toThrow('no such Ready');
   });
 
-  test('a torn write can leave entries of a term that the hard state lacks: the member starts in that term, unvoted', () => {
+  test('after a torn write leaves entries of a term above the hard state, the member starts in that term without a vote', () => {
     const one = new SmallCluster(3, {}, () => diskWithLog([1, 3], { term: 1 })).member(1);
     expect(one.raft.status()).toMatchObject({ term: 3, vote: 0n });
     one.settle();
@@ -326,7 +326,7 @@ describe('dissertation §10.2.1: writing to the disk in parallel', () => {
 });
 
 describe('limits', () => {
-  test('entries are offered for apply in bounded pieces, and no more than applyingBytesMax at once', () => {
+  test('committed entries are delivered in bounded batches, with at most applyingBytesMax outstanding', () => {
     const cluster = new SmallCluster(1, { committedBytesPerReadyMax: 200, applyingBytesMax: 400 });
     const one = cluster.elect(1);
     one.raft.propose(Array.from({ length: 20 }, () => new Uint8Array(76)));
@@ -341,7 +341,7 @@ describe('limits', () => {
     expect(one.raft.appliedIndex).toBe(21);
   });
 
-  test('one entry above every limit still gets through', () => {
+  test('a single entry larger than every size limit is still replicated and applied', () => {
     const tiny = { maxSizePerMessageBytes: 1, committedBytesPerReadyMax: 1, applyingBytesMax: 1, inflightBytesMax: 1 };
     const cluster = new SmallCluster(3, { ...tiny, uncommittedBytesMax: 1 });
     cluster.elect(1);
@@ -349,7 +349,7 @@ describe('limits', () => {
     expect(cluster.members.map(({ raft }) => raft.appliedIndex)).toEqual([2, 2, 2]);
   });
 
-  test('uncommitted payload is limited, and the room comes back with the commit', () => {
+  test('proposals are refused above uncommittedBytesMax, and accepted again after a commit', () => {
     const cluster = new SmallCluster(3, { uncommittedBytesMax: 100 });
     const { raft } = cluster.elect(1);
     expect(raft.propose([new Uint8Array(60)])).toBe('accepted');
@@ -360,7 +360,7 @@ describe('limits', () => {
     expect(raft.propose([new Uint8Array(100)])).toBe('accepted');
   });
 
-  test('a new leader counts the uncommitted entries it inherited', () => {
+  test('a new leader counts inherited uncommitted entries towards the limit', () => {
     const disk = () => diskWithLog([1, 1], { term: 1 });
     const cluster = new SmallCluster(3, { uncommittedBytesMax: 10 }, (id) => {
       const d = disk();
@@ -399,7 +399,7 @@ describe('limits', () => {
     expect(cluster.member(1).raft.committed).toBe(3);
   });
 
-  test('messages that members only tell themselves are not taken from the network', () => {
+  test('local message types such as MsgHup are ignored if they arrive from the network', () => {
     const one = new SmallCluster(3).member(1);
     const before = one.raft.status();
     for (const name of ['MsgHup', 'MsgBeat', 'MsgCheckQuorum', 'MsgSnapStatus', 'MsgUnreachable'] as const) {

@@ -14,7 +14,7 @@ function slowMajorityIndex(voters: ReadonlySet<bigint>, reached: (id: bigint) =>
   return 0;
 }
 
-/** By definition: try both for every missing vote. */
+/** By definition: tries both outcomes for every missing vote. */
 function slowVote(
   incoming: ReadonlySet<bigint>,
   outgoing: ReadonlySet<bigint>,
@@ -34,11 +34,11 @@ function slowVote(
 }
 
 describe('quorums, against their definitions', () => {
-  test('sizes', () => {
+  test('quorumSize is a strict majority', () => {
     expect([1, 2, 3, 4, 5, 6, 7].map(quorumSize)).toEqual([1, 2, 2, 3, 3, 4, 4]);
   });
 
-  test('committed index of a majority', () => {
+  test('the committed index is the highest index that a majority has reached', () => {
     fc.assert(
       fc.property(ids, indexes, (voters, reached) => {
         const of = (id: bigint): number => reached[Number(id)]!;
@@ -47,7 +47,7 @@ describe('quorums, against their definitions', () => {
     );
   });
 
-  test('committed index of a joint configuration: what both halves have', () => {
+  test('the committed index of a joint configuration is the lower one of its two halves', () => {
     fc.assert(
       fc.property(ids, ids, indexes, (incoming, outgoing, reached) => {
         fc.pre(incoming.size > 0);
@@ -58,7 +58,7 @@ describe('quorums, against their definitions', () => {
     );
   });
 
-  test('votes', () => {
+  test('vote results agree with an exhaustive search, for simple and joint configurations', () => {
     fc.assert(
       fc.property(ids, ids, votes, (incoming, outgoing, cast) => {
         const of = (id: bigint): boolean | undefined => cast[Number(id)];

@@ -18,7 +18,7 @@ function logOf(terms: readonly number[], snapshot = { index: 0, term: 0 }): Raft
   });
 }
 
-describe('committed entries that are not durable here', () => {
+describe('committed entries that are not yet durable locally', () => {
   /** Appends and commits one entry. Returns the indexes that may be applied now. */
   function commit(log: RaftLog, fields: Partial<Entry> = {}): number[] {
     log.append([{ ...entry(log.lastIndex + 1, log.lastTerm), ...fields }]);
@@ -34,14 +34,14 @@ describe('committed entries that are not durable here', () => {
     expect(log.compactable).toBe(1);
   });
 
-  test('wait for the first entry of their term', () => {
+  test('are applied only once the first entry of their term is durable', () => {
     const log = logOf([1]);
     expect([commit(log, { term: 2 }), commit(log)]).toEqual([[1], []]);
     log.setDurable(2);
     expect(commit(log)).toEqual([2, 3, 4]);
   });
 
-  test('wait for the entries that complete a rejoin', () => {
+  test('are applied only once the entries that complete a rejoin are durable', () => {
     const log = logOf([1]);
     log.append([entry(2, 1)]);
     log.syncBeforeApply();
@@ -50,7 +50,7 @@ describe('committed entries that are not durable here', () => {
     expect(commit(log)).toEqual([2, 3, 4]);
   });
 
-  test('wait for the disk beyond 64 MiB', () => {
+  test('are applied only up to 64 MiB ahead of the disk', () => {
     const log = logOf([1]);
     const data = new Uint8Array(32 * 1024 ** 2);
     expect([commit(log, { data }), commit(log, { data }), commit(log)]).toEqual([[1, 2], [3], []]);
@@ -60,20 +60,20 @@ describe('committed entries that are not durable here', () => {
 });
 
 describe('RaftLog', () => {
-  test('is a window: what the snapshot stands for is unknown, except its own position', () => {
+  test('knows the term at the snapshot index, but no earlier one', () => {
     const log = logOf([3, 4], { index: 7, term: 3 });
     expect([6, 7, 8, 9, 10].map((index) => log.termAt(index))).toEqual([undefined, 3, 3, 4, undefined]);
     expect([log.firstIndex, log.lastIndex, log.lastTerm, log.bytes]).toEqual([8, 9, 4, 2]);
   });
 
-  test('an empty window ends with the snapshot', () => {
+  test('takes its last index and term from the snapshot if it has no entries', () => {
     const log = logOf([], { index: 7, term: 3 });
     expect([log.firstIndex, log.lastIndex, log.lastTerm]).toEqual([8, 7, 3]);
     expect(log.isUpToDate(7, 3)).toBe(true);
     expect(log.isUpToDate(6, 3)).toBe(false);
   });
 
-  test('refuses a log with gaps, falling terms, or less than what was committed', () => {
+  test('rejects gaps, decreasing terms, and a commit index beyond its end', () => {
     const log = logOf([1, 2]);
     expect(() => log.append([entry(4, 2)])).toThrow('does not follow');
     expect(() => log.append([entry(3, 1)])).toThrow('does not follow');
@@ -83,7 +83,7 @@ describe('RaftLog', () => {
     expect(() => new RaftLog(initial)).toThrow('ends before the commit index');
   });
 
-  test('the state machine may be ahead of the commit index that was written', () => {
+  test('raises the stored commit index to the applied index at startup', () => {
     const log = new RaftLog({
       hardState: { term: 1, vote: 0n, commit: 1 },
       confState: confState([1n]),
@@ -94,7 +94,7 @@ describe('RaftLog', () => {
     expect([log.committed, log.applied]).toEqual([2, 2]);
   });
 
-  test('slices by bytes, one entry at least', () => {
+  test('limits a slice by bytes, but returns at least one entry', () => {
     const log = logOf([1, 1, 1]);
     expect(log.slice(1, 3, 0).map(({ index }) => index)).toEqual([1]);
     expect(log.slice(1, 3, 50).map(({ index }) => index)).toEqual([1, 2]);
@@ -114,7 +114,7 @@ describe('RaftLog', () => {
     expect(log.bytes).toBe(4);
   });
 
-  test('an entry without payload takes memory too, until it is compacted', () => {
+  test('counts the memory of an empty entry until it is compacted', () => {
     const log = logOf([1]);
     const before = log.memoryBytes;
     log.append([{ type: 0, term: 1, index: 2, data: new Uint8Array(0) }]);
@@ -128,7 +128,7 @@ describe('RaftLog', () => {
     expect(log.memoryBytes).toBe(0);
   });
 
-  test('merge agrees with a slow model: keep what matches, cut at the first conflict', () => {
+  test('merge agrees with a reference model: it keeps matching entries and truncates at the first conflict', () => {
     const terms = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 6 }).map((list) => list.sort((a, b) => a - b));
     fc.assert(
       fc.property(terms, terms, fc.nat(6), (own, leaders, cut) => {
@@ -147,7 +147,7 @@ describe('RaftLog', () => {
     );
   });
 
-  test('highestNotAbove agrees with a search', () => {
+  test('highestNotAbove agrees with a linear search', () => {
     const log = logOf([1, 1, 3, 3, 5], { index: 10, term: 1 });
     for (let index = 10; index <= 20; index++) {
       for (let term = 1; term <= 6; term++) {
@@ -161,19 +161,19 @@ describe('RaftLog', () => {
 });
 
 describe('Durability', () => {
-  /** Takes what is new in `log` as write number `sequence`. */
+  /** Starts write number `sequence` with the unpersisted entries of `log`. */
   function write(log: RaftLog, durability: Durability, sequence: number): void {
     durability.started(sequence, log.takeUnpersisted()[0]?.index ?? 0, { term: 1, commit: 0 });
   }
 
-  test('an acknowledged write counts up to the first index that a later one replaces', () => {
+  test('a completed write is durable only up to the first index that was overwritten since', () => {
     const log = logOf([1]);
     const durability = new Durability(log, 1, 0);
     log.append([entry(2, 1), entry(3, 1)]);
     write(log, durability, 1);
     log.merge({ index: 1, term: 1 }, [entry(2, 2)]);
     durability.acknowledged(1);
-    expect(log.durable).toBe(1); // replaced, though the replacement was not even offered
+    expect(log.durable).toBe(1); // Overwritten, although the new entry is not being written yet.
     write(log, durability, 2);
     log.merge({ index: 1, term: 1 }, [entry(2, 3), entry(3, 3)]);
     write(log, durability, 3);
@@ -183,7 +183,7 @@ describe('Durability', () => {
     expect(log.durable).toBe(3);
   });
 
-  test('a hard state alone holds no entries back, and its term and commit index count when written', () => {
+  test('a write of only the hard state does not delay entries, and its term is durable once it completes', () => {
     const log = logOf([1]);
     const durability = new Durability(log, 1, 0);
     durability.started(1, 0, { term: 2, commit: 4 });
@@ -196,7 +196,7 @@ describe('Durability', () => {
 });
 
 describe('Inflights', () => {
-  test('agrees with a list', () => {
+  test('agrees with a plain list under random operations', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(3), fc.nat(20)), { maxLength: 200 }), (steps) => {
         const window = new Inflights(20, 100);
@@ -221,7 +221,7 @@ describe('Inflights', () => {
     );
   });
 
-  test('adding to a full window is a bug', () => {
+  test('throws if a message is added to a full window', () => {
     const window = new Inflights(1, 0);
     window.add(1, 10);
     expect(() => window.add(2, 10)).toThrow('full');
@@ -234,7 +234,7 @@ describe('Inflights', () => {
 describe('Progress', () => {
   const fresh = (): Progress => new Progress(10, new Inflights(2, 0));
 
-  test('a probe is one message at a time; an answer lifts the pause', () => {
+  test('probing pauses after one message, until a response arrives', () => {
     const progress = fresh();
     progress.sent(3, 30, 0);
     expect([progress.paused, progress.next]).toEqual([true, 10]);
@@ -251,7 +251,7 @@ describe('Progress', () => {
     expect([progress.next, progress.paused, progress.inflights.count]).toEqual([5, true, 2]);
   });
 
-  test('a refusal steps back to the hint, never to what is known to match; stale ones are ignored', () => {
+  test('a rejection moves next back to the hint but not below match, and stale rejections are ignored', () => {
     const progress = fresh();
     expect(progress.stepBack(8, 3)).toBe(false);
     expect(progress.stepBack(9, 3)).toBe(true);
@@ -266,13 +266,13 @@ describe('Progress', () => {
     expect(progress.next).toBe(4);
   });
 
-  test('a hint above what was refused does not move next forward', () => {
+  test('a hint above the rejected index does not move next forward', () => {
     const progress = fresh();
     expect(progress.stepBack(9, 50)).toBe(true);
     expect(progress.next).toBe(9);
   });
 
-  test('a snapshot blocks until it is over; then probing starts after it', () => {
+  test('a pending snapshot pauses replication, and probing resumes after the snapshot index', () => {
     const progress = fresh();
     progress.becomeSnapshot(20);
     expect([progress.paused, progress.next]).toEqual([true, 21]);

@@ -3,7 +3,7 @@ import { RandomCluster, type Scenario } from './support/random-cluster.ts';
 
 type Counts = RandomCluster['counts'];
 
-/** Runs `count` seeds from `from` on; a broken property throws with its seed. Returns what happened in all of them. */
+/** Runs `count` seeds starting at `from`, and returns the summed counts. A violation throws with its seed. */
 function runSeeds(from: number, count: number, scenario: Omit<Scenario, 'seed'>): Counts {
   const sums = new RandomCluster({ seed: from, ...scenario }).counts;
   for (let seed = from; seed < from + count; seed++) {
@@ -16,11 +16,11 @@ function runSeeds(from: number, count: number, scenario: Omit<Scenario, 'seed'>)
 
 const SEEDS = Number(process.env['RAFT_SEEDS'] ?? 100);
 
-describe('random schedules keep the safety properties, and healing brings progress', () => {
+describe('random schedules preserve Raft safety, and make progress once the faults stop', () => {
   test.each([
     { name: 'three voters', from: 1, seeds: SEEDS, voters: 3, spares: 0, reconfigure: false },
     { name: 'five voters', from: 100_001, seeds: SEEDS / 2, voters: 5, spares: 0, reconfigure: false },
-    { name: 'members come and go', from: 200_001, seeds: SEEDS, voters: 3, spares: 2, reconfigure: true },
+    { name: 'membership changes', from: 200_001, seeds: SEEDS, voters: 3, spares: 2, reconfigure: true },
   ])('$name', ({ from, seeds, voters, spares, reconfigure }) => {
     const counts = runSeeds(from, seeds, { voters, spares, steps: 2500, reconfigure });
     // A schedule that never elects or commits would prove nothing.
@@ -35,7 +35,7 @@ describe('random schedules keep the safety properties, and healing brings progre
   });
 });
 
-test('regression, seed 200946: the only voter left does not know it, and members that know refuse it their vote', () => {
+test('seed 200946: the cluster recovers although the last voter has not learned that it is the only one', () => {
   const cluster = new RandomCluster({ seed: 200_946, voters: 3, spares: 2, steps: 2500, reconfigure: true });
   expect(() => cluster.run()).not.toThrow();
 });

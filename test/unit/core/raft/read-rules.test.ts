@@ -12,7 +12,7 @@ function served({ readStates }: Member): [string, number][] {
 }
 
 describe('dissertation §6.4: linearizable reads', () => {
-  test('the commit index of when the read came, once a quorum confirms the leader', () => {
+  test('a read gets the commit index from its arrival, once a quorum has confirmed the leader', () => {
     const cluster = new SmallCluster(5);
     const one = cluster.elect(1);
     cluster.propose(1, 'a');
@@ -27,7 +27,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(served(one)).toEqual([['r', 2]]);
   });
 
-  test('a heartbeat sent before the read came confirms nothing', () => {
+  test('a heartbeat sent before a read arrived does not confirm that read', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     one.raft.readIndex(utf8Encode('r1'));
@@ -53,7 +53,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(served(one)).toHaveLength(100);
   });
 
-  test('a follower asks the leader, which answers it under the same name', () => {
+  test('a follower forwards a read to the leader, which responds with the same context', () => {
     const cluster = new SmallCluster(3);
     cluster.elect(1);
     const two = cluster.member(2);
@@ -65,7 +65,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(served(cluster.member(1))).toEqual([]);
   });
 
-  test('a leader that has committed nothing in its term waits for that', () => {
+  test('a new leader delays reads until it has committed an entry in its term', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.member(1);
     one.raft.campaign();
@@ -79,7 +79,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(sent(one, MsgHeartbeat)).toHaveLength(2);
   });
 
-  test('a leader that steps down answers none of the reads it had', () => {
+  test('a leader that steps down drops its pending reads', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     one.raft.readIndex(utf8Encode('r'));
@@ -92,7 +92,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(one.raft.role).toBe('follower');
   });
 
-  test('a sole voter needs to ask nobody, even with learners', () => {
+  test('a sole voter serves reads without a heartbeat round, even if it has learners', () => {
     const conf = confState([1n], { learners: [2n] });
     const one = new SmallCluster(2, {}, () => emptyDisk(conf)).member(1);
     expect(one.raft.readIndexNow()).toBeUndefined();
@@ -109,7 +109,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     ]);
   });
 
-  test('waiting reads are limited', () => {
+  test('reads are refused above pendingReadsMax', () => {
     const cluster = new SmallCluster(3, { pendingReadsMax: 2 });
     const one = cluster.elect(1);
     const read = () => one.raft.readIndex(utf8Encode('r'));
@@ -118,7 +118,7 @@ describe('dissertation §6.4: linearizable reads', () => {
     expect(read()).toBe(true);
   });
 
-  test('malformed requests and answers are ignored', () => {
+  test('malformed ReadIndex requests and responses are ignored', () => {
     const cluster = new SmallCluster(3);
     const one = cluster.elect(1);
     one.raft.step(message(MsgReadIndex, { from: 2n }));
@@ -130,7 +130,7 @@ describe('dissertation §6.4: linearizable reads', () => {
 });
 
 describe('ReadOnly', () => {
-  test('later answers confirm earlier rounds; an answer to a round not begun counts for nothing', () => {
+  test('an acknowledgement also confirms earlier rounds, and one for a round that has not started is ignored', () => {
     const reads = new ReadOnly();
     const add = (name: string) => reads.add({ from: 1n, context: utf8Encode(name), index: 7 });
     add('a');

@@ -1,4 +1,4 @@
-/** A member that comes back under its id without the log that it had. */
+/** A member that restarts under its old ID after it has lost its log. */
 import { describe, expect, test } from 'vitest';
 import { ConfChangeType, MessageType, type Message } from '#core/gen/raftpb.ts';
 import { encodeAnyConfChange } from '#core/raft/conf-change.ts';
@@ -16,7 +16,7 @@ function emptied(options: Omit<RejoiningOptions, 'isCertain'>, conf = confState(
 const VOTER = { isLearner: false, otherOfTwo: undefined };
 
 describe('a voter that lost its log', () => {
-  test('votes for nobody, also after a restart in the same term', () => {
+  test('rejects all vote requests, and persists a vote for itself in that term', () => {
     const member = emptied(VOTER);
     member.raft.step(message(MsgPreVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.raft.step(message(MsgVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
@@ -26,7 +26,7 @@ describe('a voter that lost its log', () => {
     expect(member.raft.campaign()).toBe(false);
   });
 
-  test('makes the leader step down that may count on what is gone, and is patient then', () => {
+  test('forces the current leader, which may rely on the lost entries, to step down, and then waits', () => {
     const member = emptied(VOTER);
     for (const type of [MsgHeartbeat, MsgApp]) {
       member.raft.step(message(type, { from: 1n, term: 5, index: 9, logTerm: 5, commit: 9 }));
@@ -41,7 +41,7 @@ describe('a voter that lost its log', () => {
     expect([sent(member), member.raft.leader, member.raft.lastIndex]).toEqual([[], 0n, 0]);
   });
 
-  test('is not taken in by an old vote request: a leader that counts on what is gone gives itself away', () => {
+  test('deposes a leader that assumes the lost entries, even after a stale vote request for that term', () => {
     const member = emptied(VOTER);
     member.raft.step(message(MsgVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 0 }));
@@ -71,7 +71,7 @@ describe('a voter that lost its log', () => {
   });
 });
 
-test('a voter has its log again with a snapshot that an entry of the leader is in, once that is durable', () => {
+test("stops rejoining once a snapshot with an entry of the leader's term is durable", () => {
   const member = emptied(VOTER);
   member.raft.step(message(MsgVote, { from: 1n, term: 6, index: 2, logTerm: 5 }));
   const metadata = { index: 9, term: 6, confState: confState([1n, 2n, 3n]) };
@@ -81,25 +81,25 @@ test('a voter has its log again with a snapshot that an entry of the leader is i
   expect(member.raft.isRejoining).toBe(false);
 });
 
-test('one of two voters does not vote for a third one, which was removed and does not know it', () => {
+test('in a cluster of two voters, does not vote for a removed third member', () => {
   const member = emptied({ isLearner: false, otherOfTwo: 1n });
   for (const term of [6, 8, 10]) member.raft.step(message(MsgVote, { from: 2n, term, index: 2, logTerm: 5 }));
   member.settle();
   expect(sent(member, MsgVoteResp).map(({ reject }) => reject)).toEqual([true, true, true]);
 });
 
-test('the other one of two voters has everything: it gets the vote, but in no term in which this one may have voted before', () => {
+test('in a cluster of two voters, votes for the other one, but only in a term in which it cannot have voted before', () => {
   const member = emptied({ isLearner: false, otherOfTwo: 1n });
-  const ask = (term: number): Message[] => {
+  const requestVote = (term: number): Message[] => {
     member.raft.step(message(MsgVote, { from: 1n, term, index: 2, logTerm: 5 }));
     member.settle();
     return sent(member, MsgVoteResp);
   };
-  expect(ask(6)).toMatchObject([{ reject: true, term: 7 }]);
-  expect(ask(8)).toMatchObject([{ reject: false, term: 8 }]);
+  expect(requestVote(6)).toMatchObject([{ reject: true, term: 7 }]);
+  expect(requestVote(8)).toMatchObject([{ reject: false, term: 8 }]);
 });
 
-test('the other one of two voters gets no vote where a third one may vote by now', () => {
+test('does not vote for the other of two voters if a third member may have been promoted', () => {
   // Member 1 has the promotion of member 2 in its log. Members 2 and 3 committed that, and entry 2 without member 1.
   const promotion = encodeAnyConfChange({
     id: 0n,
@@ -118,7 +118,7 @@ test('the other one of two voters gets no vote where a third one may vote by now
   expect(cluster.member(1).raft.role).toBe('follower');
 });
 
-test('a learner, which nobody asks for votes, follows the next leader after the one that it sent away', () => {
+test('a learner that lost its log deposes the current leader, and follows the next one', () => {
   const member = emptied({ isLearner: true, otherOfTwo: undefined });
   member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 9 }));
   member.raft.step(message(MsgApp, { from: 2n, term: 6, entries: [entry(1, 6)] }));
@@ -126,8 +126,8 @@ test('a learner, which nobody asks for votes, follows the next leader after the 
   expect([member.raft.leader, member.raft.isRejoining]).toEqual([2n, false]);
 });
 
-test('a write that one member and the emptied one had acknowledged is not given up', () => {
-  // Member 1 was away when members 2 and 3 committed entry 2.
+test('cannot help to elect a leader that lacks an entry which it had acknowledged', () => {
+  // Member 1 was down when members 2 and 3 committed entry 2.
   const cluster = new SmallCluster(3, {}, (id) => diskWithLog(id === 1n ? [1] : [1, 2], { term: 2 }));
   cluster.members[2] = emptied(VOTER, confState([1n, 2n, 3n]));
   cluster.cutOff.add(2n);
@@ -140,8 +140,8 @@ test('a write that one member and the emptied one had acknowledged is not given 
   expect(cluster.member(3).raft.isRejoining).toBe(false);
 });
 
-describe('a member that joins', () => {
-  test('votes, and follows any leader that knows of no log of it', () => {
+describe('a joining member that may have run before', () => {
+  test('votes, and follows a leader that assumes no earlier log on it', () => {
     const member = emptied(VOTER, confState([1n, 2n, 3n]), false);
     member.raft.step(message(MsgVote, { from: 1n, term: 5, index: 9, logTerm: 4 }));
     member.settle();
@@ -153,14 +153,14 @@ describe('a member that joins', () => {
     expect(member.raft.isRejoining).toBe(false);
   });
 
-  test('may lead, and has lost nothing then', () => {
+  test('can become leader, which ends its rejoining state', () => {
     const cluster = new SmallCluster(3);
     cluster.members[2] = emptied(VOTER, confState([1n, 2n, 3n]), false);
     cluster.elect(3);
     expect([cluster.member(3).raft.role, cluster.member(3).raft.isRejoining]).toEqual(['leader', false]);
   });
 
-  test('has lost a log where the leader counts on one, and does not vote from then on', () => {
+  test('stops voting once a leader assumes entries that it does not have', () => {
     const noted: number[] = [];
     const onCertain = (): void => void noted.push(sent(member, MsgAppResp).filter(({ term }) => term === 6).length);
     const member: Member = emptied({ ...VOTER, onCertain }, confState([]), false);
@@ -168,7 +168,7 @@ describe('a member that joins', () => {
     member.raft.step(message(MsgHeartbeat, { from: 1n, term: 5, commit: 9 }));
     member.settle();
     expect(sent(member, MsgAppResp).at(-1)).toMatchObject({ to: 1n, term: 6, reject: true });
-    // Before that answer left: after a restart it must be known, too.
+    // The loss is recorded before the response is sent, so that it survives a restart.
     expect(noted).toEqual([0]);
     member.raft.step(message(MsgVote, { from: 2n, term: 7, index: 9, logTerm: 5 }));
     member.settle();

@@ -20,7 +20,7 @@ function accepted(member: Member): number[] {
   return sent(member, MsgAppResp).flatMap(({ reject, index }) => (reject || index === 0 ? [] : [index]));
 }
 
-describe('a rollback is revealed', () => {
+describe('a member detects that its disk was rolled back', () => {
   test.each([
     ['by a commit index beyond the log', 2, [message(MsgHeartbeat, { from: 1n, term: 2, commit: 4 })]],
     [
@@ -50,7 +50,7 @@ describe('a rollback is revealed', () => {
   });
 });
 
-test('a member that is only behind is not taken for rolled back', () => {
+test('a member that is only behind is not treated as rolled back', () => {
   const { member, recorded } = rolledBack(2);
   member.raft.step(message(MsgHeartbeat, { from: 2n, term: 3, commit: 0 }));
   member.raft.step(message(MsgApp, { from: 2n, term: 3, index: 7, logTerm: 3, commit: 7 }));
@@ -71,7 +71,7 @@ test('after a restart, the old vote and the old entries of that term do not coun
 test.each([
   ['the other of two voters gets', 1n, false],
   ['one of three voters does not get', undefined, true],
-])('after an intact log was given up, %s the vote with a shorter log', (_, otherOfTwo, reject) => {
+])('after a member discarded an intact log, %s its vote despite a shorter log', (_, otherOfTwo, reject) => {
   const discardedEnd = { index: 9, term: 2 };
   const { member } = rolledBack(2, { isCertain: true, isLearner: false, otherOfTwo, rollbackTerm: 2, discardedEnd });
   member.raft.step(message(MsgVote, { from: 1n, term: 3, index: 5, logTerm: 2 }));

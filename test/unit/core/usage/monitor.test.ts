@@ -60,7 +60,7 @@ class Rig {
   }
 }
 
-describe('junk prefixes', () => {
+describe('thousands of junk prefixes', () => {
   const flood = (rig: Rig, from: number): void => rig.put(12_000, (n) => `/registry/junk-${from + n}/ns/k`);
   const widgets = (rig: Rig): void => rig.put(2500, (n) => `/registry/z.example.com/widgets/shop/${n}`, 1000);
 
@@ -103,7 +103,7 @@ describe('junk prefixes', () => {
     expect(second.filter((label) => !first.includes(label))).toEqual(['/registry/z.example.com/widgets/']);
   });
 
-  test('give way to the prefixes that they displaced, once they are deleted and compacted', async () => {
+  test('are replaced in the report by the prefixes that they displaced, once they are deleted and compacted', async () => {
     const rig = new Rig();
     rig.monitor.start();
     await rig.finishScans();
@@ -124,8 +124,8 @@ describe('junk prefixes', () => {
   });
 });
 
-describe('the first count', () => {
-  test('starts after the start, pauses between slices, pins no snapshot and is reported as incomplete', async () => {
+describe('the initial usage scan', () => {
+  test('runs in the background in slices, pins no snapshot, and is reported as incomplete meanwhile', async () => {
     const rig = new Rig();
     rig.put(5000, (n) => `/registry/pods/shop/${n}`, 1000);
     rig.put(3, (n) => `/jobs/${n}`);
@@ -169,7 +169,7 @@ test('a repeated query for a counted namespace needs no scan', async () => {
   expect(rig.report(query).prefixes).toMatchObject([{ keys: 3 }]);
 });
 
-test('rates and update counts cover two windows', async () => {
+test('write rates and update counts cover the last two time windows', async () => {
   const rig = new Rig();
   rig.monitor.start();
   rig.put(50, () => '/hot/k', 14);
@@ -189,7 +189,7 @@ test('rates and update counts cover two windows', async () => {
   expect(rig.report().fastestGrowing).toBeUndefined();
 });
 
-test('a hot key stays listed among many that are updated once, and long keys are cut', () => {
+test('a hot key stays listed among many that are updated once, and long keys are truncated', () => {
   const rig = new Rig();
   rig.monitor.start();
   for (let round = 0; round < 20; round++) {

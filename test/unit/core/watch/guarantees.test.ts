@@ -17,8 +17,8 @@ const eventsOf = (responses: readonly WatchResponse[]): string[] =>
 const NOPUT = 0;
 const NODELETE = 1;
 
-describe('what a watcher can rely on', () => {
-  it('filter: it gets the events of its range and type from its start revision on, and no others', () => {
+describe('watch guarantees', () => {
+  it('filter: a watcher gets exactly the events of its range and types from its start revision on', () => {
     const world = new World();
     world.put('b', 'old');
     const watcher = world.open();
@@ -43,7 +43,7 @@ describe('what a watcher can rely on', () => {
     expect(of(5n)).toEqual([]);
   });
 
-  it('ordered: by revision, and within one by the order of the writes, live and from history', () => {
+  it('ordered: events arrive by revision and then in write order, both live and from history', () => {
     const world = new World();
     const live = world.open();
     live.create({ k: '', end: '\0' });
@@ -57,7 +57,7 @@ describe('what a watcher can rely on', () => {
     expect(eventsOf(late.sink.take())).toEqual(wanted);
   });
 
-  it('unique: nothing comes twice when history and the present meet', () => {
+  it('unique: no event is duplicated when a watcher switches from history to live events', () => {
     const world = new World();
     for (let i = 0; i < 50; i++) world.put('k', `${i}`);
     const watcher = world.open();
@@ -71,7 +71,7 @@ describe('what a watcher can rely on', () => {
     expect(seen).toEqual(Array.from({ length: 100 }, (_, i) => `k=${i}@${i + 2}`));
   });
 
-  it('atomic: the events of one revision come in one response, live and from history', () => {
+  it('atomic: the events of one revision arrive in one response, both live and from history', () => {
     const world = new World({ responseBytesMax: 1 });
     const live = world.open();
     live.create({ k: '', end: '\0' });
@@ -124,7 +124,7 @@ describe('what a watcher can rely on', () => {
     expect(seen).toEqual(Array.from({ length: 300 }, (_, i) => `k=${i}@${i + 2}`));
   });
 
-  it('reliable: a watcher overtaken by a compaction is told so and gets nothing more', () => {
+  it('reliable: a watcher overtaken by a compaction is cancelled with the compaction revision, and gets nothing more', () => {
     const world = new World({ streamBacklogBytesMax: 100 });
     const watcher = world.open();
     watcher.create({ k: 'k' });
@@ -141,7 +141,7 @@ describe('what a watcher can rely on', () => {
     expect(more).toEqual([]);
   });
 
-  it('bookmarkable: a progress notice comes after every event up to its revision, or not at all', () => {
+  it('bookmarkable: a progress notification never precedes an event at or below its revision', () => {
     const world = new World({ streamBacklogBytesMax: 300 });
     for (let i = 0; i < 50; i++) world.put('k', `${i}`);
     const watcher = world.open();
@@ -169,7 +169,7 @@ describe('what a watcher can rely on', () => {
     expect(bookmarks.length).toBeGreaterThan(20);
   });
 
-  it('prev_kv exact: the value just before, none for a create, none when it is compacted', () => {
+  it('prev_kv is the immediately preceding value, and is absent for a create or if it was compacted', () => {
     const world = new World();
     const live = world.open();
     live.create({ k: 'k', prevKv: true });
@@ -200,7 +200,7 @@ describe('what a watcher can rely on', () => {
     expect(prevs(compacted.sink.take())).toEqual([undefined, 'two@3', undefined, 'three@5']);
   });
 
-  it('prev_kv is not even looked up when nobody who gets the event wants it', () => {
+  it('prev_kv is not looked up if no recipient of the event asked for it', () => {
     const world = new World();
     const watcher = world.open();
     watcher.create({ k: 'k' });
@@ -212,7 +212,7 @@ describe('what a watcher can rely on', () => {
     expect(world.history.kvReads).toBe(1);
   });
 
-  it('create and modify exact: create_revision, mod_revision and version are those of the event', () => {
+  it('create_revision, mod_revision and version are those at the time of the event', () => {
     const world = new World();
     const watcher = world.open();
     watcher.create({ k: 'k' });

@@ -1,4 +1,7 @@
-/** Revisions that are matched, encoded and sent in slices: watchers get the same as in one piece, and each revision as one response. */
+/**
+ * Large revisions are matched, encoded and sent in slices. Watchers still get the same events, in one response per
+ * revision.
+ */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import type { WatchCreateRequest, WatchResponse } from '#core/gen/rpc.ts';
@@ -14,7 +17,7 @@ function revisionOf(response: WatchResponse, at: number): number {
   return kv === undefined ? 0 : decodeKeyValue(kv).modRevision;
 }
 
-/** Every revision came in one response, or in fragments of one that say so. */
+/** Expects each revision in one response, or in responses that are marked as fragments. */
 function expectWholeRevisions({ sink }: TestStream, id: bigint): void {
   const responses = sink.responses.filter(({ watchId, events }) => watchId === id && events.length > 0);
   for (const [i, response] of responses.entries()) {
@@ -36,38 +39,41 @@ function randomWatch(random: SeededRandom, currentRev: number): Partial<WatchCre
 }
 
 describe('a large revision', () => {
-  test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('is seen as a small one would be, seed %i', (seed) => {
-    const random = new SeededRandom(seed);
-    const options = { fragmentBytes: 200, revisionEventsMax: 1 + random.below(4) };
-    const worlds = [new World(options), new World({ fragmentBytes: 200, revisionEventsMax: 1_000_000 })] as const;
-    const streams = worlds.map((world) => world.open());
-    const ids: bigint[] = [];
-    for (let step = 0; step < STEPS; step++) {
-      const choice = random.below(8);
-      if (choice === 0) {
-        const request = { ...randomWatch(random, worlds[0].history.currentRev), watchId: BigInt(step + 1) };
-        for (const stream of streams) stream.create(request);
-        ids.push(request.watchId);
-      } else if (choice === 1) worlds[0].hub.catchUp(1 + random.below(6));
-      else if (choice === 2) streams[0]?.drain();
-      else {
-        const writes = Array.from({ length: 1 + random.below(12) }, (_, i): Write => {
-          return [`k${i}`, random.below(3) === 0 ? undefined : 'v'.repeat(random.below(60))];
-        });
-        if (random.below(2) === 0) worlds[0].writeLarge(...writes);
-        else worlds[0].write(...writes);
-        worlds[1].write(...writes);
+  test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+    'yields the same events whether or not it is processed in slices, seed %i',
+    (seed) => {
+      const random = new SeededRandom(seed);
+      const options = { fragmentBytes: 200, revisionEventsMax: 1 + random.below(4) };
+      const worlds = [new World(options), new World({ fragmentBytes: 200, revisionEventsMax: 1_000_000 })] as const;
+      const streams = worlds.map((world) => world.open());
+      const ids: bigint[] = [];
+      for (let step = 0; step < STEPS; step++) {
+        const choice = random.below(8);
+        if (choice === 0) {
+          const request = { ...randomWatch(random, worlds[0].history.currentRev), watchId: BigInt(step + 1) };
+          for (const stream of streams) stream.create(request);
+          ids.push(request.watchId);
+        } else if (choice === 1) worlds[0].hub.catchUp(1 + random.below(6));
+        else if (choice === 2) streams[0]?.drain();
+        else {
+          const writes = Array.from({ length: 1 + random.below(12) }, (_, i): Write => {
+            return [`k${i}`, random.below(3) === 0 ? undefined : 'v'.repeat(random.below(60))];
+          });
+          if (random.below(2) === 0) worlds[0].writeLarge(...writes);
+          else worlds[0].write(...writes);
+          worlds[1].write(...writes);
+        }
       }
-    }
-    for (const world of worlds) world.settle();
-    const [sliced, whole] = streams as [TestStream, TestStream];
-    for (const id of ids) {
-      expect(eventsOf(sliced, id), `watch ${id}`).toEqual(eventsOf(whole, id));
-      expectWholeRevisions(sliced, id);
-    }
-    expect(worlds[0].hub.owesHistory).toBe(false);
-    expect(worlds[0].hub.stats.eventsSent).toBe(worlds[1].hub.stats.eventsSent);
-  });
+      for (const world of worlds) world.settle();
+      const [sliced, unsliced] = streams as [TestStream, TestStream];
+      for (const id of ids) {
+        expect(eventsOf(sliced, id), `watch ${id}`).toEqual(eventsOf(unsliced, id));
+        expectWholeRevisions(sliced, id);
+      }
+      expect(worlds[0].hub.owesHistory).toBe(false);
+      expect(worlds[0].hub.stats.eventsSent).toBe(worlds[1].hub.stats.eventsSent);
+    },
+  );
 
   test.each([1, 2, 3, 4, 5])(
     'is delivered completely or its watch is cancelled, with a compaction after %i slices',
@@ -87,7 +93,7 @@ describe('a large revision', () => {
     },
   );
 
-  test('holds nobody up who watches other keys, and is owed to those who do not', () => {
+  test('does not delay watchers of other keys, and stays pending for watchers of its own keys', () => {
     const world = new World({ revisionEventsMax: 2 });
     const [own, other] = [world.open(), world.open()];
     own.create({ k: 'k', end: 'l' });

@@ -1,4 +1,4 @@
-/** History that is not there at once: watchers get the same, and who needs it not does not wait. */
+/** History that is read asynchronously: watchers get the same events, and synced watchers do not wait for it. */
 import { expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { World, bytes, eventsOf, type Write } from './world.ts';
@@ -6,38 +6,41 @@ import { World, bytes, eventsOf, type Write } from './world.ts';
 const SEEDS = 60;
 const STEPS = 60;
 
-test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('late or at once, it is the same, seed %i', (seed) => {
-  const random = new SeededRandom(seed);
-  const worlds = [new World({ revisionEventsMax: 3 }), new World()] as const;
-  const [late, atOnce] = worlds;
-  late.history.isLate = true;
-  const streams = worlds.map((world) => world.open());
-  const ids: bigint[] = [];
-  for (let step = 0; step < STEPS; step++) {
-    const choice = random.below(8);
-    if (choice <= 1) {
-      const watchId = BigInt(step + 1);
-      const startRevision = random.below(late.history.currentRev + 2);
-      const prevKv = random.below(2) === 0;
-      for (const stream of streams)
-        stream.create({ key: bytes('k'), rangeEnd: bytes('l'), prevKv, startRevision, watchId });
-      ids.push(watchId);
-    } else if (choice === 2) late.hub.catchUp(1 + random.below(6));
-    else if (choice === 3) late.history.arrive();
-    else {
-      const writes = Array.from({ length: 1 + random.below(5) }, (_, i): Write => {
-        return [`k${i}`, random.below(3) === 0 ? undefined : `v${step}`];
-      });
-      for (const world of worlds) world.write(...writes);
+test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+  'watchers get the same events from asynchronous and synchronous history reads, seed %i',
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const worlds = [new World({ revisionEventsMax: 3 }), new World()] as const;
+    const [late, atOnce] = worlds;
+    late.history.isLate = true;
+    const streams = worlds.map((world) => world.open());
+    const ids: bigint[] = [];
+    for (let step = 0; step < STEPS; step++) {
+      const choice = random.below(8);
+      if (choice <= 1) {
+        const watchId = BigInt(step + 1);
+        const startRevision = random.below(late.history.currentRev + 2);
+        const prevKv = random.below(2) === 0;
+        for (const stream of streams)
+          stream.create({ key: bytes('k'), rangeEnd: bytes('l'), prevKv, startRevision, watchId });
+        ids.push(watchId);
+      } else if (choice === 2) late.hub.catchUp(1 + random.below(6));
+      else if (choice === 3) late.history.arrive();
+      else {
+        const writes = Array.from({ length: 1 + random.below(5) }, (_, i): Write => {
+          return [`k${i}`, random.below(3) === 0 ? undefined : `v${step}`];
+        });
+        for (const world of worlds) world.write(...writes);
+      }
     }
-  }
-  for (const world of worlds) world.settle();
-  expect(late.hub.behind).toBe(false);
-  for (const id of ids) expect(eventsOf(streams[0]!, id), `watch ${id}`).toEqual(eventsOf(streams[1]!, id));
-  expect(late.hub.stats.eventsSent).toBe(atOnce.hub.stats.eventsSent);
-});
+    for (const world of worlds) world.settle();
+    expect(late.hub.behind).toBe(false);
+    for (const id of ids) expect(eventsOf(streams[0]!, id), `watch ${id}`).toEqual(eventsOf(streams[1]!, id));
+    expect(late.hub.stats.eventsSent).toBe(atOnce.hub.stats.eventsSent);
+  },
+);
 
-test('while history is read for one watcher there is nothing to do, and another one is looked after at once', () => {
+test('the hub is idle while it awaits history for one watcher, and serves another watcher immediately', () => {
   const world = new World();
   for (let i = 0; i < 30; i++) world.put(`k${i}`);
   world.history.isLate = true;

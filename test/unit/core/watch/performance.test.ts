@@ -1,9 +1,9 @@
-/** What one put costs the hub. The bounds are ten times what a slow machine needs; the figures are printed. */
+/** The hub's cost per put. The bounds are ten times what a slow machine needs; the figures are printed. */
 import { describe, expect, it } from 'vitest';
 import type { WatchSink } from '#core/watch/ports.ts';
 import { bytes, createRequest, World } from './world.ts';
 
-/** CPU time of this process: unlike the wall's, not that of whatever else the machine does. */
+/** CPU time of this process, which unlike wall time is not affected by other load. */
 const cpuMs = (): number => {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
@@ -53,7 +53,7 @@ function measure(world: World, puts: number): number {
 
 const PODS = ['registry/pods/', 'registry/pods0'] as const;
 
-describe('notify', () => {
+describe('notifying watchers of one put stays within its CPU budget', () => {
   it.each([
     ['1 watcher', times(1, () => PODS), 1, 1, 200],
     ['1,000 streams on one prefix', times(1000, () => PODS), 1, 1000, 2000],
@@ -79,7 +79,7 @@ describe('notify', () => {
     expect(us).toBeLessThan(limitUs);
   });
 
-  it('10,000 watchers that reconnect 5,000 revisions back are level again in well under ten seconds', () => {
+  it('10,000 watchers that reconnect 5,000 revisions behind catch up in well under ten seconds', () => {
     const world = new World();
     for (let i = 0; i < 5000; i++) world.put(`registry/pods/ns-${i % 100}/pod`, 'v'.repeat(256));
     const sink = countingSink();

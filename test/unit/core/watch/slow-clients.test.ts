@@ -1,4 +1,4 @@
-/** Backpressure: what a client that does not read costs, and that it costs nobody else. */
+/** Backpressure: a client that does not read has a bounded cost, and does not affect other clients. */
 import { describe, expect, it } from 'vitest';
 import { decodeEvent, decodeKeyValue } from '#core/gen/mvccpb.ts';
 import { World, type TestStream } from './world.ts';
@@ -7,7 +7,7 @@ const revisionsOf = ({ sink }: TestStream): number[] =>
   sink.take().flatMap(({ events }) => events.map((event) => decodeKeyValue(decodeEvent(event).kv!).modRevision));
 
 describe('slow clients', () => {
-  it('10,000 stalled watchers hold one response each, take no part in notifying, and lose nothing', () => {
+  it('10,000 stalled watchers buffer one response each, are skipped by notifications, and lose no event', () => {
     const world = new World({ streamBacklogBytesMax: 50 });
     const slow = Array.from({ length: 10_000 }, () => world.open());
     for (const stream of slow) stream.create({ k: 'k', end: 'l' });
@@ -35,11 +35,11 @@ describe('slow clients', () => {
     world.settle();
     drainAll();
     expect(new Set(counts)).toEqual(new Set([200]));
-    /** All of them were brought up together. */
+    /** All of them caught up in one shared pass. */
     expect(world.history.reads).toBeLessThan(50);
   });
 
-  it('stalls only the watchers that have something to get', () => {
+  it('a full stream makes only the watchers with pending events unsynced', () => {
     const world = new World({ streamBacklogBytesMax: 100 });
     const stream = world.open();
     stream.create({ k: 'busy' });
@@ -56,7 +56,7 @@ describe('slow clients', () => {
     expect(revisionsOf(stream)).toEqual(Array.from({ length: 20 }, (_, i) => i + 2));
   });
 
-  it('lowers the limit of every stream when all together hold too much', () => {
+  it('the per-stream backlog limit drops when the total backlog is too large', () => {
     const world = new World({ streamBacklogBytesMax: 1 << 20, hubBacklogBytesMax: 5000, streamBacklogBytesMin: 200 });
     const streams = Array.from({ length: 20 }, () => world.open());
     for (const stream of streams) stream.create({ k: 'k' });
@@ -70,7 +70,7 @@ describe('slow clients', () => {
     for (const stream of streams) expect(revisionsOf(stream)).toEqual(Array.from({ length: 100 }, (_, i) => i + 2));
   });
 
-  it('a drain reported from within send is as good as one reported later', () => {
+  it('a drain that is reported from within send() loses no event', () => {
     const world = new World({ streamBacklogBytesMax: 10 });
     const stream = world.open();
     stream.create({ k: 'k' });
@@ -87,7 +87,7 @@ describe('slow clients', () => {
     expect(revisionsOf(stream)).toEqual(Array.from({ length: 50 }, (_, i) => i + 2));
   });
 
-  it('wakes the server when there is catching up to do, once', () => {
+  it('the hub wakes the server once when watchers need to catch up', () => {
     const world = new World();
     for (let i = 0; i < 5; i++) world.put('k');
     const stream = world.open();
@@ -102,7 +102,7 @@ describe('slow clients', () => {
     expect(world.wakes).toBe(2);
   });
 
-  it('brings the foremost up without waiting for the hindmost, and the hindmost too', () => {
+  it('a slightly lagging watcher catches up without waiting for one that is far behind', () => {
     const world = new World();
     for (let i = 0; i < 20_000; i++) world.put(`k${i % 7}`);
     const far = world.open();
@@ -118,10 +118,10 @@ describe('slow clients', () => {
     expect(revisionsOf(near)).toHaveLength(102);
   });
 
-  it('does not exceed its share of work by much', () => {
+  it('a catch-up slice exceeds its work budget only slightly', () => {
     const world = new World();
     for (let i = 0; i < 500; i++) world.put('k', 'v'.repeat(10_000));
-    /** Ids beyond the shared ones: each response is written for its watcher alone. */
+    /** These IDs are outside the shared range, so each response is encoded for one watcher. */
     const stream = world.open();
     for (let id = 200n; id < 300n; id++) stream.create({ k: 'k', startRevision: 2, watchId: id });
     const before = stream.sink.responses.length;
@@ -131,7 +131,7 @@ describe('slow clients', () => {
     expect(sent).toBeLessThan(1000);
   });
 
-  it('a snapshot from a leader is read from history, or cancels who it overtakes', () => {
+  it('after a snapshot is installed, watchers catch up from history, or are cancelled if it is compacted', () => {
     const world = new World();
     const stream = world.open();
     stream.create({ k: 'k' });

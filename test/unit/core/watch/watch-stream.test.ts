@@ -1,9 +1,9 @@
-/** The rules of one Watch RPC: ids, answers, refusals, cancels, progress. */
+/** The rules of one Watch RPC: IDs, responses, rejections, cancellation and progress. */
 import { describe, expect, it } from 'vitest';
 import type { WatchResponse } from '#core/gen/rpc.ts';
 import { bytes, text, World } from './world.ts';
 
-/** What is not at its default, with the header's revision as @. */
+/** The fields that differ from their defaults, with the header's revision as `@`. */
 function brief(response: WatchResponse): Record<string, unknown> {
   const { header, events, ...fields } = response;
   const set = Object.entries(fields).filter(([, value]) => value !== false && value !== 0 && value !== '');
@@ -53,7 +53,7 @@ describe('WatchStream, creating', () => {
     ]);
   });
 
-  it('refuses an empty range, a negative start, an id in use; the stream lives on', () => {
+  it('rejects an empty range, a negative start revision and an ID in use, without closing the stream', () => {
     const world = new World();
     world.put('a');
     const stream = world.open();
@@ -73,26 +73,26 @@ describe('WatchStream, creating', () => {
     expect(stream.stream.size).toBe(1);
   });
 
-  it('asks for permission with the range as it came', () => {
-    const asked: string[] = [];
+  it('checks permissions with the range exactly as requested', () => {
+    const checked: string[] = [];
     const denied = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
     const stream = new World().open((key, end) => {
-      asked.push(`${text(key)},${text(end)}`);
+      checked.push(`${text(key)},${text(end)}`);
       return text(key) === 'x' ? denied : undefined;
     });
     expect(stream.create({ k: 'x' }).map(brief)).toEqual([{ ...REFUSED, '@': 1, cancelReason: denied }]);
     expect(stream.create({ k: '', end: '\0' })[0]).toMatchObject({ created: true, canceled: false });
-    expect(asked).toEqual(['x,', '\0,\0']);
+    expect(checked).toEqual(['x,', '\0,\0']);
   });
 
-  it('refuses more watchers than the hub may have', () => {
+  it("rejects a watcher above the hub's limit", () => {
     const stream = new World({ watchersMax: 1 }).open();
     expect(stream.create({ k: 'a' }).map(brief)).toEqual([{ watchId: 0n, created: true, '@': 1 }]);
     const reason = 'etcdserver: too many requests';
     expect(stream.create({ k: 'a' }).map(brief)).toEqual([{ ...REFUSED, '@': 1, cancelReason: reason }]);
   });
 
-  it('created comes first, then the cancel, when the start is compacted; the compact revision itself can be read', () => {
+  it('sends created and then canceled for a compacted start revision, but accepts the compaction revision itself', () => {
     const world = new World();
     for (let i = 0; i < 9; i++) world.put('a');
     world.history.compact(5);
@@ -106,7 +106,7 @@ describe('WatchStream, creating', () => {
     expect(brief(stream.sink.take().at(-1)!)).toEqual({ watchId: 1n, '@': 10, events: 6 });
   });
 
-  it('keeps the id of a compacted watch taken, and progress unanswered, until the client cancels it', () => {
+  it('reserves the ID of a compacted watch, and ignores progress requests, until the client cancels it', () => {
     const world = new World();
     for (let i = 0; i < 9; i++) world.put('a');
     world.history.compact(5);
@@ -122,7 +122,7 @@ describe('WatchStream, creating', () => {
     expect(stream.create({ k: 'a', watchId: 6n })[0]).toMatchObject({ watchId: 6n, canceled: false });
   });
 
-  it('starts in the future when asked to', () => {
+  it('supports a start revision in the future', () => {
     const world = new World();
     const stream = world.open();
     stream.create({ k: 'a', startRevision: 4 });
@@ -134,7 +134,7 @@ describe('WatchStream, creating', () => {
     ]);
   });
 
-  it('does not keep the request: its buffer may be reused', () => {
+  it('copies the keys of the request, whose buffer may be reused', () => {
     const world = new World();
     const stream = world.open();
     const key = bytes('a');
@@ -146,7 +146,7 @@ describe('WatchStream, creating', () => {
     expect(brief(stream.sink.take().at(-1)!)).toEqual({ watchId: 0n, '@': 2, events: 1 });
   });
 
-  it('ignores a message with nothing in it', () => {
+  it('ignores an empty request', () => {
     const { stream, sink } = new World().open();
     stream.request({ createRequest: undefined, cancelRequest: undefined, progressRequest: undefined });
     expect(sink.responses).toEqual([]);
@@ -167,7 +167,7 @@ describe('WatchStream, cancelling', () => {
     expect(stream.sink.take()).toEqual([]);
   });
 
-  it('comes after the events that were sent, and drops those that a full sink did not take', () => {
+  it('sends the cancel response after the events already sent, and drops unsent events', () => {
     const world = new World({ streamBacklogBytesMax: 60 });
     const stream = world.open();
     stream.create({ k: 'a' });
@@ -212,7 +212,7 @@ describe('WatchStream, cancelling', () => {
 });
 
 describe('WatchStream, progress', () => {
-  it('responds to a request with id -1 only if there is a watcher and all have everything', () => {
+  it('responds to a progress request only if the stream has watchers and all are synced', () => {
     const world = new World();
     world.put('a');
     const stream = world.open();
@@ -267,7 +267,7 @@ describe('WatchStream, fragments', () => {
   const big = (count: number): [string, string][] =>
     Array.from({ length: count }, (_, i) => [`k${i}`, 'v'.repeat(100)]);
 
-  it('splits a large response between events for those who asked, all but the last marked', () => {
+  it('splits a large response between events for watchers that set fragment, and marks all but the last part', () => {
     const world = new World({ fragmentBytes: 400 });
     const stream = world.open();
     stream.create({ k: '', end: '\0', fragment: true });
@@ -275,15 +275,15 @@ describe('WatchStream, fragments', () => {
     stream.sink.take();
     world.write(...big(7));
     const responses = stream.sink.take();
-    const whole = responses.filter(({ watchId }) => watchId === 1n);
-    expect(whole.map(brief)).toEqual([{ watchId: 1n, '@': 2, events: 7 }]);
+    const unfragmented = responses.filter(({ watchId }) => watchId === 1n);
+    expect(unfragmented.map(brief)).toEqual([{ watchId: 1n, '@': 2, events: 7 }]);
     const fragments = responses.filter(({ watchId }) => watchId === 0n);
     expect(fragments.map(brief)).toEqual([
       { watchId: 0n, '@': 2, fragment: true, events: 3 },
       { watchId: 0n, '@': 2, fragment: true, events: 3 },
       { watchId: 0n, '@': 2, events: 1 },
     ]);
-    expect(fragments.flatMap(({ events }) => events)).toEqual(whole[0]!.events);
+    expect(fragments.flatMap(({ events }) => events)).toEqual(unfragmented[0]!.events);
   });
 
   it('sends an event larger than the limit alone', () => {

@@ -1,4 +1,4 @@
-/** A store, a clock-less hub over it and recording sinks: what the tests of src/core/watch share. */
+/** Shared by the watch tests: a store, a hub without a clock, and recording sinks. */
 import { compareBytes, concatBytes, toBinaryString } from '#core/base/bytes.ts';
 import { decodeEvent, decodeKeyValue, encodeKeyValue } from '#core/gen/mvccpb.ts';
 import { decodeWatchResponse, type WatchCreateRequest, type WatchRequest, type WatchResponse } from '#core/gen/rpc.ts';
@@ -21,14 +21,14 @@ interface Version {
   readonly deleted: boolean;
 }
 
-/** Every event in a list. Answers nothing about what is compacted: to ask is an error. */
+/** A history that keeps every event in a list. Reading a compacted revision throws. */
 export class MemoryHistory implements WatchHistory {
   currentRev = 1;
   compactRev = -1;
   readonly events: MvccEvent[] = [];
   reads = 0;
   kvReads = 0;
-  /** What is read is there only after arrive(). */
+  /** Reads complete only after arrive(). */
   isLate = false;
   #asked = new Set<number>();
   #arrived = new Set<number>();
@@ -70,7 +70,7 @@ export class MemoryHistory implements WatchHistory {
     this.compactRev = rev;
   }
 
-  /** Whether there is something new to read. */
+  /** Whether a pending read has become available. */
   arrive(): boolean {
     this.#arrived = this.#asked;
     this.#asked = new Set();
@@ -127,7 +127,7 @@ export class RecordingSink implements WatchSink {
   readonly responses: WatchResponse[] = [];
   readonly raw: Uint8Array[] = [];
   backlogBytes = 0;
-  /** Called with each response before it counts. */
+  /** Called with each response before it is added to the backlog. */
   onSend: ((response: WatchResponse) => void) | undefined;
 
   send(response: Uint8Array): void {
@@ -155,7 +155,7 @@ export interface TestStream {
   create(request: Partial<WatchCreateRequest> & { readonly k?: string; readonly end?: string }): WatchResponse[];
   cancel(id: bigint): WatchResponse[];
   progress(): WatchResponse[];
-  /** Hands everything to the network. */
+  /** Drains the stream's backlog. */
   drain(): void;
 }
 
@@ -202,7 +202,7 @@ export class World {
     if (events.length > 0) this.hub.notify(this.history.currentRev, events);
   }
 
-  /** As write, for a revision that watchers are to read from history. */
+  /** Like write(), for a revision that watchers must read from history. */
   writeLarge(...writes: Write[]): void {
     const keys = this.history.apply(writes).map(({ key }) => key);
     keys.sort(compareBytes);
@@ -218,7 +218,7 @@ export class World {
     this.write([key, undefined]);
   }
 
-  /** Everybody catches up as far as their sinks allow. */
+  /** Lets all watchers catch up as far as their sinks allow. */
   settle(unitsMax = 1000): void {
     for (let slices = 0; this.hub.catchUp(unitsMax) || this.history.arrive(); slices++) {
       if (slices > 1_000_000) throw new Error('catching up does not end');
@@ -269,7 +269,7 @@ function show(response: WatchResponse): string[] {
   });
 }
 
-/** All that watcher `id` got, in order. */
+/** All events that watcher `id` received, in order. */
 export function eventsOf({ sink }: Pick<TestStream, 'sink'>, id: bigint): string[] {
   return sink.responses.filter(({ watchId }) => watchId === id).flatMap(show);
 }

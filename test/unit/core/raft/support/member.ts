@@ -1,4 +1,4 @@
-/** One Raft member with a disk, a state machine and an outbox, all in memory and under the test's control. */
+/** One Raft member with an in-memory disk, state machine and outbox, all controlled by the test. */
 import { must } from '#core/base/assert.ts';
 import { SeededRandom, type Random } from '#core/base/random.ts';
 import { decodeAnyConfChange } from '#core/raft/conf-change.ts';
@@ -68,7 +68,7 @@ export class Member {
     this.raft = this.#boot();
   }
 
-  /** Takes all Readys there are. Writes and entries to apply pile up until sync() and apply(). */
+  /** Takes all pending Readys. Writes and committed entries queue up until sync() and apply(). */
   takeReadys(): void {
     while (this.raft.hasReady()) {
       const ready = this.raft.ready();
@@ -77,7 +77,7 @@ export class Member {
       this.unsynced.push(ready);
       this.unapplied.push(...ready.committedEntries);
       this.readStates.push(...ready.readStates);
-      // What has nothing to write waits only for what came before it.
+      // A Ready without writes waits only for earlier Readys.
       if (this.unsynced.length === 1 && !writes(ready)) this.sync(1);
     }
   }
@@ -97,7 +97,7 @@ export class Member {
     }
   }
 
-  /** Applies up to `count` entries, then says so once. */
+  /** Applies up to `count` entries, and reports the applied index once. */
   apply(count = this.unapplied.length): void {
     const entries = this.unapplied.splice(0, count);
     for (const entry of entries) {
@@ -131,7 +131,7 @@ export class Member {
     disk.entries.splice(0, dropped);
   }
 
-  /** Power loss: the first `writesKept` waiting writes made it to the disk, and of the next one `entriesKept` entries. */
+  /** Simulates a power loss that keeps the first `writesKept` pending writes, and `entriesKept` entries of the next. */
   crash(writesKept = 0, entriesKept = 0): void {
     for (const ready of this.unsynced.slice(0, writesKept)) write(this.disk, ready, Infinity);
     const torn = this.unsynced[writesKept];
@@ -175,7 +175,7 @@ export class Member {
     this.raft.snapshotInstalled(index);
   }
 
-  /** A snapshot is of the state machine as it is when the message leaves. */
+  /** A snapshot holds the state machine as of the time the message is sent. */
   #post(messages: readonly Message[]): void {
     for (const message of messages) {
       if (message.type === MessageType.MsgSnap) {
@@ -192,7 +192,7 @@ function writes(ready: Ready): boolean {
   return ready.hardState !== undefined || ready.entries.length > 0 || ready.snapshot !== undefined;
 }
 
-/** Writes as Ready demands; only `entriesKept` entries, and no hard state, of a write that was torn. */
+/** Performs a Ready's write. A torn write keeps only `entriesKept` entries and no hard state. */
 function write(disk: Disk, { snapshot, entries, hardState }: Ready, entriesKept: number): void {
   if (snapshot?.metadata !== undefined) {
     const { index, term } = snapshot.metadata;

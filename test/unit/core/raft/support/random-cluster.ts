@@ -14,10 +14,10 @@ import { toHex } from '../../../../support/hex.ts';
 export interface Scenario {
   readonly seed: number;
   readonly voters: number;
-  /** Members that the configuration does not hold at first. */
+  /** Members that are not in the initial configuration. */
   readonly spares: number;
   readonly steps: number;
-  /** Configuration changes happen. */
+  /** Whether the run includes configuration changes. */
   readonly reconfigure: boolean;
 }
 
@@ -29,9 +29,9 @@ export class RandomCluster {
   readonly #scenario: Scenario;
   readonly #random: SeededRandom;
   readonly #members: Member[] = [];
-  /** What is under way. */
+  /** Messages in flight. */
   #wire: Message[] = [];
-  /** Members that get and send nothing. */
+  /** Partitioned members. */
   #cutOff = new Set<bigint>();
   #nextValue = 1;
   #nextRead = 1;
@@ -43,7 +43,7 @@ export class RandomCluster {
   readonly #committed: { term: number; knownIn: number }[] = [{ term: 0, knownIn: 0 }];
   readonly #hashes = new Map<number, number>();
   readonly #confStates = new Map<number, string>();
-  /** By read id: the highest index known to be committed when it was asked for. */
+  /** By read ID: the highest index known to be committed when the read was requested. */
   readonly #reads = new Map<number, number>();
   readonly #watermarks = new Map<bigint, { raft: unknown; term: number; committed: number; applied: number }>();
   /** How often each thing worth testing happened. */
@@ -220,7 +220,7 @@ export class RandomCluster {
     member.raft.proposeConfChange(v1 ? { id: 0n, ...single(), context: EMPTY } : change);
   }
 
-  /** Everything works again: a leader must emerge, and what it is given must be applied by every member. */
+  /** Ends all faults. A leader must emerge, and every member must apply its proposals. */
   #heal(): void {
     this.#cutOff = new Set();
     this.#wire = [];

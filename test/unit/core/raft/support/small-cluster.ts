@@ -3,10 +3,13 @@ import { newMessage } from '#core/raft/messages.ts';
 import type { Entry, Message } from '#core/raft/types.ts';
 import { Member, confState, emptyDisk, type Disk, type Tuning } from './member.ts';
 
-/** Draws the least: the election timeout is exactly electionTicks. */
+/** Always returns the minimum, so that the election timeout is exactly electionTicks. */
 const LEAST = { below: (): number => 0, fraction: (): number => 0 };
 
-/** Members 1..n, all voters unless `disk` says otherwise, with instant disks and a perfect network to cut at will. */
+/**
+ * Members 1..n with instant disks and a perfect network that the test can partition. All are voters unless `disk`
+ * overrides that.
+ */
 export class SmallCluster {
   readonly members: Member[];
   readonly cutOff = new Set<bigint>();
@@ -29,7 +32,7 @@ export class SmallCluster {
       if (wire.length === 0) return;
       for (const message of wire) this.#deliver(message);
     }
-    throw new Error('the cluster does not come to rest');
+    throw new Error('the cluster does not become idle');
   }
 
   elect(id: number): Member {
@@ -68,7 +71,7 @@ export function diskWithLog(terms: readonly number[], fields: { term: number; co
   return disk;
 }
 
-/** Takes out what the member has sent. */
+/** Removes and returns the messages that the member has sent. */
 export function sent(member: Member, type?: number): Message[] {
   const taken = member.outbox.filter((m) => type === undefined || m.type === type);
   member.outbox = member.outbox.filter((m) => !taken.includes(m));
