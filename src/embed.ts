@@ -139,7 +139,7 @@ async function openServer(config: ServerConfig, deps: StartParts, opened: Opened
     backup: backup?.makeWriter,
     ...(await dataSources(config, record, logger)),
     backupSource: backupSource(config),
-    findInitialCluster: (startConfig) => findInitialCluster(startConfig, { clock, logger }),
+    findInitialCluster: (startConfig, signal) => findInitialCluster(startConfig, { clock, logger, signal }),
   });
   opened.push(() => member.stop());
   await completeRestore(member.state);
@@ -222,17 +222,17 @@ async function restorer(config: ServerConfig, logger: RootLogger): Promise<DataS
   const { removeInterrupted, restoreAtStart } = await import('#member/restore/restore-at-start.ts');
   return {
     cleanUp: () => removeInterrupted(config),
-    restore: async (leaveMember) =>
-      restoreAtStart(config, restoreFrom, await directoryAccess(), logger.child('restore'), leaveMember),
+    restore: async (leaveMember, signal) =>
+      restoreAtStart(config, restoreFrom, await directoryAccess(), logger.child('restore'), leaveMember, signal),
   };
 }
 
 /** Loads the backup code only for a member that is about to bootstrap. */
 function checkBackup({ backup, dataDir }: ServerConfig, logger: RootLogger): DataSources['checkBackup'] {
   if (backup === undefined) return undefined;
-  return async (cluster) => {
+  return async (cluster, signal) => {
     const { checkBackupUnused } = await import('#member/restore/bootstrap-guard.ts');
-    await checkBackupUnused({ dataDir, url: backup.to, logger: logger.child('bootstrap') }, cluster);
+    await checkBackupUnused({ dataDir, url: backup.to, logger: logger.child('bootstrap') }, cluster, signal);
   };
 }
 
@@ -243,13 +243,14 @@ async function directoryAccess(): Promise<DirectoryAccess> {
 /** Loads the restore code only for a repair. */
 function backupSource({ backup, dataDir }: ServerConfig): BackupSource | undefined {
   if (backup === undefined) return undefined;
-  return async (range, use) =>
+  return async (range, use, signal) =>
     (await import('#member/restore/state-from-backup.ts')).stateFromBackup(
       backup,
       dataDir,
       await directoryAccess(),
       range,
       use,
+      signal,
     );
 }
 
@@ -268,7 +269,7 @@ function nodePlatform(): Platform {
     flockHolder,
     takeOuterLock,
     openBackend: (path, noSync) => openDatabase({ path, noSync, availableMemoryBytes }),
-    warmIndex: (path) => warmIndex(path, availableMemoryBytes()),
+    warmIndex: (path, signal) => warmIndex(path, availableMemoryBytes(), signal),
     openReaders: openReaderThreads,
     openStorageWorker: openStorageThread,
     verifier: threadVerifier,

@@ -1,6 +1,7 @@
 /** Checks that a member's URLs in --initial-cluster match its advertised URLs. A host name matches its address. */
 import { messageOf } from '#core/base/thrown.ts';
 import type { Clock } from '#core/ports/clock.ts';
+import { sleep } from '#server/sleep.ts';
 import type { NameService } from './name-service.ts';
 
 /** A name may resolve only once its pod is running, so lookups are retried. */
@@ -10,6 +11,7 @@ const TIMEOUT_MS = 30_000;
 export interface MatchDeps {
   readonly names: Pick<NameService, 'address'>;
   readonly clock: Clock;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Both lists contain URLs without a path. Rejects with a one-line Error that says how they differ. */
@@ -57,13 +59,13 @@ async function resolveAll(urls: readonly string[], deps: MatchDeps, untilMs: num
   return resolved.toSorted();
 }
 
-async function resolve(text: string, { names, clock }: MatchDeps, untilMs: number): Promise<string> {
+async function resolve(text: string, { names, clock, signal }: MatchDeps, untilMs: number): Promise<string> {
   for (;;) {
     try {
       return await resolveUrl(text, names);
     } catch (error) {
       if (clock.monotonicMs() + RETRY_MS > untilMs) throw error;
-      await new Promise<void>((done) => void clock.after(RETRY_MS, done));
+      await sleep(clock, RETRY_MS, signal);
     }
   }
 }

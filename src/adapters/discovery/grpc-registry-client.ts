@@ -70,6 +70,8 @@ export class GrpcRegistryClient implements RegistryClient {
   /** Index of the endpoint that responded last. */
   #at = 0;
   #token: string | undefined;
+  /** Closing a channel does not end the calls that have begun. */
+  readonly #calls = new Set<{ cancel(): void }>();
 
   /** Reads the files. Throws DiscoveryError if one cannot be used. */
   constructor(access: RegistryAccess) {
@@ -117,6 +119,7 @@ export class GrpcRegistryClient implements RegistryClient {
       rpc.decodeWatchResponse,
       this.#metadata(),
     );
+    this.#calls.add(call);
     call.on('data', ({ events, canceled, cancelReason }: rpc.WatchResponse) => {
       if (canceled) reject(new Error(cancelReason === '' ? 'the watch was cancelled' : cancelReason));
       else if (onEntries(events.flatMap(putEntry))) resolve();
@@ -127,10 +130,12 @@ export class GrpcRegistryClient implements RegistryClient {
     return promise.finally(() => {
       call.on('error', () => {});
       call.cancel();
+      this.#calls.delete(call);
     });
   }
 
   close(): void {
+    for (const call of this.#calls) call.cancel();
     for (const client of this.#clients) client.close();
   }
 
@@ -199,7 +204,7 @@ export class GrpcRegistryClient implements RegistryClient {
     timeoutMs: number,
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
-      this.#current().makeUnaryRequest(
+      const call = this.#current().makeUnaryRequest(
         path,
         (message: Request) => Buffer.from(encode(message)),
         decode,
@@ -207,11 +212,13 @@ export class GrpcRegistryClient implements RegistryClient {
         this.#metadata(),
         { deadline: Date.now() + timeoutMs },
         (error, response) => {
+          this.#calls.delete(call);
           if (error !== null) reject(error);
           else if (response === undefined) reject(new Error(`${path}: no response`));
           else resolve(response);
         },
       );
+      this.#calls.add(call);
     });
   }
 

@@ -8,6 +8,7 @@ import { messageOf } from '#core/base/thrown.ts';
 import { posix } from 'node:path';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import { abortable, sleep } from '#server/sleep.ts';
 
 const PREFIX = '/_etcd/registry';
 /** The retry backoff doubles from 2 seconds to about 4 minutes. */
@@ -49,6 +50,8 @@ export interface RegistryDeps {
   readonly client: RegistryClient;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** After an abort, the caller must close the client to end the call in flight. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A permanent failure, which is not retried. */
@@ -66,7 +69,9 @@ interface Size {
  * the format of --initial-cluster. Rejects with DiscoveryError on a permanent failure, such as a full cluster.
  */
 export async function joinThroughRegistry(member: RegistryMember, deps: RegistryDeps): Promise<string> {
-  return new RegistryJoin(member, deps).run();
+  deps.signal?.throwIfAborted();
+  const joining = new RegistryJoin(member, deps).run();
+  return deps.signal === undefined ? joining : abortable(joining, deps.signal);
 }
 
 class RegistryJoin {
@@ -120,11 +125,12 @@ class RegistryJoin {
   }
 
   async #pause(reason: string, error: unknown): Promise<void> {
-    const { clock, logger } = this.#deps;
+    const { clock, logger, signal } = this.#deps;
+    signal?.throwIfAborted();
     const backoffMs = 1000 * 2 ** Math.min(++this.#failures, BACKOFF_EXPONENT_MAX);
     const text = messageOf(error);
     logger.warn('retry connecting to discovery service', { reason, backoff: `${backoffMs / 1000}s`, error: text });
-    await new Promise<void>((done) => void clock.after(backoffMs, done));
+    await sleep(clock, backoffMs, signal);
   }
 
   async #check(): Promise<Size> {

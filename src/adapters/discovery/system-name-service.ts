@@ -13,15 +13,20 @@ const TRIES = 2;
 export class SystemNameService implements NameService {
   readonly #resolver = new dns.Resolver({ timeout: TRY_MS, tries: TRIES });
   readonly #resolvConf: () => string;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(resolvConf: () => string = readResolvConf) {
+  /** `signal` cancels the SRV queries in flight. Node cannot cancel the lookup of an address. */
+  constructor(resolvConf: () => string = readResolvConf, signal?: AbortSignal) {
     this.#resolvConf = resolvConf;
+    this.#signal = signal;
+    signal?.addEventListener('abort', () => this.#resolver.cancel(), { once: true });
   }
 
   async srv(service: string, domain: string): Promise<readonly SrvRecord[]> {
     const name = `_${service}._tcp.${domain}`;
     let first: unknown;
     for (const candidate of searchNames(name, this.#resolvConf())) {
+      this.#signal?.throwIfAborted();
       try {
         const records = await this.#resolver.resolveSrv(candidate);
         return records

@@ -28,7 +28,7 @@ const HEADROOM_BYTES = 256 * 1024 ** 2;
 
 export const threadVerifier: Verifier = {
   restoreMetaPage,
-  verifyFile: (path) => runWithPauses(verifyFile(path), STEP_BYTES, nextIteration),
+  verifyFile: (path, signal) => runWithPauses(verifyFile(path), STEP_BYTES, () => nextIteration(undefined, { signal })),
   begin: (backend, options) => {
     const file = backend instanceof Database ? backend.file : undefined;
     if (!(file instanceof LmdbBackend)) throw new Error('the database is not stored in LMDB');

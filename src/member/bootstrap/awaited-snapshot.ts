@@ -17,8 +17,9 @@ export async function openLogAtSnapshot(
   snapshot: SnapshotMetadata,
   contacts: readonly Member[],
   bytesMax: number,
+  signal: AbortSignal,
 ): Promise<OpenedLog> {
-  await markSnapshotInWal(options, snapshot);
+  await markSnapshotInWal(options, snapshot, signal);
   const { wal, log } = openWal(options, snapshot.index, { bytesMax });
   const { index, term = index === snapshot.index ? snapshot.term : undefined } = log.start;
   return openedLog(wal, { ...log, start: { index, term } }, contacts);

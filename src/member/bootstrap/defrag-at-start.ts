@@ -10,6 +10,7 @@ export async function defragAtStart(
   thresholdMegabytes: number,
   logger: Logger,
   check?: CopyCheck,
+  signal?: AbortSignal,
 ): Promise<void> {
   if (thresholdMegabytes === 0) return;
   const before = backend.sizeBytes();
@@ -22,7 +23,13 @@ export async function defragAtStart(
     logger.info('Skipping defragmentation', fields);
     return;
   }
+  signal?.throwIfAborted();
+  // The backend cannot be closed before it has called back, so this waits even after an abort.
+  const abort = (): void => void backend.abortDefragment?.();
+  signal?.addEventListener('abort', abort);
   const error = await new Promise<Error | undefined>((resolve) => backend.defragment(resolve, check));
+  signal?.removeEventListener('abort', abort);
+  signal?.throwIfAborted();
   // The file is intact, and the volumes of all members may lack the space for a copy.
   if (error !== undefined) return logger.warn('failed to defragment at the start', { error: error.message });
   logger.info('finished defragmenting at the start', { ...fields, 'size-after': backend.sizeBytes() });

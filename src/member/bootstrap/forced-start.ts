@@ -5,43 +5,44 @@
  * Invariant: the member regains its vote only after the WAL has removed all other members. Otherwise a crash, followed
  * by a start without the flag, would let it vote in its old cluster without the log that it has lost.
  */
-import { promisify } from 'node:util';
 import type { Member } from '#core/membership/member.ts';
-import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import type { PeerCalls } from '#server/peers/peer-transport.ts';
 import { membersIn } from '#server/raft/members-in-log.ts';
 import { ALL } from './directory/markers.ts';
 import { forceNewCluster } from '#server/raft/forced-cluster.ts';
-import type { LogDeps, OpenedLog } from './open-log.ts';
+import { appendSynced, type LogDeps, type OpenedLog } from './open-log.ts';
+import { askPeers } from './waits.ts';
 
 /** Requests to a member before it is considered gone. */
 const ATTEMPTS = 3;
 
 /** Appends the changes that remove all other members. `members` are those that the database lists. */
 export async function forceLog(deps: LogDeps, opened: OpenedLog, members: readonly Member[]): Promise<OpenedLog> {
-  const { directory, config, applied, network } = deps;
+  const { directory, config, applied, signal } = deps;
   const { memberId: self, log } = opened;
   // A member that is only bootstrapping, or has received nothing since it joined, has no cluster to leave.
   const isBlank = applied.index === 0 && opened.entries.length === 0 && opened.hardState.term === 0;
   if (isBlank || opened.isBootstrap === true) return opened;
   // This may include removed members, which no longer respond.
   await refuseRunning(
-    network,
+    deps,
     [...members, ...membersIn(opened.entries)].filter(({ id }) => id !== self),
   );
   const peerURLs = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const { index: appliedIndex, confState } = applied;
   const { entries, changes, hardState } = forceNewCluster({ ...opened, self, peerURLs, appliedIndex, confState });
   directory.keepHistory();
-  await promisify(log.append.bind(log))(hardState, changes, 'sync');
+  await appendSynced(log, { hardState, entries: changes }, signal);
   directory.remove('rejoining');
   directory.remove('compared');
   return { ...opened, hardState, entries };
 }
 
-async function refuseRunning(network: PeerNetwork, others: readonly Member[]): Promise<void> {
-  const running = (await Promise.all(others.map((other) => findRunning(network, other)))).find(
-    (other) => other !== undefined,
+async function refuseRunning({ network, signal }: LogDeps, others: readonly Member[]): Promise<void> {
+  const asking = others.map((other) =>
+    askPeers(network.calls(undefined), signal, (calls) => findRunning(calls, other)),
   );
+  const running = (await Promise.all(asking)).find((other) => other !== undefined);
   if (running === undefined) return;
   const { name, id, peerURLs } = running;
   throw new Error(
@@ -65,15 +66,10 @@ export function noteForced({ directory, config, options: { logger } }: LogDeps):
  * Returns `other` if it is still running. The response must list it, because another cluster may use its URLs by now.
  * The request is retried, because a busy member may miss one and all of its data is at stake.
  */
-async function findRunning(network: PeerNetwork, other: Member): Promise<Member | undefined> {
-  const calls = network.calls(undefined);
-  try {
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      const known = await calls.members(other.peerURLs).catch(() => undefined);
-      if (known !== undefined) return known.members.some(({ id }) => id === other.id) ? other : undefined;
-    }
-    return undefined;
-  } finally {
-    calls.close();
+async function findRunning(calls: PeerCalls, other: Member): Promise<Member | undefined> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const known = await calls.members(other.peerURLs).catch(() => undefined);
+    if (known !== undefined) return known.members.some(({ id }) => id === other.id) ? other : undefined;
   }
+  return undefined;
 }

@@ -22,11 +22,12 @@ export interface InitialCluster {
 }
 
 /** Rejects with an Error of one line. */
-export type FindInitialCluster = (config: ServerConfig) => Promise<InitialCluster>;
+export type FindInitialCluster = (config: ServerConfig, signal: AbortSignal) => Promise<InitialCluster>;
 
 export interface InitialClusterDeps {
   readonly clock: Clock;
   readonly logger: RootLogger;
+  readonly signal?: AbortSignal | undefined;
   /** Resolves host names. Default: the system's resolver. */
   readonly names?: NameService | undefined;
 }
@@ -48,8 +49,8 @@ export async function findInitialCluster(config: ServerConfig, deps: InitialClus
   return initialCluster;
 }
 
-async function nameService({ names }: InitialClusterDeps): Promise<NameService> {
-  return names ?? new (await import('#adapters/discovery/system-name-service.ts')).SystemNameService();
+async function nameService({ names, signal }: InitialClusterDeps): Promise<NameService> {
+  return names ?? new (await import('#adapters/discovery/system-name-service.ts')).SystemNameService(undefined, signal);
 }
 
 async function matchOwnEntry(
@@ -60,7 +61,7 @@ async function matchOwnEntry(
   const advertised = config.initialAdvertisePeerUrls.map(({ text }) => text);
   const listed = members.find(({ name }) => name === config.name)?.peerURLs ?? [];
   if (listed.join() === advertised.join()) return;
-  await checkAdvertised(config.name, listed, advertised, { clock: deps.clock, names: await nameService(deps) });
+  await checkAdvertised(config.name, listed, advertised, { ...deps, names: await nameService(deps) });
 }
 
 async function fromSrv(
@@ -102,7 +103,7 @@ async function fromRegistry(
   logger.info('Bootstrapping cluster using v3 discovery.', { 'discovery-endpoints': discovery.endpoints });
   try {
     const client = new GrpcRegistryClient(discovery);
-    const text = await joinThroughRegistry({ token, id, entry }, { client, clock: deps.clock, logger }).finally(() =>
+    const text = await joinThroughRegistry({ token, id, entry }, { ...deps, client, logger }).finally(() =>
       client.close(),
     );
     logger.info('discovery joined cluster successfully', { cluster: text });

@@ -14,6 +14,7 @@ import type { InitialMember } from '#server/raft/bootstrap.ts';
 import { DataLossCheck } from '#server/peers/data-loss-check.ts';
 import { newest, roleOf } from '#server/peers/known-members.ts';
 import type { PeerCalls, PeerMembers } from '#server/peers/peer-transport.ts';
+import { sleep } from '#server/sleep.ts';
 import type { InitialCluster } from './initial-members.ts';
 
 /** Under write load a follower is often a few entries behind for a moment, so the first retries come quickly. */
@@ -26,6 +27,7 @@ export interface JoinDeps {
   readonly calls: PeerCalls;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly signal?: AbortSignal | undefined;
 }
 
 interface FoundCluster extends PeerMembers {
@@ -72,11 +74,11 @@ export async function prepareJoin(
 async function isConfirmedNew(
   check: DataLossCheck,
   { members, self }: FoundCluster,
-  { clock, logger }: JoinDeps,
+  { clock, logger, signal }: JoinDeps,
 ): Promise<boolean | undefined> {
   const others = members.filter(({ id }) => id !== self.id);
   const urls = new Map(others.map(({ id, peerURLs }) => [id, peerURLs]));
-  const wait = backoff(clock);
+  const wait = backoff(clock, signal);
   for (;;) {
     const finding = await check.poll(urls);
     if (finding.kind !== 'undecided') return finding.kind === 'new';
@@ -96,17 +98,18 @@ async function isConfirmedNew(
 }
 
 /** Returns a function that waits before the next attempt, and calls `warn` when a warning is due. */
-function backoff(clock: Clock): (warn: () => void) => Promise<void> {
+function backoff(clock: Clock, signal: AbortSignal | undefined): (warn: () => void) => Promise<void> {
   let retryMs = RETRY_MS_MIN;
   let warnAtMs = clock.monotonicMs() + FIRST_WARNING_MS;
   return (warn) => {
+    signal?.throwIfAborted();
     if (clock.monotonicMs() >= warnAtMs) {
       warnAtMs = clock.monotonicMs() + NEXT_WARNING_MS;
       warn();
     }
     const delayMs = retryMs;
     retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
-    return new Promise((resolve) => void clock.after(delayMs, resolve));
+    return sleep(clock, delayMs, signal);
   };
 }
 
@@ -114,10 +117,10 @@ function backoff(clock: Clock): (warn: () => void) => Promise<void> {
 async function findWithRetries(
   config: ServerConfig,
   initialCluster: InitialCluster,
-  { calls, clock, logger }: JoinDeps,
+  { calls, clock, logger, signal }: JoinDeps,
 ): Promise<Discovered> {
   const deadlineMs = clock.monotonicMs() + config.joinRetryMs;
-  const wait = backoff(clock);
+  const wait = backoff(clock, signal);
   for (;;) {
     try {
       const discovered = await findCluster(config, initialCluster, calls);

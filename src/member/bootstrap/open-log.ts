@@ -19,7 +19,7 @@ import { DataLossCheck } from '#server/peers/data-loss-check.ts';
 import type { PeerCalls, PeerNetwork } from '#server/peers/peer-transport.ts';
 import { WalError, walMisfit } from '#adapters/storage/wal/errors.ts';
 import { createWal, openWal } from '#adapters/storage/wal/open.ts';
-import type { InitialCluster, FindInitialCluster } from './initial-members.ts';
+import type { InitialCluster } from './initial-members.ts';
 import { prepareJoin } from './join-cluster.ts';
 import { lostDatabase } from './lost-database.ts';
 import type { AppliedState } from '#server/state/applied-state.ts';
@@ -27,6 +27,8 @@ import { listSegments, readWal, type WalContents } from '#adapters/storage/wal/r
 import type { WalOptions } from '#adapters/storage/wal/wal-options.ts';
 import type { DataDirectory } from './directory/data-directory.ts';
 import { assert } from '#core/base/assert.ts';
+import { abortable } from '#server/sleep.ts';
+import { askPeers } from './waits.ts';
 
 /** No more of the log than this is loaded for followers that lag behind. A follower that lacks more gets a snapshot. */
 const CATCHUP_BYTES_MAX = 32 * 1024 ** 2;
@@ -53,7 +55,8 @@ export interface LogDeps {
   readonly config: ServerConfig;
   readonly applied: AppliedState;
   readonly network: PeerNetwork;
-  readonly findInitialCluster: FindInitialCluster;
+  readonly findInitialCluster: () => Promise<InitialCluster>;
+  readonly signal: AbortSignal;
 }
 
 /** Rejects with a one-line Error if the existing log cannot be used. */
@@ -61,7 +64,7 @@ export async function reopenLog(deps: LogDeps): Promise<OpenedLog> {
   const { directory, applied } = deps;
   const first = applied.index === 0 ? await unwrittenBootstrap(deps) : undefined;
   const { wal, log } = openAtApplied(deps);
-  if (first !== undefined) return writeFirst(wal, first);
+  if (first !== undefined) return writeFirst(wal, first, deps.signal);
   return closeOnFailure(wal, () => {
     const opened = describeLog(deps, wal, log);
     // Only the first starts open the log at the restored snapshot. --restore-from is not an operator's decision.
@@ -70,7 +73,16 @@ export async function reopenLog(deps: LogDeps): Promise<OpenedLog> {
   });
 }
 
-export async function closeOnFailure<T>(log: DurableLog, body: () => T | Promise<T>): Promise<T> {
+/** Appends durably. A WAL waits for free disk space until it is closed, which the caller must do after an abort. */
+export function appendSynced(
+  log: DurableLog,
+  { hardState, entries }: Pick<OpenedLog, 'hardState' | 'entries'>,
+  signal: AbortSignal,
+): Promise<void> {
+  return abortable(promisify(log.append.bind(log))(hardState, entries, 'sync'), signal);
+}
+
+async function closeOnFailure<T>(log: DurableLog, body: () => T | Promise<T>): Promise<T> {
   try {
     return await body();
   } catch (error) {
@@ -94,7 +106,7 @@ async function unwrittenBootstrap({
   if (!mayBootstrap || listSegments(fs, dir).length > 1) return undefined;
   const { entries, hardState, lastIndex, metadata } = readWal(fs, dir, 0);
   if (entries.length > 0 || lastIndex > 0 || hardState.term > 0) return undefined;
-  const first = bootstrapOf(config, await findInitialCluster(config));
+  const first = bootstrapOf(config, await findInitialCluster());
   if (first.self.id === metadata.nodeID && first.clusterId === metadata.clusterID) return first;
   throw new Error(`the WAL in ${dir} was begun with other flags, and never used: remove it`);
 }
@@ -103,6 +115,7 @@ async function unwrittenBootstrap({
 export async function markSnapshotInWal(
   options: WalOptions,
   { index, term, confState }: SnapshotMetadata,
+  signal: AbortSignal = new AbortController().signal,
 ): Promise<void> {
   const { wal, log } = openWal(options, undefined);
   const { term: current, vote, commit } = log.hardState;
@@ -114,8 +127,8 @@ export async function markSnapshotInWal(
   const isMarked = log.marks.some((mark) => mark.index === index && mark.term === term);
   if (!isMarked) {
     await closeOnFailure(wal, async () => {
-      await promisify(wal.markSnapshot.bind(wal))({ index, term, confState });
-      await promisify(wal.append.bind(wal))(hardState, [], 'sync');
+      await abortable(promisify(wal.markSnapshot.bind(wal))({ index, term, confState }), signal);
+      await appendSynced(wal, { hardState, entries: [] }, signal);
     });
   }
   await promisify(wal.close.bind(wal))();
@@ -162,32 +175,25 @@ function describeLog({ options: { dir }, applied }: LogDeps, wal: DurableLog, lo
 /** Creates the log of a member that has none. */
 export async function createLog(deps: LogDeps, step: 'join' | 'bootstrap'): Promise<OpenedLog> {
   assert(deps.applied.index === 0, 'a new log needs an empty database', { appliedIndex: deps.applied.index });
-  const initialCluster = await deps.findInitialCluster(deps.config);
-  const calls = deps.network.calls(undefined);
-  try {
-    return await (step === 'join' ? joinCluster : bootstrapCluster)(deps, initialCluster, calls);
-  } finally {
-    calls.close();
-  }
+  return (step === 'join' ? joinCluster : bootstrapCluster)(deps, await deps.findInitialCluster());
 }
 
 async function bootstrapCluster(
-  { options, config }: LogDeps,
+  { options, config, network, signal }: LogDeps,
   initialCluster: InitialCluster,
-  calls: PeerCalls,
 ): Promise<OpenedLog> {
   const first = bootstrapOf(config, initialCluster);
-  await refuseSecondBootstrap(first, calls, options.clock);
-  return writeFirst(createWal(options, { nodeID: first.self.id, clusterID: first.clusterId }), first);
+  await askPeers(network.calls(undefined), signal, (calls) => refuseSecondBootstrap(first, calls, options.clock));
+  return writeFirst(createWal(options, { nodeID: first.self.id, clusterID: first.clusterId }), first, signal);
 }
 
 function bootstrapOf({ name }: ServerConfig, { members, token }: InitialCluster): Bootstrap {
   return bootstrap(sha1, members, token, name);
 }
 
-async function writeFirst(log: DurableLog, first: Bootstrap): Promise<OpenedLog> {
+async function writeFirst(log: DurableLog, first: Bootstrap, signal: AbortSignal): Promise<OpenedLog> {
   const { self, clusterId, hardState, entries, members } = first;
-  await closeOnFailure(log, () => promisify(log.append.bind(log))(hardState, entries, 'sync'));
+  await closeOnFailure(log, () => appendSynced(log, first, signal));
   const logStart = { index: 0, term: 0 };
   return {
     memberId: self.id,
@@ -213,12 +219,13 @@ async function refuseSecondBootstrap({ self, members }: Bootstrap, calls: PeerCa
 
 /** Joins a cluster that already lists this member's peer URLs. The log starts empty and is filled by the leader. */
 async function joinCluster(
-  { options, directory, config }: LogDeps,
+  { options, directory, config, network, signal }: LogDeps,
   initialCluster: InitialCluster,
-  calls: PeerCalls,
 ): Promise<OpenedLog> {
   const { clock, logger } = options;
-  const { clusterId, members, self, rejoining } = await prepareJoin(config, initialCluster, { calls, clock, logger });
+  const { clusterId, members, self, rejoining } = await askPeers(network.calls(undefined), signal, (calls) =>
+    prepareJoin(config, initialCluster, { calls, clock, logger, signal }),
+  );
   if (rejoining.isCertain) {
     logger.warn('the cluster knows this member with data: it does not vote until it has caught up', {
       member: self.id.toString(16),

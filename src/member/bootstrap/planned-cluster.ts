@@ -4,6 +4,7 @@ import { sha1 } from '#adapters/platform/sha1.ts';
 import type { PeerMembers, PeerNetwork } from '#server/peers/peer-transport.ts';
 import { BOOTSTRAP_TERM, bootstrap } from '#server/raft/bootstrap.ts';
 import type { InitialCluster } from './initial-members.ts';
+import { askPeers } from './waits.ts';
 
 export interface PlannedCluster {
   readonly id: bigint;
@@ -16,6 +17,7 @@ export function plannedCluster(
   { members: initial, token }: InitialCluster,
   name: string,
   network: PeerNetwork,
+  signal: AbortSignal,
 ): PlannedCluster {
   const { self, members, clusterId } = bootstrap(sha1, initial, token, name);
   const others = members.filter(({ id }) => id !== self.id);
@@ -27,9 +29,7 @@ export function plannedCluster(
       throw new Error('the peer knows of no such cluster');
     };
     // The first confirmation decides, so a peer that is down does not delay the start.
-    return Promise.any(others.map(confirm))
-      .catch(() => false)
-      .finally(() => calls.close());
+    return askPeers(calls, signal, () => Promise.any(others.map(confirm)).catch(() => false));
   };
   return { id: clusterId, hasPeers: others.length > 0, isRunning };
 }

@@ -3,15 +3,8 @@ import { join } from 'node:path';
 import { isDamage } from '#core/base/damage.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import { DataDirectory } from '../bootstrap/directory/data-directory.ts';
-import { beginsAtFirstEntry, lostDatabase } from '../bootstrap/lost-database.ts';
-import {
-  hasLostDatabase,
-  planStart,
-  type Action,
-  type StartConfig,
-  type StartState,
-  type StartStep,
-} from '../bootstrap/start-plan.ts';
+import { beginsAtFirstEntry } from '../bootstrap/lost-database.ts';
+import { planStart, type StartConfig, type StartState, type StartStep } from '../bootstrap/start-plan.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';
 import { lockIdle } from './idle-directory.ts';
 import { appliedIndexOf } from './verify-directory.ts';
@@ -41,21 +34,33 @@ export function nextStart(dataDir: string, walDir = ''): NextStart {
 /** Passes over the routine steps by assuming their effect. */
 function forecast(directory: DataDirectory): NextStart {
   const { files, dataDir, databaseDir, walDir } = directory;
-  const config: StartConfig = { dataDir, walDir, forceNewCluster: false, initialClusterState: 'new' };
-  let state: StartState = { ...directory.inspect(), hasDatabaseDir: true, done: new Set(), appliedIndex: undefined };
+  const config: StartConfig = {
+    dataDir,
+    walDir,
+    forceNewCluster: false,
+    initialClusterState: 'new',
+    hasVerifier: true,
+  };
+  let state: StartState = {
+    ...directory.inspect(),
+    hasDatabaseDir: true,
+    isMemberLocked: true,
+    done: [],
+    appliedIndex: undefined,
+  };
   const { database, markers } = state;
   for (;;) {
     const step = planStart(state, config);
     if (step.kind === 'refuse') return { step: 'refuse', detail: step.reason };
-    if (step.kind === 'check') state = { ...state, done: new Set<Action>(['check']) };
+    if (step.kind === 'check') state = { ...state, done: ['check'] };
+    else if (step.kind === 'forget-repair') state = { ...state, markers: { ...markers, repairs: undefined } };
+    else if (step.kind === 'read-wal') state = { ...state, walBeginsAtFirstEntry: beginsAtFirstEntry(files, walDir) };
     else if (step.kind === 'discard-snapshot') state = { ...state, snapshot: undefined };
     else if (step.kind === 'open-database') {
-      if (hasLostDatabase(state) && !beginsAtFirstEntry(files, walDir))
-        return { step: 'refuse', detail: lostDatabase(config) };
       state = { ...state, appliedIndex: database === undefined ? 0 : appliedIndexOf(join(databaseDir, database)) };
     } else {
       const rejoining = markers.rejoining && 'the member has not caught up since it started without its log';
-      return { step: step.kind, detail: markers.repairs?.pending?.fault ?? rejoining };
+      return { step: step.kind, detail: state.markers.repairs?.pending?.fault ?? rejoining };
     }
   }
 }

@@ -24,7 +24,8 @@ import { presentSegments } from '#adapters/storage/wal/recovery.ts';
 import { findOwnDatabase } from '../migrate/own-database.ts';
 import { LocalMember } from '../wiring/local-member.ts';
 import type { MemberDeps } from '../wiring/member-deps.ts';
-import { openMemberState, type MemberState } from '../bootstrap/member-state.ts';
+import type { MemberState } from '../bootstrap/member-state.ts';
+import { openMemberState } from '../bootstrap/start.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 import { threadVerifier } from '#adapters/workers/verify-thread.ts';
 import { lockIdle } from './idle-directory.ts';
@@ -113,6 +114,7 @@ async function withOfflineMember<T>(
     const deps = memberDeps(workDir);
     const repairing = onLoss && {
       platform: { ...deps.platform, verifier: threadVerifier },
+      repairMode: 'copy' as const,
       onLoss: (warning: string) => onLoss(renamed(warning)),
     };
     const end = await settleLog({ ...deps, ...repairing }, directory.committedOnly);

@@ -18,8 +18,10 @@ const LIST_TIMEOUT_MS = 10_000;
 export async function checkBackupUnused(
   { dataDir, url, logger }: { readonly dataDir: string; readonly url: string; readonly logger: Logger },
   cluster: PlannedCluster,
+  signal?: AbortSignal,
 ): Promise<void> {
-  const generations = await listWithin(url, LIST_TIMEOUT_MS).catch((error: unknown): Generation[] => {
+  const generations = await listWithin(url, LIST_TIMEOUT_MS, signal).catch((error: unknown): Generation[] => {
+    signal?.throwIfAborted();
     logger.warn('cannot reach the backup: bootstrapping without checking whether it holds data of this cluster', {
       backup: redactUrl(url),
       error: messageOf(error),

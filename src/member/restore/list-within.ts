@@ -6,14 +6,19 @@ import { listBackup } from '#adapters/backup/read-chain.ts';
 import { untilAborted } from '#adapters/backup/until-aborted.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 
-export async function listWithin(url: string, idleTimeoutMs: number): Promise<Generation[]> {
-  const timeout = new IdleTimeout(new NodeClock(), idleTimeoutMs, new AbortController().signal);
+export async function listWithin(
+  url: string,
+  idleTimeoutMs: number,
+  stopped: AbortSignal = new AbortController().signal,
+): Promise<Generation[]> {
+  const timeout = new IdleTimeout(new NodeClock(), idleTimeoutMs, stopped);
   const { signal } = timeout;
   const list = async (): Promise<Generation[]> => {
     const store = await openObjectStore(url);
     try {
+      signal.throwIfAborted();
       timeout.refresh();
-      return await listBackup({ store, signal }, () => timeout.refresh());
+      return await listBackup({ store, signal }, () => signal.aborted || timeout.refresh());
     } finally {
       await store.close();
     }

@@ -9,7 +9,7 @@ import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { redactUrl } from '#adapters/backup/redact-url.ts';
 import { findShadowing, shadowingText } from '#adapters/backup/shadowing.ts';
 import { messageOf } from '#core/base/thrown.ts';
-import { IncompleteBackup, restoreBackup, type Restored } from './restore-backup.ts';
+import { IncompleteBackup, restoreBackup, type RestoreBackupOptions, type Restored } from './restore-backup.ts';
 import { removeUnfinished } from './restore.ts';
 import type { RestoreFromConfig } from '#adapters/config/backup-config.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
@@ -34,9 +34,10 @@ export async function restoreAtStart(
   access: DirectoryAccess,
   logger: Logger,
   leaveMember: () => Promise<void>,
+  signal?: AbortSignal,
 ): Promise<void> {
   const url = redactUrl(from.url);
-  const generations = await listWithin(from.url, LIST_TIMEOUT_MS).catch((error: unknown) => {
+  const generations = await listWithin(from.url, LIST_TIMEOUT_MS, signal).catch((error: unknown) => {
     throw new Error(`${config.dataDir} has no data, and the backup at ${url} cannot be listed: ${messageOf(error)}`, {
       cause: error,
     });
@@ -61,9 +62,11 @@ export async function restoreAtStart(
   const startMs = performance.now();
   logger.info('there are no data: restoring them from the backup', { from: url });
   await leaveMember();
+  signal?.throwIfAborted();
   clearMemberDir(config.dataDir, logger);
   try {
-    logRestored(logger, await restoreNewest(config, from, access, keyChooser(from, generations, logger)), startMs);
+    const keyFor = keyChooser(from, generations, logger);
+    logRestored(logger, await restoreNewest(config, from, { access, keyFor, signal }), startMs);
   } catch (error) {
     throw error instanceof IncompleteBackup ? incompleteError(error, url) : error;
   }
@@ -79,8 +82,7 @@ type KeyChooser = (generation: Generation) => BackupKey | undefined;
 async function restoreNewest(
   config: ServerConfig,
   from: RestoreFromConfig,
-  access: DirectoryAccess,
-  keyFor: KeyChooser,
+  { access, keyFor, signal }: Required<Pick<RestoreBackupOptions, 'access' | 'keyFor' | 'signal'>>,
 ): Promise<Restored> {
   const { dataDir, walDir, name, initialCluster, initialClusterToken, initialAdvertisePeerUrls } = config;
   const store = await openObjectStore(from.url);
@@ -93,6 +95,7 @@ async function restoreNewest(
       exact: false,
       tolerated: from.allowIncomplete === true ? ['missing', 'damaged'] : [],
       access,
+      signal,
       dataDir,
       walDir,
       isLocked: true,

@@ -136,8 +136,8 @@ async function restoreOnce(
   damaged: ReadonlyMap<string, string>,
   isRelisted: boolean,
 ): Promise<Restored> {
-  const { store, target, exact, tolerated = ['missing'] } = options;
-  const signal = new AbortController().signal;
+  const { store, target, exact, tolerated = ['missing'], signal = new AbortController().signal } = options;
+  signal.throwIfAborted();
   const generations = await listBackup({ store, signal });
   const { chain, shortfall } = planRestore(generations, target, damaged);
   if (shortfall?.cause === 'missing' && !isRelisted) throw new UnconfirmedGap();
@@ -186,6 +186,7 @@ export async function assemble(
   const commitTimes = [{ index: start.index, timeMs: start.timeMs }];
   const entries = async function* (): AsyncGenerator<readonly LoggedEntry[]> {
     for await (const batch of chainBatches(source, chain)) {
+      source.signal.throwIfAborted();
       commitTimes.push({ index: batch.entries.at(-1)?.index ?? 0, timeMs: batch.timeMs });
       yield batch.entries;
     }
@@ -226,6 +227,7 @@ export async function downloadSnapshot(source: BackupSource, { snapshot }: Chain
   try {
     let at = 0;
     for await (const chunk of readObject(source, snapshot.name)) {
+      source.signal.throwIfAborted();
       file.write(chunk, at);
       at += chunk.length;
     }

@@ -41,6 +41,8 @@ export interface RestoreOptions {
   readonly isLocked?: boolean | undefined;
   /** They appear atomically with the restored data. */
   readonly markers?: Markers | undefined;
+  /** An abort makes the restore fail, unless it is almost complete. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 type Directories = Pick<RestoreOptions, 'dataDir' | 'walDir'>;
@@ -82,17 +84,21 @@ export async function inEmptyDirectory<T>(options: RestoreOptions, body: () => P
 }
 
 async function writeDirectory(options: RestoreOptions): Promise<void> {
-  const { file } = options;
+  const { file, signal } = options;
   const first = bootstrapOf(options);
   const work = unfinishedIn(options.dataDir);
   work.create();
   const progress = await startProgress('Restoring');
+  const advance = (share: number): void => {
+    signal?.throwIfAborted();
+    progress.update(share);
+  };
   try {
     await withDatabase(file, async (reader, source) => {
-      if (!options.skipHashCheck) await checkHash(file, source, (share) => progress.update(share / 3));
+      if (!options.skipHashCheck) await checkHash(file, source, (share) => advance(share / 3));
       const target = work.files.open(join(work.databaseDir, ETCD_DATABASE_FILE), 'create');
       try {
-        const onProgress = (share: number): void => progress.update((1 + 2 * share) / 3);
+        const onProgress = (share: number): void => advance((1 + 2 * share) / 3);
         await writeRestored(reader, target, { first, bumpRevision: options.bumpRevision, onProgress });
         target.sync();
       } finally {

@@ -24,9 +24,10 @@ export async function stateFromBackup(
   access: DirectoryAccess,
   range: WalRange,
   use: (file: string) => Promise<void>,
+  signal: AbortSignal,
 ): Promise<void> {
   const key = keyFile === '' ? undefined : parseBackupKey(keyFile, readGivenFile(keyFile));
-  const listed = await listWithin(to, LIST_TIMEOUT_MS);
+  const listed = await listWithin(to, LIST_TIMEOUT_MS, signal);
   const generations = listed.filter(({ name, snapshots }) => name.key === keyId(key) && snapshots.length > 0);
   const store = await openObjectStore(to);
   const work = join(dataDir, BACKUP_WORK);
@@ -34,10 +35,11 @@ export async function stateFromBackup(
   try {
     for (;;) {
       const chain = ownChain(generations, range, damaged);
-      const source = { store, key, signal: new AbortController().signal };
+      const source = { store, key, signal };
       try {
         return await use((await assemble({ target: {}, access }, source, chain, work)).file);
       } catch (error) {
+        signal.throwIfAborted();
         if (!(error instanceof DamagedObject) || damaged.has(error.object)) throw error;
         damaged.set(error.object, error.message);
       }

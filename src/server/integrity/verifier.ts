@@ -8,8 +8,8 @@ export interface Verifier {
    * one. Returns whether it did.
    */
   restoreMetaPage(path: string, skipsUnreadable?: boolean): boolean;
-  /** Checks a closed database. Resolves to the first finding, if any. */
-  verifyFile(path: string): Promise<Finding | undefined>;
+  /** Checks a closed database. Resolves to the first finding, if any. Rejects soon after an abort. */
+  verifyFile(path: string, signal?: AbortSignal): Promise<Finding | undefined>;
   /**
    * Checks the backend's newest commit, which stays pinned until the result has settled. undefined: that is not possible
    * at this instant.

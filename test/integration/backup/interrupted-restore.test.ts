@@ -7,7 +7,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { must } from '#core/base/assert.ts';
 import { takeOuterLock } from '#member/bootstrap/directory/outer-lock.ts';
 import { Scope } from '#server/scope.ts';
-import { openMemberState } from '#member/bootstrap/member-state.ts';
+import { openMemberState } from '#member/bootstrap/start.ts';
 import { directoryAccess } from '#member/offline/offline-member.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { NodeFileSystem } from '#adapters/platform/node-file-system.ts';

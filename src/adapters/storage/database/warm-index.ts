@@ -13,10 +13,10 @@ const WAIT_MS = 750;
 const MEMORY_SHARE = 1 / 4;
 const BYTES_MAX = 1024 ** 3;
 
-export function warmIndex(path: string, availableMemoryBytes: number): Promise<void> {
+export function warmIndex(path: string, availableMemoryBytes: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, WAIT_MS);
-    void prefetchTables(path, STEPS, Math.min(availableMemoryBytes * MEMORY_SHARE, BYTES_MAX)).finally(() => {
+    void prefetchTables(path, STEPS, Math.min(availableMemoryBytes * MEMORY_SHARE, BYTES_MAX), signal).finally(() => {
       clearTimeout(timer);
       resolve();
     });

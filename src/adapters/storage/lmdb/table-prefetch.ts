@@ -37,13 +37,18 @@ export interface PrefetchStep {
 }
 
 /** Runs the steps in order, until `bytesMax` are read. Resolves to the bytes read. An error only ends the prefetch. */
-export async function prefetchTables(path: string, steps: readonly PrefetchStep[], bytesMax: number): Promise<number> {
+export async function prefetchTables(
+  path: string,
+  steps: readonly PrefetchStep[],
+  bytesMax: number,
+  signal?: AbortSignal,
+): Promise<number> {
   let file: FileHandle | undefined;
   let prefetch: Prefetch | undefined;
   try {
     file = await open(path, 'r');
     const { pageBytes, mainRoot } = readNewestCommit(file.fd);
-    prefetch = new Prefetch(file, pageBytes, bytesMax);
+    prefetch = new Prefetch(file, pageBytes, bytesMax, signal);
     await prefetch.run(mainRoot, steps);
   } catch {
     // A missing or damaged file is reported when it is opened.
@@ -59,11 +64,13 @@ class Prefetch {
   readonly #file: FileHandle;
   readonly #pageBytes: number;
   readonly #bytesMax: number;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(file: FileHandle, pageBytes: number, bytesMax: number) {
+  constructor(file: FileHandle, pageBytes: number, bytesMax: number, signal: AbortSignal | undefined) {
     this.#file = file;
     this.#pageBytes = pageBytes;
     this.#bytesMax = bytesMax;
+    this.#signal = signal;
   }
 
   async run(mainRoot: number, steps: readonly PrefetchStep[]): Promise<void> {
@@ -112,7 +119,7 @@ class Prefetch {
     const readGroups = async (): Promise<void> => {
       const buffer = new Uint8Array(READ_BYTES_MAX);
       for (const group of groups) {
-        if (this.bytesRead >= this.#bytesMax) return;
+        if (this.bytesRead >= this.#bytesMax || this.#signal?.aborted === true) return;
         const first = group[0] as number;
         const length = ((group.at(-1) as number) + 1 - first) * pageBytes;
         this.bytesRead += length;

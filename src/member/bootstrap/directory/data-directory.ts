@@ -37,12 +37,14 @@ export interface DataPaths {
   readonly walDir?: string | undefined;
 }
 
-/** What the names of the files, the guards and the markers say. The database and the WAL are not read for it. */
+/** What the names and sizes of the files, the guards and the markers say. The database and the WAL are not read for it. */
 export interface DirectoryState {
   readonly hasDatabaseDir: boolean;
   readonly hasWal: boolean;
   /** The file that holds quorate's database. */
   readonly database: OwnDatabase | undefined;
+  /** The size of that file. */
+  readonly databaseBytes: number | undefined;
   /** A file of storage format 1 or of an interrupted upgrade exists. */
   readonly needsUpgrade: boolean;
   /** The guard counts as `none`. */
@@ -97,6 +99,7 @@ export class DataDirectory {
       hasDatabaseDir,
       hasWal: this.hasWal(),
       database,
+      databaseBytes: database && files.sizeOf(join(databaseDir, database)),
       needsUpgrade: database === FORMAT_1_FILE || names.some((name) => ofUpgrade.includes(name)),
       etcdDatabase: this.#etcdDatabase(),
       isMigrating: names.includes(MIGRATION_MARKER) || names.includes(FORMAT_1_MIGRATION_MARKER),

@@ -40,11 +40,11 @@ export class SkippedMarkers {
     }
   }
 
-  /** Throws a read failure if `peers` is skipped. */
-  requirePeers(): void {
-    if (!this.has('peers')) return;
+  /** If `peers` is skipped: the read failure that ends a start which needs the list. */
+  get peersFailure(): Error | undefined {
+    if (!this.has('peers')) return undefined;
     const cause = this.#failures.get('peers');
-    throw new Error(`member/peers is needed to recover this member's data: ${messageOf(cause)}`, { cause });
+    return new Error(`member/peers is needed to recover this member's data: ${messageOf(cause)}`, { cause });
   }
 
   /** Call once the database and the log are open. KnownPeers and RunMark rewrite their own markers. */

@@ -13,6 +13,7 @@
 import { assert, must } from '#core/base/assert.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import { sleep } from '#server/sleep.ts';
 import { DirectoryInUseError, DirectoryLock } from '#adapters/storage/directory-lock.ts';
 import type { DataDirectory } from './data-directory.ts';
 
@@ -34,6 +35,7 @@ export interface StartLockDeps {
   readonly platform: LockPlatform;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly signal: AbortSignal;
 }
 
 export class StartLock {
@@ -122,7 +124,7 @@ export class StartLock {
   }
 
   async #whenFree(take: () => unknown): Promise<void> {
-    const { clock, logger } = this.#deps;
+    const { clock, logger, signal } = this.#deps;
     for (let isFirst = true; ; isFirst = false) {
       try {
         return void take();
@@ -130,7 +132,7 @@ export class StartLock {
         if (!(error instanceof DirectoryInUseError)) throw error;
         if (isFirst) logger.warn(`${error.message}; waiting until that has ended`);
       }
-      await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve));
+      await sleep(clock, POLL_MS, signal);
     }
   }
 }

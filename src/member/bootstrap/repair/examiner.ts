@@ -15,6 +15,7 @@ import { readFileBytes, removeIfThere } from '#adapters/storage/atomic-files.ts'
 import { DAMAGED_FILE, DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { examineWal, type ExaminedWal } from '#adapters/storage/wal/examine.ts';
 import { TEMP_SUFFIX } from '#adapters/storage/wal/format.ts';
+import { nextIteration } from '../waits.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import type { DatabaseFacts, RepairFacts } from './plan-repair.ts';
 import { mayResume, type RepairRecord, type SetAside } from './repair-record.ts';
@@ -29,6 +30,7 @@ export interface ExaminerDeps extends Pick<IncomingDeps, 'open'> {
   readonly verifier: Verifier;
   readonly record: RepairRecord;
   readonly clock: Clock;
+  readonly signal: AbortSignal;
 }
 
 export interface Examination {
@@ -71,18 +73,15 @@ export class Examiner {
   }
 
   async examine(): Promise<Examination> {
-    const { directory, segmentBytes, record, clock } = this.#deps;
+    const { directory, segmentBytes, record, clock, signal } = this.#deps;
     const { files, walDir } = directory;
     // The probes come first. If a failure of the storage ended after the examination, they would blame a sound file.
     const databaseScope = this.#scopeOfFailure('database');
     const walScope = this.#scopeOfFailure('wal');
     const isOutvoted = record.pending?.majority !== undefined && record.pending.step === undefined;
     const finding = isOutvoted ? undefined : await this.#verify(this.#path);
-    const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
-    const wal = await runWithPauses(
-      examineWal({ fs: files, dir: walDir, segmentBytes }, walScope === 'file'),
-      1,
-      pause,
+    const wal = await runWithPauses(examineWal({ fs: files, dir: walDir, segmentBytes }, walScope === 'file'), 1, () =>
+      nextIteration(clock, signal),
     );
     const scopes = [
       this.#noteVerdict('database', finding?.isUnreadable === true) && databaseScope,
@@ -108,9 +107,9 @@ export class Examiner {
   }
 
   async #verify(path: string): Promise<Finding | undefined> {
-    const { directory, verifier } = this.#deps;
+    const { directory, verifier, signal } = this.#deps;
     if (this.#verified.has(path)) return this.#verified.get(path);
-    const finding = directory.files.exists(path) ? await verifier.verifyFile(path) : undefined;
+    const finding = directory.files.exists(path) ? await verifier.verifyFile(path, signal) : undefined;
     if (finding?.isUnreadable !== true) this.#verified.set(path, finding);
     return finding;
   }

@@ -17,9 +17,11 @@ export type DatabaseFacts =
   /** `outvoted`: its results differ from the majority's. `foreign`: it belongs to another member than the WAL does. */
   | { readonly verdict: 'outvoted' | 'foreign' };
 
+/** `report`: --auto-repair=false. `forced`: --force-new-cluster. `copy`: an offline command reads a copy. */
+export type RepairMode = 'automatic' | 'report' | 'forced' | 'copy';
+
 export interface RepairFacts {
-  /** `report`: --auto-repair=false. `forced`: --force-new-cluster. `copy`: an offline command reads a copy. */
-  readonly mode: 'automatic' | 'report' | 'forced' | 'copy';
+  readonly mode: RepairMode;
   readonly database: DatabaseFacts;
   readonly wal: Verdict;
   /** The entries after the WAL's last fault. undefined: the end of the log, the term and the vote are uncertain. */

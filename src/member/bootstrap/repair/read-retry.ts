@@ -4,6 +4,8 @@ import { messageOf } from '#core/base/thrown.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
+import type { Scope } from '#server/scope.ts';
+import { sleep } from '#server/sleep.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 
 const PAUSE_MS = 500;
@@ -12,9 +14,11 @@ const REMINDER_MS = 60_000;
 export interface RetryDeps {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly signal: AbortSignal;
 }
 
-export interface StartRetryDeps extends RetryDeps {
+export interface StartRetryDeps extends Omit<RetryDeps, 'signal'> {
+  readonly scope: Pick<Scope, 'signal'>;
   readonly directory: DataDirectory;
   readonly config: Pick<ServerConfig, 'initialCluster' | 'initialClusterState' | 'readRetryMs'>;
 }
@@ -29,13 +33,13 @@ export class RetryPause {
   }
 
   wait(message: string, fault: string): Promise<void> {
-    const { clock, logger } = this.#deps;
+    const { clock, logger, signal } = this.#deps;
     const atMs = clock.monotonicMs();
     if (this.#logged?.message !== message || atMs - this.#logged.atMs >= REMINDER_MS) {
       logger.error(message, { fault });
       this.#logged = { message, atMs };
     }
-    return new Promise((resolve) => void clock.after(PAUSE_MS, resolve));
+    return sleep(clock, PAUSE_MS, signal);
   }
 }
 
@@ -44,7 +48,7 @@ export class RetryPause {
  * one and rejects, and a cluster member continues. A failed attempt must release what it has opened.
  */
 export async function retryReads<T>(deps: StartRetryDeps, attempt: (isOverdue: boolean) => Promise<T>): Promise<T> {
-  const pause = new RetryPause(deps);
+  const pause = new RetryPause({ ...deps, signal: deps.scope.signal });
   for (let sinceMs: number | undefined; ;) {
     const isOverdue = sinceMs !== undefined && deps.clock.monotonicMs() - sinceMs >= deps.config.readRetryMs;
     try {

@@ -6,6 +6,7 @@
  * - The repair is recorded before the first file is replaced. After a crash at any step it is still pending, and the
  *   next start reaches the same result.
  * - `member/rejoining` is written before the log is given up, and nothing here removes it.
+ * - No step begins after an abort, and an aborted source does not count as a failed one.
  */
 import { join } from 'node:path';
 import { assert, must } from '#core/base/assert.ts';
@@ -20,6 +21,8 @@ import { isAtOrAfter } from '#core/raft/raft-log.ts';
 import type { LogPosition } from '#core/raft/types.ts';
 import { askForSources, type PeerSources } from '#server/integrity/peer-sources.ts';
 import type { PeerNetwork } from '#server/peers/peer-transport.ts';
+import { sleep } from '#server/sleep.ts';
+import { askPeers } from '../waits.ts';
 import { discardIncoming, incomingMetadata, type IncomingDeps } from '../../snapshot/incoming-snapshot.ts';
 import { DAMAGED_FILE, DATABASE_FILE } from '#adapters/storage/database-files.ts';
 import { walMisfit } from '#adapters/storage/wal/errors.ts';
@@ -37,7 +40,7 @@ import {
 } from './damaged-files.ts';
 import { EMPTY_STATE, Examiner, type Examination, type ExaminerDeps } from './examiner.ts';
 import type { KnownCluster } from './known-peers.ts';
-import { planRepair, type RepairFacts, type RepairStep } from './plan-repair.ts';
+import { planRepair, type RepairFacts, type RepairMode, type RepairStep } from './plan-repair.ts';
 import { RetryPause } from './read-retry.ts';
 import { refusalAdvice } from './refusals.ts';
 import { isDatabaseSetAside, type PendingRepair, type RepairSource } from './repair-record.ts';
@@ -54,16 +57,21 @@ export interface WalRange {
  * Calls `use` with a bbolt file that holds a state of this member within `range`. Rejects with a message that names the
  * missing entries if the backup has none.
  */
-export type BackupSource = (range: WalRange, use: (file: string) => Promise<void>) => Promise<void>;
+export type BackupSource = (
+  range: WalRange,
+  use: (file: string) => Promise<void>,
+  signal: AbortSignal,
+) => Promise<void>;
 
 export interface RepairDeps extends ExaminerDeps, Pick<IncomingDeps, 'importDatabase'> {
-  readonly config: Pick<ServerConfig, 'autoRepair' | 'readRetryMs' | 'forceNewCluster'>;
+  readonly config: Pick<ServerConfig, 'readRetryMs'>;
+  readonly mode: RepairMode;
   readonly lock: LogLock;
   /** undefined: the member is not known to have peers. Throws if the list is unreadable. */
   readonly cluster: () => KnownCluster | undefined;
   readonly network: Pick<PeerNetwork, 'calls'>;
   readonly backup: BackupSource | undefined;
-  /** For a copy of a directory: the entries that a damaged WAL has lost are given up. Gets a line for each damage. */
+  /** Gets a line for each damage, which says what is lost. */
   readonly onLoss: ((warning: string) => void) | undefined;
   readonly logger: Logger;
 }
@@ -104,6 +112,7 @@ export class Repair {
       const own = this.#facts(found);
       const facts = planRepair(own) === 'ask-peers' ? { ...own, offered: await this.#askPeers(own) } : own;
       const step = planRepair(facts);
+      this.#deps.signal.throwIfAborted();
       this.#tried.add(step);
       const next = await this.#take(step, found, facts);
       if (next === 'open') return;
@@ -112,21 +121,19 @@ export class Repair {
   }
 
   async #backOff(): Promise<void> {
-    const { record, clock, logger } = this.#deps;
+    const { record, clock, logger, signal } = this.#deps;
     const { pending, delayMs } = record;
     if (pending === undefined || pending.step !== undefined || pending.isUnreadable === true || delayMs === 0) return;
     logger.error('damage keeps recurring: replace the disk of this member', { 'repair-in': `${delayMs / 1000}s` });
-    await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+    await sleep(clock, delayMs, signal);
   }
 
   #facts({ database, wal, readFailure, setAside }: Examination): RepairFacts {
-    const { config, directory, record, backup, onLoss } = this.#deps;
+    const { mode, directory, record, backup } = this.#deps;
     const cluster = this.#deps.cluster();
     const others = cluster?.members.filter(({ id }) => id !== cluster.memberId) ?? [];
-    const forces = config.forceNewCluster && directory.read('forced') === undefined;
-    const serverMode = !config.autoRepair ? 'report' : forces ? 'forced' : 'automatic';
     return {
-      mode: onLoss === undefined ? serverMode : 'copy',
+      mode,
       database,
       wal: wal.isUnreadable ? 'unreadable' : wal.fault === undefined ? 'sound' : 'damaged',
       tail: wal.tail,
@@ -149,15 +156,12 @@ export class Repair {
   }
 
   /** The peers cannot reach this member meanwhile, so no two members count on each other's log. */
-  async #askPeers({ tail, readFailure, setAside }: RepairFacts): Promise<PeerSources> {
+  #askPeers({ tail, readFailure, setAside }: RepairFacts): Promise<PeerSources> {
     const cluster = must(this.#deps.cluster(), 'known peers');
-    const calls = this.#deps.network.calls(cluster.clusterId);
+    const { network, signal } = this.#deps;
     const mayRecover = readFailure !== undefined || setAside?.isUnreadable === true;
-    try {
-      return await askForSources(calls, { ...cluster, indexMin: tail?.continuesFrom ?? 0, mayRecover });
-    } finally {
-      calls.close();
-    }
+    const query = { ...cluster, indexMin: tail?.continuesFrom ?? 0, mayRecover };
+    return askPeers(network.calls(cluster.clusterId), signal, (calls) => askForSources(calls, query));
   }
 
   /** Resolves to what comes next: opening the files, another examination, or another plan for the same findings. */
@@ -245,7 +249,7 @@ export class Repair {
       await replace();
       return this.#replacedFrom(source);
     } catch (error) {
-      if (isReadFailure(error)) throw error;
+      if (isReadFailure(error) || this.#deps.signal.aborted) throw error;
       this.#deps.logger.warn('a source of the repair has failed', { source, error: messageOf(error) });
       this.#failures.set(source, `The ${source} cannot repair it: ${messageOf(error)}`);
       // The failure may have come after the rename.
@@ -257,13 +261,19 @@ export class Repair {
     const { continuesFrom, lastIndex } = must(found.wal.tail, 'end of the log');
     const entryAt = (index: number): Entry | undefined => this.#readTail(found.wal, index - 1).entries[0];
     const backup = must(this.#deps.backup, 'backup');
-    return backup({ continuesFrom, lastIndex, entryAt }, (source) => this.#rebuild(found, { source }));
+    return backup(
+      { continuesFrom, lastIndex, entryAt },
+      (source) => this.#rebuild(found, { source }),
+      this.#deps.signal,
+    );
   }
 
   #rebuild(found: Examination, source: ImportSource): Promise<void> {
-    const { directory, importDatabase, record } = this.#deps;
+    const { directory, importDatabase, record, signal } = this.#deps;
     this.#begin(found);
-    return replaceDatabase(directory, !isDatabaseSetAside(record), (target) => importDatabase({ ...source, target }));
+    return replaceDatabase(directory, !isDatabaseSetAside(record), (target) =>
+      importDatabase({ ...source, target, signal }),
+    );
   }
 
   #setDatabaseAside(found: Examination): void {
@@ -312,16 +322,17 @@ export class Repair {
 
   /** The WAL lacks entries that this member may have acknowledged, and perhaps its last term and vote. */
   #replaceLostLog(found: Examination): void {
-    const { directory, record, cluster, onLoss, logger } = this.#deps;
+    const { mode, directory, record, cluster, onLoss, logger } = this.#deps;
     const { wal, applied: start = EMPTY_STATE } = found;
     const { memberId: nodeID = 1n, clusterId: clusterID = 1n } = cluster() ?? {};
     const metadataBytes = wal.metadataBytes ?? encodeMetadata({ nodeID, clusterID });
-    const entries = onLoss === undefined ? [] : readableEntries(directory.files, directory.walDir, start.index);
+    // No leader will send a copy its entries.
+    const entries = mode === 'copy' ? readableEntries(directory.files, directory.walDir, start.index) : [];
     const term = Math.max(wal.tail?.hardState.term ?? 0, entries.at(-1)?.term ?? start.term);
     onLoss?.(`${this.#causeOf(found).fault}; any writes after entry ${start.index + entries.length} are missing`);
     if (found.applied === undefined) this.#setDatabaseAside(found);
     else this.#begin(found);
-    if (onLoss === undefined) {
+    if (mode !== 'copy') {
       directory.markRolledBack(term);
       logger.warn('the WAL has lost entries: this member does not vote until it has caught up');
     }
@@ -355,13 +366,13 @@ export class Repair {
   }
 
   #causeOf({ finding, applied, wal }: Examination): PendingRepair {
-    const { directory, record, onLoss } = this.#deps;
+    const { mode, directory, record } = this.#deps;
     const { fault, isUnreadable, tail } = wal;
     if (finding !== undefined) return finding;
     if (fault !== undefined) return { file: 'wal', fault, isUnreadable };
     const { continuesFrom, lastIndex } = must(tail, 'end of an intact log');
     const index = applied?.index ?? 0;
-    if (index > lastIndex || (onLoss !== undefined && index > 0))
+    if (index > lastIndex || (mode === 'copy' && index > 0))
       return { file: 'wal', fault: walMisfit(directory.walDir, continuesFrom, lastIndex, index) };
     const state = index === 0 ? 'missing or empty' : `at entry ${index}`;
     const behind = `the database is ${state}, and the WAL continues from entry ${continuesFrom}`;

@@ -6,7 +6,7 @@
 import type { DataDirectory } from '../directory/data-directory.ts';
 
 /** Assumed if the count is unreadable. It is enough to have a database of any size verified. */
-const UNKNOWN_EXITS = 2;
+export const UNKNOWN_EXITS = 2;
 
 export class RunMark {
   /** The consecutive runs before this one that ended abnormally. */

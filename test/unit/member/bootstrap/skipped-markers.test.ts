@@ -6,6 +6,7 @@ import { retryReads } from '#member/bootstrap/repair/read-retry.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { silentLogger } from '#core/ports/logger.ts';
 import { EMPTY_BASELINE, NO_AGREEMENT } from '#server/integrity/baselines.ts';
+import { Scope } from '#server/scope.ts';
 import { config } from '../../adapters/config/run.ts';
 import { closeState } from './data-directory.ts';
 import { CheckedDirectory, START_STATES } from './start-states.ts';
@@ -30,7 +31,9 @@ test('a healthy member starts without its unreadable markers after the retries, 
   const { directory, heal } = await prepare('killed', /(peers|agreement|running)$/);
   await expect(open(directory, false)).rejects.toThrow('EIO');
   const deps = { clock: new NodeClock(), logger: silentLogger, config: { ...config([]), readRetryMs: 100 } };
-  const state = await retryReads({ ...deps, directory: directory.real }, (isOverdue) => open(directory, isOverdue));
+  const state = await retryReads({ ...deps, scope: new Scope(), directory: directory.real }, (isOverdue) =>
+    open(directory, isOverdue),
+  );
   const members = [{ id: 1n, name: '', peerURLs: ['http://a:2380'], clientURLs: [], isLearner: false }];
   state.knownPeers.save({ memberId: 1n, clusterId: 9n, members });
   heal();

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { messageOf } from '#core/base/thrown.ts';
 import type { MemberState } from '#member/bootstrap/member-state.ts';
-import { planStart, type Action, type StartConfig, type StartState } from '#member/bootstrap/start-plan.ts';
+import { planStart, type StartConfig, type StartState } from '#member/bootstrap/start-plan.ts';
 import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { silentLogger, type Logger } from '#core/ports/logger.ts';
 import { membersAfter } from '#server/raft/forced-cluster.ts';
@@ -156,13 +156,16 @@ test('no combination of directory state and flags replaces data, skips a repair,
     hasDatabaseDir: [true],
     hasWal: both,
     database: [undefined, FORMAT_1_FILE, DATABASE_FILE],
+    databaseBytes: [0],
     needsUpgrade: both,
     etcdDatabase: ['none', 'empty-file', 'data'],
     isMigrating: both,
     snapshot: [undefined, { index: 5, term: 1, confState: confStateOf() }],
     hasSnapshotFiles: both,
     markers: [{}, { diverged: '' }, { forced: true }, { repairs }],
-    done: [new Set<Action>(['clean-up']), new Set<Action>(['check'])],
+    done: [['clean-up'], ['check']],
+    isMemberLocked: [true],
+    walBeginsAtFirstEntry: [true],
     appliedIndex: [undefined, 0, 7],
   });
   const configs = combinations<StartConfig>({
@@ -172,6 +175,7 @@ test('no combination of directory state and flags replaces data, skips a repair,
     initialClusterState: ['new', 'existing'],
     hasRestoreFrom: both,
     isAlone: both,
+    hasVerifier: [true],
   });
   const rules: Partial<Record<string, (state: StartState, config: StartConfig) => unknown>> = {
     restore: (state, { hasRestoreFrom, isAlone }) =>

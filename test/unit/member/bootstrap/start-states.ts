@@ -61,6 +61,9 @@ export class CheckedDirectory extends DataDirectory {
 type Part = (directory: DataDirectory) => unknown;
 
 const noDatabaseDir: Part = ({ files }) => files.removeDir(DATABASE_DIR);
+const noMemberDir: Part = ({ files }) => {
+  for (const dir of [DATABASE_DIR, WAL_DIR, `${DATA_DIR}/member`]) files.removeDir(dir);
+};
 const wal: Part = (directory) => directory.writeLog({ term: 2, vote: 2n, commit: 5 }, [1, 1, 1, 2, 2]);
 /** The log now begins at entry 10, so it cannot rebuild the database. */
 const compacted: Part = (directory) => markSnapshotInWal(directory.walOptions(), { index: 10, term: 2, confState });
@@ -124,6 +127,7 @@ export interface StartCase {
 
 export const START_STATES: Readonly<Record<string, StartCase>> = {
   empty: { parts: [noDatabaseDir], steps: 'create check open-database bootstrap' },
+  'empty, without member/': { parts: [noMemberDir], steps: 'create lock-member check open-database bootstrap' },
   'empty, joining': { parts: [], flags: JOIN, deps: { network }, steps: 'check open-database join' },
   'empty, with an empty backup': {
     parts: [noDatabaseDir],
@@ -164,7 +168,7 @@ export const START_STATES: Readonly<Record<string, StartCase>> = {
     deps: { restorer, askRecord },
     steps: 'clean-up check open-database reopen',
   },
-  killed: { parts: [wal, database, marked({ running: 1 })], steps: 'check open-database reopen' },
+  killed: { parts: [wal, database, marked({ running: 1 })], steps: 'verify open-database reopen' },
   rejoining: { parts: [wal, database, rejoining], steps: 'check open-database reopen' },
   diverged: { parts: [wal, database, marked({ diverged: 'x' })], flags: FORCE, steps: '', refusal: /conflicts with/ },
   'format 1, rejoining': { parts: [wal, database, format1, rejoining], steps: 'upgrade check open-database reopen' },
@@ -194,7 +198,7 @@ export const START_STATES: Readonly<Record<string, StartCase>> = {
   'forced while a repair awaits the leader': {
     parts: [wal, rejoining, repair('rejoining', 'replacing')],
     flags: FORCE,
-    steps: 'check open-database',
+    steps: 'check read-wal open-database',
     refusal: /no peer has replaced it/,
   },
   'no WAL': {
@@ -203,23 +207,31 @@ export const START_STATES: Readonly<Record<string, StartCase>> = {
     steps: 'clean-up open-database check open-database',
     refusal: /its WAL in .* is not/,
   },
-  'no database, the whole WAL': { parts: [wal], steps: 'check open-database reopen' },
+  'no database, the whole WAL': { parts: [wal], steps: 'check read-wal open-database reopen' },
   'no database, with peers': {
     parts: [wal, compacted, peers],
     deps: { network },
     steps: 'repair open-database await-state',
   },
-  'no database and no source': { parts: [wal, compacted], steps: 'check open-database', refusal: /is gone/ },
+  'no database and no source': { parts: [wal, compacted], steps: 'check read-wal', refusal: /is gone/ },
   'emptied during a restart for a repair': {
     parts: [],
     deps: { restorer, config: { ...config([`--data-dir=${DATA_DIR}`]), isRepairRestart: true } },
     steps: '',
     refusal: /has disappeared/,
   },
+  'emptied while a repair was open': {
+    parts: [repair('pending', 'replacing')],
+    steps: 'check forget-repair open-database bootstrap',
+  },
+  'killed with a damaged database, the whole WAL': {
+    parts: [wal, damagedDatabase, marked({ running: 1 })],
+    steps: 'verify read-wal open-database reopen',
+  },
   'a false alarm': { parts: [wal, database, repair('pending')], steps: 'repair open-database reopen' },
   'a damaged database, the whole WAL': {
     parts: [wal, damagedDatabase, repair('pending')],
-    steps: 'repair open-database reopen',
+    steps: 'repair read-wal open-database reopen',
   },
   'a damaged database, with peers': {
     parts: [wal, compacted, damagedDatabase, peers, repair('pending')],
@@ -229,16 +241,16 @@ export const START_STATES: Readonly<Record<string, StartCase>> = {
   'giving up the log': {
     parts: [wal, compacted, peers, repair('pending', 'discarding-log')],
     deps: { network },
-    steps: 'repair open-database reopen',
+    steps: 'repair read-wal open-database reopen',
   },
   'giving up the log while rejoining': {
     parts: [wal, compacted, peers, rejoining, repair('pending', 'discarding-log')],
     deps: { network },
-    steps: 'repair open-database reopen',
+    steps: 'repair read-wal open-database reopen',
   },
   'a truncated WAL, with peers': {
     parts: [wal, truncatedWal, database, peers],
     deps: { network },
-    steps: 'check open-database reopen open-database reopen',
+    steps: 'check open-database reopen recover open-database reopen',
   },
 };
