@@ -1,4 +1,4 @@
-/** Planted bugs in the mechanisms that hide one bad member, and storage work, from clients. */
+/** Planted bugs in the mechanisms that shield clients from one faulty member and from storage work. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export const AVAILABILITY_MUTATIONS: readonly SourceMutation[] = [

@@ -1,9 +1,9 @@
-/** Mistakes in how the backup deals with wall-clock jumps. */
+/** Planted bugs in the backup's handling of wall-clock jumps. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
   {
-    name: 'backup: times never go back, so a clock that was ahead once labels all later objects',
+    name: 'backup: timestamps never decrease, so one forward clock jump mislabels all later objects',
     edits: [
       {
         file: 'src/adapters/backup/writer.ts',
@@ -33,7 +33,7 @@ export const BACKUP_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'backup: a jump ahead is not recorded',
+    name: 'backup: a forward clock jump is not recorded',
     edits: [
       {
         file: 'src/adapters/backup/stamp-clock.ts',

@@ -6,7 +6,7 @@ import { writesBackup } from './world/sim-backup.ts';
 
 const SEEDS = Array.from({ length: 120 }, (_, at) => at + 1).filter(writesBackup);
 
-test('the runs with a backup come across jumps, expiry and refusals', { timeout: 600_000 }, async () => {
+test('simulated backups exercise clock jumps, expiry and refused restores', { timeout: 600_000 }, async () => {
   let missing: (keyof BackupCounts)[] = [
     'jumpRecords',
     'startRecords',
@@ -24,7 +24,7 @@ test('the runs with a backup come across jumps, expiry and refusals', { timeout:
   expect(missing).toEqual([]);
 });
 
-test('a run with a backup can be repeated exactly', async () => {
+test('a run with a backup is deterministic', async () => {
   for (const seed of SEEDS.slice(0, 2)) {
     const [first, second] = [await runPlan(generate(seed)), await runPlan(generate(seed))];
     expect(second.traceHash).toBe(first.traceHash);

@@ -1,4 +1,4 @@
-/** A process that runs what another one orders, until that one hangs up. */
+/** A worker process that runs the batches that its parent sends, until the parent disconnects. */
 import { type BatchOrder, runBatch } from './batch.ts';
 
 process.on('message', (order) => {

@@ -1,4 +1,4 @@
-/** Many seeds, one after the other, or in several processes at once. */
+/** Runs many seeds, sequentially or in parallel processes. */
 import { fork } from 'node:child_process';
 import { join } from 'node:path';
 import { generate } from './generator.ts';
@@ -7,7 +7,7 @@ import { type Mark, Marks } from './world/marks.ts';
 
 export interface BatchFailure {
   readonly seed: number;
-  /** Which promise was broken. */
+  /** The name of the violated invariant. */
   readonly rule: string;
   readonly message: string;
 }
@@ -20,20 +20,20 @@ export interface BatchResult {
   readonly virtualMs: number;
 }
 
-/** Seeds from `from` on. */
+/** A range of seeds that starts at `from`. */
 export interface BatchOrder {
   readonly from: number;
   readonly count: number;
-  /** Stops after so many failures. */
+  /** The batch stops after this many failures. */
   readonly failuresMax: number;
 }
 
-/** A process is given so many seeds at a time. */
+/** The number of seeds that a worker process gets at a time. */
 const SEEDS_PER_ORDER = 100;
 const WORKER = join(import.meta.dirname, 'batch-worker.ts');
 const NOTHING: BatchResult = { runs: 0, failures: [], marks: [], events: 0, virtualMs: 0 };
 
-/** `onRun` hears of each. */
+/** Calls `onRun` after each run. */
 export async function runBatch(
   { from, count, failuresMax }: BatchOrder,
   onRun: (seed: number) => void = () => {},
@@ -44,7 +44,7 @@ export async function runBatch(
   let virtualMs = 0;
   let runs = 0;
   const { stackTraceLimit } = Error;
-  // Whoever wants to know where an error came from runs the seed alone.
+  // Stack traces are slow to collect. To get one, run the seed alone.
   Error.stackTraceLimit = 0;
   try {
     for (let seed = from; seed < from + count && failures.length < failuresMax; seed++) {
@@ -63,7 +63,7 @@ export async function runBatch(
   return { runs, failures, marks: [...marks.counts], events, virtualMs };
 }
 
-/** Likewise, by `jobs` processes. `onRuns` hears how many are done. */
+/** Like runBatch, in `jobs` processes. `onRuns` receives the number of finished runs. */
 export async function runInParallel(
   order: BatchOrder,
   jobs: number,
@@ -87,7 +87,7 @@ export async function runInParallel(
   return { ...result, failures: result.failures.toSorted((a, b) => a.seed - b.seed) };
 }
 
-/** One process, until there is nothing left to do. */
+/** Feeds one worker process until no seeds remain. */
 function work(takeOrder: () => BatchOrder | undefined, done: (part: BatchResult) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     const worker = fork(WORKER, { serialization: 'advanced' });

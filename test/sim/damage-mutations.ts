@@ -1,10 +1,10 @@
-/** Mistakes in the detection and the repair of damaged data. */
+/** Planted bugs in the detection and repair of damaged data. */
 import { mutation } from './data-loss-mutations.ts';
 import type { SourceMutation } from './source-mutations.ts';
 
 export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
   mutation(
-    'a block is used without its checksum',
+    'a block is used without verifying its checksum',
     'src/adapters/storage/database/block.ts',
     'crc32(bytes.subarray(WORD_BYTES, headBytes)) === getUint32LE(bytes, 0);',
     'true;',
@@ -16,13 +16,13 @@ export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
     'if (later === -1) throw',
   ),
   mutation(
-    'a majority decides an inherited difference',
+    'a difference that members started with is resolved by majority',
     'src/server/integrity/divergence-check.ts',
     'return this.#deps.agreement.agreedBy(from, baselines);',
     'return true;',
   ),
   mutation(
-    'equal numbers of leases count as agreement',
+    'members with equal lease counts are assumed to have equal leases',
     'src/server/integrity/state-summaries.ts',
     'lessor.idChecksum;',
     '0;',
@@ -34,7 +34,7 @@ export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
     'if (image.sizeBytes < 0) {',
   ),
   mutation(
-    'a member that gives up its log votes as if it never had one',
+    'a member that discards its log votes as if it never had one',
     'src/member/bootstrap/repair/repair.ts',
     'directory.markRolledBack(current.term, end);',
     'void end;',
@@ -46,7 +46,7 @@ export const DAMAGE_MUTATIONS: readonly SourceMutation[] = [
     'fault, isUnreadable: false,',
   ),
   mutation(
-    'a log is given up without a source',
+    'a member discards its log although no peer can supply one',
     'src/member/bootstrap/repair/plan-repair.ts',
     "return offered.log ? step : 'await-peers';",
     'return step;',

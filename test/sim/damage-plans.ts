@@ -3,7 +3,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import type { DamageTarget, Fault, FaultKind, Plan, ReadFault } from './plan.ts';
 
 const DAMAGE_SEED = 17_000_023;
-/** One run in so many has damage. */
+/** One run in this many has damage. */
 const DAMAGE_EVERY = 4;
 const HORIZON_MS_MIN = 4000;
 /** These take away the healthy copies that a repair needs, and world/damage.ts cannot foresee them. */
@@ -16,7 +16,7 @@ const LOSSES: ReadonlySet<FaultKind> = new Set([
 ]);
 const TARGETS: readonly DamageTarget[] = ['source', 'source', 'source', 'index', 'wal', 'wal'];
 
-/** Uses random numbers of its own, so the rest of a plan does not depend on it. */
+/** Uses a separate random stream, so the rest of the plan is unaffected. */
 export function amidDamage(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed + DAMAGE_SEED);
   if (random.below(DAMAGE_EVERY) !== 0 || plan.knobs.restored?.emptyFounder !== undefined) return plan;
@@ -43,7 +43,7 @@ export function amidDamage(plan: Plan): Plan {
 }
 
 const READ_ERROR_SEED = 23_000_009;
-/** One run in so many has read errors. */
+/** One run in this many has read errors. */
 const READ_ERROR_EVERY = 8;
 /** Outlasts the next scrub, the retries, a restart, and the wait for a peer's state. */
 const READ_ERROR_MS_MAX = 9000;

@@ -1,4 +1,4 @@
-/** Mistakes in what protects a cluster from a member that lost data. */
+/** Planted bugs in the mechanisms that protect a cluster from a member that lost data. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export function mutation(name: string, file: string, before: string, after: string): SourceMutation {
@@ -19,7 +19,7 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
     '',
   ),
   mutation(
-    'a lagging member takes a new leader for one of another history',
+    'a lagging member mistakes a new leader for one with a conflicting history',
     'src/server/peers/history-guard.ts',
     '(await succeeds(node.linearizable()))',
     'true',
@@ -31,13 +31,13 @@ export const DATA_LOSS_MUTATIONS: readonly SourceMutation[] = [
     'const isNew: boolean | undefined = true;',
   ),
   mutation(
-    'a member that was rolled back does not notice',
+    'a member does not detect that its disk was rolled back',
     'src/core/raft/rejoining.ts',
     'if (state.rejoining !== undefined || !expectsLostEntries(state, message)) return;',
     'if (state.newcomer === undefined || !expectsLostEntries(state, message)) return;',
   ),
   mutation(
-    'a rollback is noticed only where the log is too short',
+    'a disk rollback is detected only if the log is too short',
     'src/core/raft/acknowledged.ts',
     'return commit > (acknowledged.mayHaveSent ? log.lastIndex : 0);',
     'return commit > log.lastIndex;\n  if (type >= 0) return false;',

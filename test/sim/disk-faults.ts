@@ -1,11 +1,13 @@
-/** Hung and slow disks: as one fault among many, and in runs of their own, where checks/disk-fault.ts can demand progress. */
+/**
+ * Hung and slow disks: among other faults, and in dedicated runs in which checks/disk-fault.ts can require progress.
+ */
 import { SeededRandom } from '#core/base/random.ts';
 import type { DiskTrouble, Fault, Plan } from './plan.ts';
 
 const AMID_SEED = 11_000_027;
 const UNSYNCED_SEED = 19_000_013;
 const ALONE_SEED = 13_000_033;
-/** One run in so many has a disk fault and no other. */
+/** One run in this many has a disk fault and no other fault. */
 const ALONE_EVERY = 12;
 /** The cluster has formed by then. */
 const FAULT_AT_MS = 4000;
@@ -29,7 +31,7 @@ export function amidHungDisks(plan: Plan): Plan {
   return { ...plan, faults: [...plan.faults, fault].sort((a, b) => a.atMs - b.atMs) };
 }
 
-/** In one cluster of four, a member applies entries that its disk does not take, and then loses power. */
+/** In one cluster of four, a member applies entries that are not yet durable, and then loses power. */
 export function amidUnsyncedApplies(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed + UNSYNCED_SEED);
   if (plan.knobs.members === 1 || random.below(4) !== 0) return plan;
@@ -48,7 +50,7 @@ export function amidUnsyncedApplies(plan: Plan): Plan {
   };
 }
 
-/** For some seeds, the plan with one checked disk fault in place of all others. */
+/** For some seeds, returns the plan with all faults replaced by one checked disk fault. */
 export function withDiskFaultAlone({ seed, knobs, clients }: Plan): Plan | undefined {
   const random = new SeededRandom(seed + ALONE_SEED);
   if (random.below(ALONE_EVERY) !== 0) return undefined;

@@ -1,4 +1,4 @@
-/** How soon the simulator finds each mistake that is put into a member. */
+/** Measures how quickly the simulator finds each planted bug. */
 import { fork } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { type PlanName, planOf } from './plan-file.ts';
 import { runPlan } from './run.ts';
 import { type SourceMutation, SOURCE_MUTATIONS } from './source-mutations.ts';
 
-/** Which plan finds each mistake: where to look first. */
+/** Maps each planted bug to the plan to try first. */
 const FOUND_BY = join(import.meta.dirname, 'found-by.json');
 
 export type AnyMutation = Mutation | SourceMutation;
@@ -42,7 +42,7 @@ async function findHere(mutation: Mutation, plans: readonly PlanName[]): Promise
 function findInSource(order: MutantOrder, maxMs: number | undefined): Promise<MutantReport> {
   return new Promise((resolve, reject) => {
     const mutant = fork(join(import.meta.dirname, 'mutant.ts'), { execArgv: [] });
-    // With some mistakes a member does the same for ever, and time stands still.
+    // Some planted bugs cause an endless loop in which virtual time does not advance.
     const timer = maxMs === undefined ? undefined : setTimeout(() => mutant.kill('SIGKILL'), maxMs);
     mutant.once('message', (report) => {
       clearTimeout(timer);
@@ -54,7 +54,10 @@ function findInSource(order: MutantOrder, maxMs: number | undefined): Promise<Mu
   });
 }
 
-/** Tells of each whose name contains `only`, and keeps which plan finds it; returns how many were not found. */
+/**
+ * Searches for each planted bug whose name contains `only`, and records the plan that finds it. Returns the number of
+ * bugs not found.
+ */
 export async function findMutations(from: number, runs: number, only: string): Promise<number> {
   let missed = 0;
   const found = foundBy();

@@ -1,4 +1,4 @@
-/** Makes a plan from a seed. */
+/** Generates a plan from a seed. */
 import { backgroundWorkOf } from './background-work.ts';
 import { amidDamage, amidReadErrors } from './damage-plans.ts';
 import { amidHungDisks, amidUnsyncedApplies, withDiskFaultAlone } from './disk-faults.ts';
@@ -6,7 +6,7 @@ import { amidLargeWrites, largeWritesOf } from './large-writes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { amidLosses } from './losses.ts';
 import type { Action, ClientPlan, Fault, Knobs, Operation, Plan, TxnStep } from './plan.ts';
-import { withImpatientClients } from './workload/patience.ts';
+import { withImpatientClients } from './workload/timeouts.ts';
 import { withProposalPaths } from './world/proposal-paths.ts';
 
 const KEYS = ['a', 'b', 'b\0', 'c', 'ca', 'd'];
@@ -31,7 +31,7 @@ export function generate(seed: number): Plan {
 class Generator {
   readonly #seed: number;
   readonly #random: SeededRandom;
-  /** Of the values that are not just a few bytes. */
+  /** The sizes of large values. */
   #valueBytes = [300, 2000, 6000];
   /** Whether there are many keys. */
   #fills = false;
@@ -66,7 +66,7 @@ class Generator {
       faults.push({ atMs, kind: 'pause', forMs: this.#pick([2500, 4500]), node: 'leader' });
     }
     if (changesMembers && this.#chance(0.3)) {
-      // From the first write of the snapshot to the last of its taking over.
+      // Covers the steps from the snapshot's first write to the end of its installation.
       const steps = (1 + this.#below(20)) * (1 + (this.#seed % 3));
       const downMs = this.#pick([1, 100, 700]);
       faults.push({ atMs: 0, kind: 'powerLossInSnapshot', steps, atStart: this.#chance(0.6), downMs });
@@ -89,7 +89,7 @@ class Generator {
     const members = this.#chance(0.4) ? 1 : this.#chance(0.85) ? 3 : 5;
     return {
       members,
-      // Several members need a second to find their leader.
+      // A cluster needs about a second to elect its leader.
       horizonMs: this.#pick(members === 1 ? [1000, 3000, 6000] : [2500, 4000, 8000]),
       electionMs: 1000,
       heartbeatMs: this.#pick([100, 200]),
@@ -118,13 +118,13 @@ class Generator {
     };
   }
 
-  /** Changes the members now and then. */
+  /** A client that occasionally changes the membership. */
   #operator({ horizonMs }: Knobs): ClientPlan {
     const pauseMs = this.#pick([30, 300, 1000]);
     return this.#clientOf(horizonMs, this.#pick([4, 12]), pauseMs, () => this.#memberAction());
   }
 
-  /** Takes one lock after the other. */
+  /** A client that acquires locks repeatedly. */
   #locker({ horizonMs }: Knobs): ClientPlan {
     return this.#clientOf(horizonMs, 8, 50, () => ({
       kind: 'lock',
@@ -216,7 +216,7 @@ class Generator {
   #delete(): Action {
     if (this.#chance(0.7)) return { kind: 'delete', key: this.#anyKey(), prevKv: this.#chance(0.5) };
     const [key, end] = this.#fills && this.#chance(0.3) ? ['f01', 'f02'] : this.#pick(RANGES.slice(0, 2));
-    // Ranges of deletes leave the registers alone: their histories are of single keys.
+    // Range deletes avoid the registers, whose histories cover single keys.
     return { kind: 'delete', key, end: end === '\0' ? 'q' : end, prevKv: this.#chance(0.5) };
   }
 
@@ -353,7 +353,7 @@ class Generator {
     return this.#pick(which < 5 ? KEYS : which < 8 ? REGISTERS : LEASED);
   }
 
-  /** In the place of a setting that was removed, so that every seed keeps its plan. */
+  /** Consumes the random draw of a removed setting, so that every seed keeps its plan. */
   #skipDraw(): object {
     this.#random.fraction();
     return {};

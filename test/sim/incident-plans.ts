@@ -5,7 +5,7 @@ import type { Fault, Operation, Plan } from './plan.ts';
 const INCIDENTS_SEED = 11_000_027;
 const GROWN_HORIZON_MS = 6000;
 
-/** Uses random numbers of its own, so the rest of a plan does not depend on it. */
+/** Uses a separate random stream, so the rest of the plan is unaffected. */
 export function amidIncidents(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed + INCIDENTS_SEED);
   const grows = plan.knobs.members === 1 && random.below(5) < 2;
@@ -14,7 +14,7 @@ export function amidIncidents(plan: Plan): Plan {
   return withRollback(random.below(4) === 0 ? withFault(plan, emptyJoiner(random)) : plan, random);
 }
 
-/** As kubeadm does it, by learners, or by voters; to two, three or five members. */
+/** Grows the cluster to two, three or five members, through learners (as kubeadm does) or voters. */
 function grown(plan: Plan, random: SeededRandom): Plan {
   const learner = random.below(2) === 0;
   const operations: Operation[] = [];

@@ -1,9 +1,9 @@
-/** One mistake for each way to see half of a large write, or to lose a part of it. */
+/** One planted bug for each way to expose half of a large write, or to lose part of it. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
   {
-    name: 'readers see a large write before it is whole',
+    name: 'readers see a large write before it is complete',
     edits: [
       {
         file: 'src/core/mvcc/write-buffer.ts',
@@ -69,7 +69,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'a lease is gone before its many keys',
+    name: 'a lease is removed before its many keys are deleted',
     edits: [
       {
         file: 'src/core/apply/applier.ts',
@@ -79,7 +79,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'keys are counted that a large write has not deleted yet',
+    name: 'key counts include the deletions of a large write that is still incomplete',
     edits: [
       {
         file: 'src/core/mvcc/store.ts',
@@ -109,7 +109,7 @@ export const LARGE_WRITE_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'a large revision is given to watchers that have had it',
+    name: 'a large revision is delivered to watchers twice',
     edits: [
       {
         file: 'src/core/watch/large-round.ts',

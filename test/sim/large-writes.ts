@@ -1,8 +1,11 @@
-/** What makes writes take long in the simulator, and what happens in the middle of them. */
+/** Makes writes span several slices in the simulator, and injects faults in the middle of them. */
 import { SeededRandom } from '#core/base/random.ts';
 import type { Fault, Knobs, Operation, Plan } from './plan.ts';
 
-/** Of most runs: a write of a few keys takes as long as one of thousands. Not drawn, so that older seeds stay what they were. */
+/**
+ * In most runs, a write of a few keys takes as many slices as one of thousands. Derived from the seed without a random
+ * draw, so that existing seeds keep their plans.
+ */
 export function largeWritesOf(seed: number): Pick<Knobs, 'largeWrites'> {
   if (seed % 4 === 0) return {};
   return {
@@ -10,7 +13,10 @@ export function largeWritesOf(seed: number): Pick<Knobs, 'largeWrites'> {
   };
 }
 
-/** Into every fourth plan: a client that writes and deletes much, one that looks at whole databases meanwhile, and members that end. */
+/**
+ * Adds to every fourth plan a client that writes and deletes many keys, a client that reads entire databases meanwhile,
+ * and member failures.
+ */
 export function amidLargeWrites(plan: Plan): Plan {
   const { seed, knobs } = plan;
   if (knobs.largeWrites === undefined || seed % 4 !== 1) return plan;

@@ -1,4 +1,4 @@
-/** What of a cluster's data gets lost in a run, what befalls those who begin without, and clusters that begin with a snapshot. */
+/** Adds data loss, faults on members that start empty, and clusters that start from a snapshot. */
 import { SeededRandom } from '#core/base/random.ts';
 import { amidIncidents } from './incident-plans.ts';
 import type { Fault, Knobs, Plan } from './plan.ts';
@@ -7,7 +7,7 @@ const LOSSES_SEED = 7_000_003;
 const STRAY_LEASES_SEED = 47_000_011;
 const RESTORED_SEED = 9_000_011;
 
-/** From numbers of their own: the rest of a plan does not depend on them. */
+/** Uses a separate random stream, so the rest of the plan is unaffected. */
 export function amidLosses(plan: Plan): Plan {
   const { seed, knobs } = plan;
   const restored = restoredOf(seed, knobs);
@@ -24,7 +24,7 @@ function lossesOf(seed: number, { horizonMs, members }: Knobs): Fault[] {
   const atMs = (): number => Math.round(horizonMs * random.fraction());
   const downMs = (): number => 1 + random.below(700);
   const node = (): number | 'leader' => (random.below(3) === 0 ? 'leader' : random.below(5));
-  // The flags of one that founded its cluster alone name nobody who could be asked.
+  // The flags of a member that bootstrapped alone name no peer that it could ask.
   const asFounder = random.below(3) === 0 && members > 1;
   if (random.below(4) === 0) faults.push({ atMs: atMs(), kind: 'loseDisk', downMs: downMs(), node: node(), asFounder });
   if (random.below(8) === 0) faults.push({ atMs: atMs(), kind: 'loseDatabase', downMs: downMs(), node: node() });
@@ -42,7 +42,7 @@ function strayLeasesOf(seed: number, { members }: Knobs): Pick<Knobs, 'strayLeas
   return { strayLeases: Array.from({ length: members }, () => random.below(3)) };
 }
 
-/** One in five clusters; of three or more founders, one may lack the data. */
+/** One cluster in five is restored. With three or more initial members, one may lack the data. */
 function restoredOf(seed: number, { members }: Knobs): Knobs['restored'] {
   const random = new SeededRandom(seed + RESTORED_SEED);
   if (random.below(5) !== 0) return undefined;

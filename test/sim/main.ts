@@ -12,14 +12,14 @@ import { shrink } from './shrink.ts';
 import { missingMarks } from './world/marks.ts';
 
 /**
- * Members in one process, on virtual time, amid faults.
+ * Runs clusters in one process, on virtual time, with injected faults.
  *
- *   npm run sim -- --runs 10000 [--from 1] [--jobs 4]   many seeds, in so many processes
+ *   npm run sim -- --runs 10000 [--from 1] [--jobs 4]   many seeds, in parallel processes
  *   npm run sim -- --seed 7 [--trace]                   one seed; with its trace
- *   npm run sim -- --plan file.json [--trace]           a plan that was kept
- *   npm run sim -- --mutations [--runs 5000] [--only word]   how soon each mistake is found that is put into a member
+ *   npm run sim -- --plan file.json [--trace]           a saved plan
+ *   npm run sim -- --mutations [--runs 5000] [--only word]   how quickly each planted bug is found
  *
- * A seed that fails is shrunk and kept as a plan; copy it to test/sim/regressions once its cause is removed.
+ * A seed that fails is shrunk and saved as a plan; copy it to test/sim/regressions once its cause is removed.
  * With --no-shrink, it is only listed.
  */
 const { values } = parseArgs({
@@ -37,10 +37,10 @@ const { values } = parseArgs({
   },
 });
 
-/** In a smaller batch it may happen that something never comes up. */
+/** A smaller batch may miss some situations. */
 const RUNS_TO_COVER_ALL = 5000;
-const TELL_EVERY_MS = 5000;
-/** Of a batch's failures. */
+const REPORT_EVERY_MS = 5000;
+/** The maximum number of failures to shrink per batch. */
 const SHRUNK_MAX = 5;
 
 const from = Number(values.from);
@@ -58,15 +58,15 @@ async function one(plan: Plan, name: string): Promise<void> {
 
 async function many(first: number, count: number, jobs: number): Promise<void> {
   const began = Date.now();
-  let told = began;
-  const tell = (done: number): void => {
-    if (Date.now() - told < TELL_EVERY_MS) return;
-    told = Date.now();
-    console.log(`${done} runs, ${(done / ((told - began) / 1000)).toFixed(0)} per second`);
+  let reported = began;
+  const logProgress = (done: number): void => {
+    if (Date.now() - reported < REPORT_EVERY_MS) return;
+    reported = Date.now();
+    console.log(`${done} runs, ${(done / ((reported - began) / 1000)).toFixed(0)} per second`);
   };
   const order = { from: first, count, failuresMax: values['keep-going'] ? Infinity : 1 };
   const result =
-    jobs > 1 ? await runInParallel(order, jobs, tell) : await runBatch(order, (seed) => tell(seed - first + 1));
+    jobs > 1 ? await runInParallel(order, jobs, logProgress) : await runBatch(order, (seed) => logProgress(seed - first + 1));
   report(first, result, (Date.now() - began) / 1000);
   // Shrinking takes minutes, so the complete list comes first.
   for (const { seed, message } of result.failures) console.log(`seed ${seed}: ${message}`);

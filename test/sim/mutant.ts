@@ -1,11 +1,11 @@
-/** A process whose members have a mistake in their source: runs plans until one fails, and tells its parent. */
+/** A child process with a planted bug in its source. It runs plans until one fails, and reports to its parent. */
 import { enableCompileCache, registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { BACKUP_MUTATIONS } from './backup-mutations.ts';
 import type { PlanName } from './plan-file.ts';
 import { mutated, SOURCE_MUTATIONS } from './source-mutations.ts';
 
-/** What a mutant is told: which mistake to make, and where to look for it. */
+/** The planted bug to load, and the plans to run. */
 export interface MutantOrder {
   readonly name: string;
   readonly plans: readonly PlanName[];
@@ -41,7 +41,7 @@ async function run({ name, plans }: MutantOrder): Promise<MutantReport> {
   });
   const { planOf } = await import('./plan-file.ts');
   const { runPlan } = await import('./run.ts');
-  if (untouched.size > 0) throw new Error(`mutation "${name}" did not get into ${[...untouched].join(', ')}`);
+  if (untouched.size > 0) throw new Error(`mutation "${name}" was not applied to ${[...untouched].join(', ')}`);
   Error.stackTraceLimit = 0;
   for (const plan of plans) {
     const { violation } = await runPlan(planOf(plan));

@@ -5,11 +5,11 @@ import { planOf } from './plan-file.ts';
 import { runPlan } from './run.ts';
 import { shrink } from './shrink.ts';
 
-/** A mistake that takes more seeds than this to be found is as good as not found. */
+/** A planted bug that takes more seeds than this counts as not found. */
 const SEEDS_MAX = 300;
 const SEARCH_MS = 110_000;
 
-describe('the simulator finds it when', () => {
+describe('the simulator detects the planted bug', () => {
   test.each(ALL_MUTATIONS.map((mutation) => [mutation.name, mutation] as const))(
     '%s',
     { timeout: 120_000 },
@@ -22,9 +22,9 @@ describe('the simulator finds it when', () => {
   );
 });
 
-describe('shrinking', () => {
-  test('leaves what a violation needs, and little more', { timeout: 60_000 }, async () => {
-    const mutation = MUTATIONS.find(({ name }) => name === 'leases end a second and a half too early') as Mutation;
+describe('plan shrinking', () => {
+  test('reduces a failing plan to the few operations that its violation needs', { timeout: 60_000 }, async () => {
+    const mutation = MUTATIONS.find(({ name }) => name === 'leases expire 1.5 s early') as Mutation;
     const { plan, message } = await findMutation(mutation, [1, 2, 3, 4, 5, 6, 7, 8]);
     const rule = message.slice(0, message.indexOf(':'));
     const small = await shrink(planOf(plan ?? 0), async (candidate) => {

@@ -1,6 +1,6 @@
 /**
- * Mistakes that are put into a member from outside, through its ports or by replacing a method, one at a time: the simulator
- * has to find each of them. What it would not find here, it would not find in the code.
+ * Planted bugs that are injected into a member one at a time, through its ports or by replacing a method. The simulator
+ * must find each of them: a bug that it misses here, it would also miss in the real code.
  */
 import type { LocalMember } from '#member/wiring/local-member.ts';
 import type { Backend, BackendView, Table } from '#core/mvcc/backend.ts';
@@ -17,24 +17,24 @@ export interface Mutation {
   readonly files?: (files: FileSystem) => FileSystem;
   readonly backend?: (backend: Backend) => Backend;
   readonly clock?: (clock: Clock) => Clock;
-  /** To another member. */
+  /** Alters a message to another member. */
   readonly message?: (message: Message) => Message;
-  /** Before it starts. */
+  /** Runs before the member starts. */
   readonly member?: (member: LocalMember) => void;
-  /** When it begins to serve. */
+  /** Runs when the member starts serving. */
   readonly serving?: (member: LocalMember) => void;
 }
 
-/** A mistake that is made every so many times is made often enough to be found, and not at once. */
-const NOW_AND_THEN = 25;
+/** An intermittent bug occurs once in this many calls: often enough to be found, but not immediately. */
+const INTERMITTENT_EVERY = 25;
 
 export const MUTATIONS: readonly Mutation[] = [
   {
-    name: 'the log says that it is durable when it is only written',
+    name: 'the WAL reports an append as durable before it is synced',
     files: (files) => mapFiles(files, unsynced),
   },
   {
-    name: 'the log reports each append at once',
+    name: 'the WAL reports an append as durable before it is written',
     member: ({ state: { log } }) => {
       const append = log.append.bind(log);
       log.append = (hardState, entries, mode, done) => {
@@ -44,7 +44,7 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
-    name: 'errors of a sync are passed over',
+    name: 'sync errors are ignored',
     files: (files) => mapFiles(files, deafToErrors),
   },
   {
@@ -63,15 +63,15 @@ export const MUTATIONS: readonly Mutation[] = [
       }),
   },
   {
-    name: 'an entry is left out when the log is replayed',
+    name: 'WAL replay skips an entry',
     backend: (backend) => mapAppliedIndex(backend, (index) => index + 1),
   },
   {
-    name: 'an entry is applied once more when the log is replayed',
+    name: 'WAL replay applies an entry twice',
     backend: (backend) => mapAppliedIndex(backend, (index) => Math.max(0, index - 1)),
   },
   {
-    name: 'the database says that it is durable when it has only begun',
+    name: 'the database reports a commit as durable when it has only begun',
     backend: (backend) => {
       let last = Promise.resolve();
       return mapCommits(backend, (batch, commit, done) => {
@@ -81,12 +81,12 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
-    name: 'a row is lost on its way to the database',
+    name: 'a database commit drops a row',
     backend: (backend) => {
       let rows = 0;
       return mapCommits(backend, (batch, commit, done) => {
         commit(
-          rowsOf(batch, (table) => table !== 'cur' || ++rows % NOW_AND_THEN !== 0),
+          rowsOf(batch, (table) => table !== 'cur' || ++rows % INTERMITTENT_EVERY !== 0),
           done,
         );
       });
@@ -99,12 +99,12 @@ export const MUTATIONS: readonly Mutation[] = [
         const at = batch.tables.lastIndexOf('rev');
         const value = batch.values[at]?.slice();
         value?.set([(value.at(-1) ?? 0) ^ 1], value.length - 1);
-        if (batch.size > NOW_AND_THEN && value !== undefined) batch.values[at] = value;
+        if (batch.size > INTERMITTENT_EVERY && value !== undefined) batch.values[at] = value;
         commit(batch, done);
       }),
   },
   {
-    name: 'a read answers with what it answered before',
+    name: 'a read returns a stale cached response',
     member: ({ state: { store } }) => {
       const range = store.range.bind(store);
       const last = new Map<string, ReturnType<typeof range>>();
@@ -113,12 +113,12 @@ export const MUTATIONS: readonly Mutation[] = [
         const before = last.get(name);
         const now = range(query);
         last.set(name, now);
-        return before !== undefined && now.revision % NOW_AND_THEN === 0 && query.revision === 0 ? before : now;
+        return before !== undefined && now.revision % INTERMITTENT_EVERY === 0 && query.revision === 0 ? before : now;
       };
     },
   },
   {
-    name: 'a header has the revision of when it was sent',
+    name: 'a response header has the revision at send time instead of execution time',
     member: ({ core, server }) => {
       core.withHeader = (response) => ({ ...response, header: core.header(server.store.currentRev) });
     },
@@ -127,7 +127,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'an event is not sent to watchers',
     member: ({ hub }) => {
       const notify = hub.notify.bind(hub);
-      hub.notify = (revision, events) => notify(revision, revision % NOW_AND_THEN === 0 ? events.slice(1) : events);
+      hub.notify = (revision, events) => notify(revision, revision % INTERMITTENT_EVERY === 0 ? events.slice(1) : events);
     },
   },
   {
@@ -135,41 +135,41 @@ export const MUTATIONS: readonly Mutation[] = [
     member: ({ hub }) => {
       const notify = hub.notify.bind(hub);
       const twice = (events: readonly MvccEvent[]): MvccEvent[] => [...events, ...events.slice(-1)];
-      hub.notify = (revision, events) => notify(revision, revision % NOW_AND_THEN === 0 ? twice(events) : events);
+      hub.notify = (revision, events) => notify(revision, revision % INTERMITTENT_EVERY === 0 ? twice(events) : events);
     },
   },
   {
-    name: 'history has a gap for those who watch from the past',
+    name: 'a watch from a past revision skips an event',
     member: ({ state: { store } }) => {
       const history = store.history.bind(store);
       store.history = (fromRevision, rowsMax, bytesMax) => {
         const slice = history(fromRevision, rowsMax, bytesMax);
-        return { ...slice, revisions: slice.revisions.filter(({ revision }) => revision % NOW_AND_THEN !== 0) };
+        return { ...slice, revisions: slice.revisions.filter(({ revision }) => revision % INTERMITTENT_EVERY !== 0) };
       };
     },
   },
   {
-    name: 'watchers that are behind are left behind',
+    name: 'unsynced watchers never catch up',
     member: ({ hub }) => {
       hub.catchUp = () => false;
     },
   },
   {
-    name: 'the previous value of an event is the value itself',
+    name: "a watch event's prev_kv is the new value",
     member: ({ state: { store } }) => {
       const prevKv = store.prevKv.bind(store);
-      store.prevKv = (event) => (event.main % NOW_AND_THEN === 0 ? event.kv : prevKv(event));
+      store.prevKv = (event) => (event.main % INTERMITTENT_EVERY === 0 ? event.kv : prevKv(event));
     },
   },
   {
-    name: 'leases end a second and a half too early',
+    name: 'leases expire 1.5 s early',
     member: ({ state: { lessor } }) => {
       const expired = lessor.expired.bind(lessor);
       lessor.expired = (nowMs, max) => expired(nowMs + 1500, max);
     },
   },
   {
-    name: 'a lease that is kept alive gets no new time',
+    name: 'a keep-alive does not extend the lease',
     member: ({ state: { lessor } }) => {
       const renew = lessor.renew.bind(lessor);
       lessor.renew = (id, nowMs) => {
@@ -180,7 +180,7 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
-    name: 'leases follow the wall clock',
+    name: 'lease expiry uses the wall clock',
     clock: (clock) => ({
       wallMs: () => clock.wallMs(),
       monotonicMs: () => clock.wallMs(),
@@ -196,14 +196,14 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
-    name: 'a lease never ends',
+    name: 'a lease never expires',
     member: ({ state: { lessor } }) => {
       const expired = lessor.expired.bind(lessor);
       lessor.expired = (nowMs, max) => expired(nowMs, max).filter((id) => id % 4n !== 0n);
     },
   },
   {
-    name: 'a lease ends and its keys stay',
+    name: "an expired lease's keys are not deleted",
     member: ({ state: { lessor } }) => {
       const revoke = lessor.revoke.bind(lessor);
       lessor.revoke = (id) => revoke(id).slice(1);
@@ -219,18 +219,18 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
-    name: 'a vote is granted that was refused',
+    name: 'a rejected vote is sent as granted',
     message: (message) => (message.type === MessageType.MsgVoteResp ? { ...message, reject: false } : message),
   },
   {
-    name: 'a follower acknowledges more than it has',
+    name: 'a follower acknowledges entries that it does not have',
     message: (message) => {
       const { type, reject, index } = message;
       return type === MessageType.MsgAppResp && !reject && index > 5 ? { ...message, index: index + 1 } : message;
     },
   },
   {
-    name: 'a leader tells followers of a commit too early',
+    name: 'a leader sends followers a commit index that is too high',
     message: (message) => {
       const { type, index, entries } = message;
       return type === MessageType.MsgApp ? { ...message, commit: index + entries.length } : message;
@@ -244,20 +244,20 @@ export const MUTATIONS: readonly Mutation[] = [
     },
   },
   {
-    name: 'reads do not ask the leader',
+    name: 'linearizable reads skip ReadIndex',
     serving: ({ core }) => {
       core.linearizable = () => undefined;
     },
   },
   {
-    name: 'a leader reads without asking whether it still leads',
+    name: 'a leader serves reads without confirming its leadership',
     serving: ({ core, server }) => {
       const linearizable = core.linearizable.bind(core);
       core.linearizable = () => (server.node.isLeader ? undefined : linearizable());
     },
   },
   {
-    name: 'one member applies something else',
+    name: 'one member grants leases with a different TTL',
     member: ({ state: { memberId, lessor } }) => {
       const grant = lessor.grant.bind(lessor);
       lessor.grant = (id, ttlSeconds, nowMs) => grant(id, memberId % 3n === 0n ? ttlSeconds + 1 : ttlSeconds, nowMs);
@@ -287,7 +287,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
 ];
 
-// ---- Ports with something changed.
+// ---- Wrappers that alter a port.
 
 function withoutFirstRow(snapshot: Snapshot): Snapshot {
   const cursor = snapshot.cursor.bind(snapshot);
@@ -319,7 +319,7 @@ function mapViews(backend: Backend, map: (view: BackendView) => BackendView): Ba
   return { ...backendMethods(backend), view: () => map(backend.view()) };
 }
 
-/** Of the first view: what a member reads when it is opened. */
+/** Alters the applied index in the first view, which a member reads when it opens. */
 function mapAppliedIndex(backend: Backend, map: (index: number) => number): Backend {
   let isFirst = true;
   return mapViews(backend, (view) => {

@@ -14,7 +14,7 @@ function inOpenWal(fault: Fault): Fault {
   return { ...rest, target: 'open-wal' };
 }
 
-test('damage to the WAL of a running member violates nothing', { timeout: 120_000 }, async () => {
+test('WAL damage on a running member violates no invariant', { timeout: 120_000 }, async () => {
   let repairs = 0;
   for (let seed = FIRST_SEED; repairs < REPAIRS && seed < FIRST_SEED + SEEDS_MAX; seed++) {
     const plan = generate(seed);

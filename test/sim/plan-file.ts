@@ -1,4 +1,4 @@
-/** Plans that once failed, as files: they are run again with every test. */
+/** Stores plans that once failed as files, which every test run replays. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generate } from './generator.ts';
@@ -7,7 +7,7 @@ import type { Plan } from './plan.ts';
 export const REGRESSIONS = join(import.meta.dirname, 'regressions');
 
 export interface PlanFile {
-  /** What went wrong. */
+  /** The violation that the plan caused. */
   readonly found: string;
   readonly plan: Plan;
 }
@@ -16,7 +16,7 @@ export function readPlan(path: string): PlanFile {
   return JSON.parse(readFileSync(path, 'utf8')) as PlanFile;
 }
 
-/** One operation, fault or setting to a line. */
+/** Writes one operation, fault or setting per line. */
 export function writePlan(path: string, { found, plan }: PlanFile): void {
   const { seed, knobs, clients, faults } = plan;
   const settings = Object.entries(knobs).map(([name, value]) => `${JSON.stringify(name)}: ${JSON.stringify(value)}`);

@@ -1,6 +1,6 @@
 /**
- * A run as data: what is set, what clients do, what goes wrong and when. Everything else that is random in the run comes
- * from `seed`, so that a plan always gives the same run. Whole operations and faults can be left out of it.
+ * A run as data: its settings, the clients' operations, and the faults with their times. All other randomness comes
+ * from `seed`, so a plan always gives the same run. Shrinking can remove individual operations and faults.
  */
 
 export interface Plan {
@@ -14,7 +14,7 @@ export interface Plan {
 export interface Knobs {
   /** Some forwarded proposals arrive late, and some members treat them as etcd does (world/proposal-paths.ts). */
   readonly variesProposalPaths?: boolean;
-  /** Some writes are cancelled or reach their deadline (workload/patience.ts). */
+  /** Some writes are cancelled or reach their deadline (workload/timeouts.ts). */
   readonly clientsGiveUp?: boolean;
   /** Set in runs with damage. `ignoresNotes`: the members treat each other's requests for a state as etcd members do. */
   readonly damage?: { readonly scrubMs: number; readonly ignoresNotes: boolean };
@@ -33,31 +33,36 @@ export interface Knobs {
   /** How long a sync and a commit of the database usually take. */
   readonly syncMs: number;
   readonly commitMs: number;
-  /** What a look at the clock costs at most. */
+  /** The maximum virtual time that one read of the clock takes. */
   readonly lookCostMs: number;
   readonly networkMs: number;
   /** Views of the database see a commit before it is done. */
   readonly visibleAtOnce: boolean;
   /** 0: no limit. */
   readonly quotaBytes: number;
-  /** Half a MiB more than this, and a response to a watch is cut. */
+  /** Watch responses are fragmented at this size plus 0.5 MiB. */
   readonly requestBytesMax: number;
   readonly progressMs: number;
-  /** How many bytes of backlog a byte in a stream counts for: makes small streams slow ones. */
+  /** Each queued byte of a stream counts as this many bytes of backlog, so that small streams cause backpressure. */
   readonly backlogWeight: number;
-  /** How the run ends: with a restart after this. */
+  /** How the members go down for the final restart of the run. */
   readonly lastRestart: 'stop' | 'kill' | 'powerLoss';
-  /** The cluster is founded from a snapshot of so many changes; one founder may be started with an empty directory, by mistake. */
+  /**
+   * The cluster is restored from a snapshot with this many changes. One initial member may mistakenly start with an
+   * empty directory.
+   */
   readonly restored?: { readonly changes: number; readonly emptyFounder?: number | undefined };
   /** With `restored`, by initial member: which lease its database holds that no log entry granted; 0 for none. */
   readonly strayLeases?: readonly number[];
-  /** Changes of the members after which those that run could not decide are refused; by default they are not. */
+  /** Refuses membership changes that would leave the running members without a quorum. Default: off. */
   readonly strictReconfig?: boolean;
-  /** How often the leader tells the others what is left of leases; by default never. */
+  /** The interval of lease checkpoints. Default: none. */
   readonly leaseCheckpointMs?: number;
-  /** What a member keeps of its log in memory: little, so that databases are larger than that. Without, more than any run writes. */
+  /**
+   * The size of a member's in-memory log, chosen to be smaller than the databases. Default: more than any run writes.
+   */
   readonly logBytes?: number;
-  /** Writes of more keys take several slices, of so many units, and so long between two of them; by default none does. */
+  /** Writes of more than `keysMax` keys are applied in slices of `units`, `pauseMs` apart. Default: no slicing. */
   readonly largeWrites?: { readonly keysMax: number; readonly units: number; readonly pauseMs: number };
   /** Compactions then pause after every few rows, so that they last long enough to use it. */
   readonly hasStorageThread?: boolean;
@@ -70,11 +75,11 @@ export interface ClientPlan {
 }
 
 interface OperationBase {
-  /** How long the client waits before it. */
+  /** How long the client waits before the operation. */
   readonly afterMs: number;
 }
 
-/** Revisions are told as so many back from the newest one known; negative: in the future. */
+/** Revisions are offsets back from the newest known revision. A negative offset is in the future. */
 export type Operation = OperationBase & Action;
 
 export type Action =
@@ -84,7 +89,7 @@ export type Action =
   /** Reads the key, then puts it if it was not changed since. */
   | { readonly kind: 'swap'; readonly key: string }
   | TxnAction
-  /** Puts keys of that many numbers in one transaction. */
+  /** Puts `count` consecutively numbered keys in one transaction. */
   | { readonly kind: 'fill'; readonly from: number; readonly count: number }
   | { readonly kind: 'compact'; readonly back: number; readonly physical?: boolean }
   /** `slot` names the lease for other operations. The server picks the id if `anyId`. */
@@ -96,26 +101,26 @@ export type Action =
   | WatchAction
   | { readonly kind: 'cancelWatch'; readonly watch: number }
   | { readonly kind: 'askProgress' }
-  /** The client's watch connection breaks; the server lives on. */
+  /** Breaks the client's watch connection. The server keeps running. */
   | { readonly kind: 'hangUp' }
   | { readonly kind: 'hash'; readonly back?: number }
   | { readonly kind: 'defragment' }
-  /** The client goes away after `giveUpMs`. */
+  /** The client disconnects after `giveUpMs`. */
   | { readonly kind: 'snapshot'; readonly giveUpMs?: number }
   | { readonly kind: 'status' }
-  /** To the member of this number. */
+  /** Transfers leadership to the member with this number. */
   | { readonly kind: 'moveLeader'; readonly to: number }
-  /** Of a new machine, which starts once it belongs to the cluster. */
+  /** Adds a new machine, which starts once it is a member. */
   | { readonly kind: 'addMember'; readonly learner: boolean }
-  /** The first learner that there is. */
+  /** Promotes the first learner. */
   | { readonly kind: 'promoteMember' }
-  /** Of those that there are, the one of this number; with `replace`, a new one is added then. */
+  /** Removes the current member with this number. With `replace`, adds a new one afterwards. */
   | { readonly kind: 'removeMember'; readonly which: number | 'leader'; readonly replace?: boolean }
-  /** Gives it another address. */
+  /** Changes the member's peer URL. */
   | { readonly kind: 'updateMember'; readonly which: number }
   | { readonly kind: 'listMembers'; readonly linearizable: boolean }
   | LockAction
-  /** Compacts, defragments and clears the alarm, as an operator does when the space is used up. */
+  /** Compacts, defragments and disarms the alarm, as an operator does after NOSPACE. */
   | { readonly kind: 'disarm' };
 
 export interface PutAction {
@@ -137,15 +142,15 @@ export interface RangeAction {
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
   readonly serializable?: boolean;
-  /** In chunks. */
+  /** Uses RangeStream. */
   readonly stream?: boolean;
-  /** So many clients ask for it, one soon after the other. */
+  /** This many clients request the same range in quick succession. */
   readonly askers?: number;
 }
 
 export interface TxnAction {
   readonly kind: 'txn';
-  /** Holds if the key exists, or if it does not. */
+  /** The transaction's condition tests whether this key exists. */
   readonly ifKey: string;
   readonly exists: boolean;
   readonly success: readonly TxnStep[];
@@ -157,15 +162,15 @@ export type TxnStep =
   | { readonly delete: string; readonly end?: string; readonly prevKv?: boolean }
   | { readonly range: string; readonly end?: string };
 
-/** Takes a lock as etcd's client library does, with a lease of its own, works under it and gives it back. */
+/** Acquires a lock with its own lease, as etcd's client library does, then writes under the lock and releases it. */
 export interface LockAction {
   readonly kind: 'lock';
   readonly name: string;
   readonly ttl: number;
-  /** Between two writes under the lock. */
+  /** The pause between two writes under the lock. */
   readonly workMs: number;
   readonly writes: number;
-  /** Keeps the lease alive; else works on until it finds out that it has ended. */
+  /** Whether the client keeps the lease alive. If not, it keeps working until it learns that the lease has expired. */
   readonly keeps: boolean;
 }
 
@@ -173,7 +178,7 @@ export interface WatchAction {
   readonly kind: 'watch';
   readonly key: string;
   readonly end?: string;
-  /** undefined: from now on. */
+  /** If undefined, the watch starts at the current revision. */
   readonly back?: number;
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
@@ -201,16 +206,19 @@ export interface ReadFault {
 
 interface FaultBase {
   readonly atMs: number;
-  /** Which member it befalls; the first one if not told, or if there is no leader. */
+  /** The affected member. Default, or if there is no leader: the first member. */
   readonly node?: number | 'leader';
 }
 
 export type Fault = FaultBase &
   (
     | { readonly kind: 'powerLoss'; readonly downMs: number }
-    /** At the operation on the disk that comes so many from now. */
+    /** Power fails after `steps` more disk operations. */
     | { readonly kind: 'powerLossInWrite'; readonly steps: number; readonly downMs: number }
-    /** Likewise, of whoever receives the next snapshot: while it stores it, or at its next start, when it takes it over. */
+    /**
+     * Power fails on the next member that receives a snapshot: while it stores it, or while it installs it at its next
+     * start.
+     */
     | {
         readonly kind: 'powerLossInSnapshot';
         readonly steps: number;
@@ -219,8 +227,8 @@ export type Fault = FaultBase &
       }
     | { readonly kind: 'kill'; readonly downMs: number }
     /**
-     * The machine comes back with an empty disk, and its operator lets it join under its old name; with `asFounder` he forgets to
-     * say so. Not where that is the end of the data.
+     * The machine returns with an empty disk, and the operator rejoins it under its old name. With `asFounder`, the
+     * operator leaves the bootstrap flags in place. Skipped if it would lose committed data.
      */
     | { readonly kind: 'loseDisk'; readonly downMs: number; readonly asFounder?: boolean }
     /** The only initial member returns with an empty disk and its first flags. The others are down for a while, or (0) stay up. */
@@ -229,7 +237,7 @@ export type Fault = FaultBase &
     | { readonly kind: 'emptyJoiner'; readonly afterMs: number; readonly downMs: number }
     /** The disk is copied now, and replaced by the copy `afterMs` later, or as soon after as a leader can detect that. */
     | { readonly kind: 'rollBackDisk'; readonly afterMs: number; readonly downMs: number }
-    /** The database is gone, the log is not; likewise. */
+    /** The database is lost but the WAL remains. Skipped if it would lose committed data. */
     | { readonly kind: 'loseDatabase'; readonly downMs: number }
     /** Bytes on the disk change, wherever the cluster must survive that. With `downMs`, the process is killed first. */
     | { readonly kind: 'damage'; readonly target: DamageTarget; readonly downMs?: number }
@@ -240,13 +248,13 @@ export type Fault = FaultBase &
         readonly everywhere: boolean;
         readonly downMs?: number;
       })
-    /** Of the next machine that starts without data: at the operation on its disk that comes so many from then. */
+    /** Power fails on the next machine that starts without data, after `steps` disk operations. */
     | { readonly kind: 'powerLossInJoin'; readonly steps: number; readonly downMs: number }
-    /** Another server is started on the directory of this one. */
+    /** A second server is started on this member's data directory. */
     | { readonly kind: 'secondServer' }
     | { readonly kind: 'stop'; readonly downMs: number }
     | { readonly kind: 'slowDisk'; readonly forMs: number; readonly syncMs: number }
-    /** Nothing that the disk is asked to do ends before this is over. */
+    /** No disk operation completes until the fault ends. */
     | { readonly kind: 'stuckDisk'; readonly forMs: number }
     /** `everywhere`: on all members at once. `isChecked`: it is the plan's only fault, and checks/disk-fault.ts applies. */
     | {
@@ -259,16 +267,19 @@ export type Fault = FaultBase &
     | { readonly kind: 'slowCommit'; readonly forMs: number; readonly commitMs: number }
     | { readonly kind: 'syncError'; readonly forMs: number }
     | { readonly kind: 'writeError'; readonly forMs: number; readonly bytes: number }
-    /** The members in `side` (a bit each; 0: the one that it befalls) and the others do not hear each other; `oneWay`: the others hear those in `side`. */
+    /**
+     * Cuts the members in `side` (a bit mask; 0 means the affected member) off from the others. With `oneWay`, the
+     * others still receive their messages.
+     */
     | { readonly kind: 'partition'; readonly side: number; readonly forMs: number; readonly oneWay: boolean }
-    /** Of all messages to and from the member, one in so many is lost; some come twice, or overtake others. */
+    /** One in `lossEvery` messages to and from the member is lost. Some are duplicated or reordered. */
     | { readonly kind: 'lossyLinks'; readonly forMs: number; readonly lossEvery: number }
     | { readonly kind: 'slowLinks'; readonly forMs: number; readonly delayMs: number }
     | { readonly kind: 'createError'; readonly forMs: number }
     | { readonly kind: 'commitError' }
     | { readonly kind: 'clockJump'; readonly byMs: number }
     | { readonly kind: 'slowCpu'; readonly forMs: number; readonly costMs: number }
-    /** The process stands still, and whatever it has to do comes late. */
+    /** Pauses the process, which delays all of its work. */
     | { readonly kind: 'pause'; readonly forMs: number }
     /** All watch streams stop reading. */
     | { readonly kind: 'slowWatcher'; readonly forMs: number }

@@ -8,10 +8,10 @@ import { Scenario } from './world/scenario.ts';
 import type { SimWorld } from './world/sim-world.ts';
 import { Violation } from './world/violation.ts';
 
-/** A run that has not ended by then goes round in circles. */
+/** A run that exceeds this many events is considered livelocked. */
 const EVENTS_MAX = 400_000;
-/** Then the process's own loop goes round once. */
-const EVENTS_PER_TURN = 5000;
+/** The simulator yields to the real event loop after this many events. */
+const EVENTS_PER_YIELD = 5000;
 
 export interface RunOptions {
   /** Keep the trace as text. */
@@ -51,7 +51,7 @@ export async function runPlan(plan: Plan, { withText = false, mutation }: RunOpt
   };
 }
 
-/** Event by event, and after each until nothing more follows from it. Resolves with how many there were. */
+/** Runs the events in order, and lets promises settle after each. Resolves with the number of events. */
 function drive(world: SimWorld): Promise<number> {
   let over = false;
   let events = 0;
@@ -69,7 +69,7 @@ function drive(world: SimWorld): Promise<number> {
     if (over || world.violation !== undefined) return false;
     const event = world.scheduler.next();
     if (event === undefined || ++events > EVENTS_MAX) {
-      const why = event === undefined ? 'nothing is left to happen' : `after ${events} events`;
+      const why = event === undefined ? 'no events remain' : `after ${events} events`;
       world.failed(new Violation('no end', why));
       return false;
     }
@@ -86,7 +86,7 @@ function drive(world: SimWorld): Promise<number> {
   return new Promise((resolve) => {
     const turn = (): void => {
       if (events === 0) begin();
-      for (let left = EVENTS_PER_TURN; left > 0; left--) if (!step()) return resolve(events);
+      for (let left = EVENTS_PER_YIELD; left > 0; left--) if (!step()) return resolve(events);
       setImmediate(turn);
     };
     setImmediate(turn);
@@ -94,8 +94,8 @@ function drive(world: SimWorld): Promise<number> {
 }
 
 /**
- * All promises that can settle do, and their followers too, and whoever is to hear of a rejection does: what Node does after
- * each callback, done here without going round its loop, which would take as long as all the rest.
+ * Drains the microtask queue and reports unhandled rejections, as Node does after each callback. It avoids an
+ * event-loop iteration, which would double the run time.
  */
 function settle(): void {
   (process as unknown as { _tickCallback(): void })._tickCallback();
@@ -106,7 +106,7 @@ function blame(world: SimWorld, error: unknown): void {
   else world.crashed(error);
 }
 
-/** What nobody catches ends a real process. */
+/** An uncaught exception ends the simulated process, as it would a real one. */
 function guardProcess(world: SimWorld): { release: () => void } {
   const onError = (reason: unknown): void => blame(world, reason);
   const restores = (['unhandledRejection', 'uncaughtException'] as const).map((event) => {

@@ -1,10 +1,10 @@
-/** Leaves out of a failing plan whatever it fails without. */
+/** Shrinks a failing plan by removing whatever the failure does not need. */
 import type { ClientPlan, Knobs, Plan } from './plan.ts';
 
 /** Whether the plan still fails, in the same way. */
 export type Fails = (plan: Plan) => Promise<boolean>;
 
-/** Settings under which the least happens. */
+/** The settings that cause the least activity. */
 const CALM: Partial<Knobs> = {
   batchIntervalMs: 100,
   snapshotCount: 10_000,
@@ -45,7 +45,7 @@ function withClient(plan: Plan, at: number, client: ClientPlan): Plan {
   return { ...plan, clients: plan.clients.with(at, client) };
 }
 
-/** Leaves out runs of items, from long to short, from the back: what a failure needs tends to be just before it. */
+/** Removes runs of items, from long to short and from the end, because a failure's cause tends to be just before it. */
 async function withFewer<T>(
   items: readonly T[],
   rebuild: (items: readonly T[]) => Plan,

@@ -12,7 +12,7 @@ const BATCHES = [
   [1, 120],
   [BACKGROUND_SEED_MIN, 25],
 ] as const;
-/** Too rare to come up in so few runs: a batch of 5000 has to have them. */
+/** Situations that are too rare for so few runs. A batch of 5000 must reach them. */
 const RARE: readonly Mark[] = [
   'tornTail',
   'commitKeptByKernelLost',
@@ -31,7 +31,7 @@ const RARE: readonly Mark[] = [
 ];
 
 describe('simulator', () => {
-  test('seeds without a violation, and every fault among them', { timeout: 600_000 }, async () => {
+  test('a batch of seeds violates no invariant and exercises every common fault', { timeout: 600_000 }, async () => {
     const seen = new Map<Mark, number>();
     for (const [from, count] of BATCHES) {
       const { failures, marks, runs } = await runBatch({ from, count, failuresMax: 1 });
@@ -52,7 +52,7 @@ describe('simulator', () => {
     }
   });
 
-  test('another seed gives another trace', async () => {
+  test('different seeds give different traces', async () => {
     const hashes = new Set<string>();
     for (let seed = 1; seed <= 10; seed++) hashes.add((await runPlan(generate(seed))).traceHash);
     expect(hashes.size).toBe(10);
@@ -62,21 +62,21 @@ describe('simulator', () => {
     [515_209, 'a replay after a snapshot waits for a large write without spinning'],
     [513_652, 'members compare their data soon after a disk stall'],
     [519_117, 'a scrub finds a WAL record of an unknown type'],
-    [620_258, 'damage that a commit meets starts a repair'],
-    [661_767, 'a member stops cleanly after a hash has met a damaged journal'],
-    [662_294, 'a joining member outlasts its first contacts'],
+    [620_258, 'corruption that a database commit detects starts a repair'],
+    [661_767, 'a member stops cleanly after a hash computation finds a damaged journal'],
+    [662_294, 'a member still joins when the peers that it contacted first are gone'],
     [663_975, 'a rejoining member with a longer log votes for the other of two voters'],
     [669_695, 'a learner that is promoted while it rejoins votes for the other of two voters'],
-    [700_806, 'a leader does not resume a backup generation that a later one continues'],
+    [700_806, 'a leader does not resume a backup generation that a later generation continues'],
     [710_277, 'an initial member that lost its disk still checks for the loss after a restart'],
     [745_761, 'an initial member rejoins if it loses its WAL before its database holds an entry of a leader'],
-    [750_676, 'the pending WAL write of a killed process is no violation'],
-    [753_518, 'members that hash in turns hold on to nothing'],
+    [750_676, 'a WAL write that is pending when its process is killed is not reported as a violation'],
+    [753_518, 'members that take turns hashing their data each release their resources'],
   ])('seed %d: %s', { timeout: 120_000 }, async (seed) => {
     expect((await runPlan(generate(seed))).violation?.message).toBeUndefined();
   });
 
-  test.each(regressions())('%s', async (name) => {
+  test.each(regressions())('regression plan %s violates no invariant', async (name) => {
     const { violation } = await runPlan(readPlan(join(REGRESSIONS, name)).plan);
     expect(violation?.message).toBeUndefined();
   });

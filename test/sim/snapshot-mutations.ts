@@ -1,9 +1,9 @@
-/** Mistakes about members that catch up by a snapshot. */
+/** Planted bugs in how members catch up from a snapshot. */
 import type { SourceMutation } from './source-mutations.ts';
 
 export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
   {
-    name: 'the log begins at a snapshot that a start would not find',
+    name: 'the WAL records a snapshot before the snapshot file is committed',
     edits: [
       {
         file: 'src/server/peers/peer-service.ts',
@@ -13,7 +13,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'a stored snapshot is removed before its database stands',
+    name: 'a received snapshot is deleted before its database is installed',
     edits: [
       {
         file: 'src/member/snapshot/install.ts',
@@ -24,7 +24,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'the database of a leader is moved into place before it counts',
+    name: 'a received database file is renamed instead of linked before its snapshot is committed',
     edits: [
       {
         file: 'src/member/snapshot/incoming-snapshot.ts',
@@ -34,7 +34,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'a member passes for the leader whose database it has taken',
+    name: "a database installed from the leader keeps the leader's member identity",
     edits: [
       {
         file: 'src/member/snapshot/incoming-snapshot.ts',
@@ -44,11 +44,11 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'entries are applied before the state of the snapshot that they follow',
+    name: 'entries are applied before the snapshot that precedes them is installed',
     edits: [{ file: 'src/core/raft/raft-log.ts', before: '    if (this.#awaitsSnapshot) return 0;\n', after: '' }],
   },
   {
-    name: 'of what waits for a snapshot, the entries that have left the memory are left out',
+    name: 'replay after a snapshot skips an entry that is no longer in memory',
     edits: [
       {
         file: 'src/member/snapshot/install.ts',
@@ -58,7 +58,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'an entry is left out of what a member is sent from the disk',
+    name: 'the log that a leader sends from disk omits an entry',
     edits: [
       {
         file: 'src/server/peers/log-feed.ts',
@@ -68,7 +68,7 @@ export const SNAPSHOT_MUTATIONS: readonly SourceMutation[] = [
     ],
   },
   {
-    name: 'after a snapshot a member has the leases from before',
+    name: 'a member keeps its old leases after installing a snapshot',
     edits: [
       {
         file: 'src/server/state/state-machines.ts',

@@ -1,4 +1,4 @@
-/** Mistakes that are put into the source itself as it is loaded: each is what somebody could have written. */
+/** Planted bugs that are patched into the source as it is loaded. Each is a mistake that a developer could make. */
 import { AVAILABILITY_MUTATIONS } from './availability-mutations.ts';
 import { DAMAGE_MUTATIONS } from './damage-mutations.ts';
 import { DATA_LOSS_MUTATIONS } from './data-loss-mutations.ts';
@@ -7,7 +7,7 @@ import { SNAPSHOT_MUTATIONS } from './snapshot-mutations.ts';
 
 interface Edit {
   readonly file: string;
-  /** Stands there exactly once. */
+  /** Must occur exactly once in the file. */
   readonly before: string;
   readonly after: string;
 }
@@ -18,12 +18,12 @@ export interface SourceMutation {
 }
 
 export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
-  mutation('an entry of an earlier term is committed by counting', {
+  mutation('an entry of an earlier term is committed by counting replicas', {
     file: 'src/core/raft/replication.ts',
     before: ' || !log.holds(index, state.term)) return false;',
     after: ') return false;',
   }),
-  mutation('a candidate without all that is committed is elected', {
+  mutation('a candidate that lacks committed entries is elected', {
     file: 'src/core/raft/elections.ts',
     before: 'free && hasEnoughLog(state, message) && mayVote',
     after: 'free && mayVote',
@@ -33,7 +33,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: '(state.vote === NONE && state.leader === NONE) ||',
     after: 'state.leader === NONE ||',
   }),
-  mutation('a vote is promised before it is durable', {
+  mutation('a vote is sent before it is durable', {
     file: 'src/core/raft/raft-state.ts',
     before: '      case MessageType.MsgAppResp:\n      case MessageType.MsgVoteResp:\n',
     after: '      case MessageType.MsgVoteResp:\n        return false;\n      case MessageType.MsgAppResp:\n',
@@ -48,12 +48,12 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: 'if (state.tracker.progress.get(state.id)?.update(state.log.durable) === true)',
     after: 'if (state.tracker.progress.get(state.id)?.update(state.log.lastIndex) === true)',
   }),
-  mutation('entries are taken over without a look at what is before them', {
+  mutation('a follower appends entries without checking the preceding index and term', {
     file: 'src/core/raft/raft-log.ts',
     before: 'if (!this.holds(previous.index, previous.term)) return undefined;',
     after: 'if (previous.index > this.lastIndex) return undefined;',
   }),
-  mutation('a late append cuts off what came after it', {
+  mutation('a delayed append truncates the entries after it', {
     file: 'src/core/raft/raft-log.ts',
     before: '    if (known < entries.length) {\n',
     after: `    const end = previous.index + known;
@@ -61,7 +61,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     if (known < entries.length) {\n`,
   }),
   mutation(
-    'a follower cuts off what is committed',
+    'a follower truncates committed entries',
     {
       file: 'src/core/raft/following.ts',
       before: 'if (index < log.committed) return accept(state, message.from, log.committed);',
@@ -80,7 +80,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     if (known < entries.length) {\n`,
     },
   ),
-  mutation('a learner counts when entries are committed', {
+  mutation('a learner counts towards the commit quorum', {
     file: 'src/core/raft/tracker.ts',
     before: 'return jointIndex(this.#configuration.voters,',
     after: 'return jointIndex(new Set([...this.#configuration.voters, ...this.#configuration.learners]),',
@@ -99,7 +99,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     },
   ),
   mutation(
-    'two changes of the members are under way at once',
+    'two conf changes are pending at once',
     {
       file: 'src/core/raft/proposals.ts',
       before: "  if (state.pendingConfIndex > state.log.applied) return 'conf-change-pending';\n",
@@ -111,7 +111,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
       after: 'change === undefined ||',
     },
   ),
-  mutation('a change of the members is in force when it is proposed', {
+  mutation('a conf change takes effect when it is proposed', {
     file: 'src/core/raft/proposals.ts',
     before: "if (outcome === 'accepted') state.pendingConfIndex = state.log.lastIndex;",
     after: `if (outcome === 'accepted') {
@@ -119,12 +119,12 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     state.tracker.setConfiguration(applyConfChange(state.tracker.configuration, change), state.log.lastIndex);
   }`,
   }),
-  mutation('a read is confirmed by the leader alone', {
+  mutation('a leader confirms a ReadIndex request without a quorum', {
     file: 'src/core/raft/reads.ts',
     before: 'const round = state.tracker.quorumIndex((id) => state.readOnly.acknowledgedRound(id));',
     after: 'const { round } = state.readOnly;',
   }),
-  mutation('a new leader answers reads before it knows what is committed', {
+  mutation('a new leader serves reads before it has committed an entry of its term', {
     file: 'src/core/raft/reads.ts',
     before: 'if (!state.committedInTerm) state.earlyReads.push(read);\n  else confirm(state, read);',
     after: 'confirm(state, read);',
@@ -134,13 +134,13 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: 'this.#deps.whenApplied(index, () => {',
     after: 'this.#deps.whenApplied(0, () => {',
   }),
-  mutation('what a deposed leader wanted ended is passed on to the next one', {
+  mutation("a deposed leader's lease expiry is forwarded to the next leader", {
     file: 'src/server/raft/proposal-queue.ts',
     before: "return term === undefined || (this.#raft.role === 'leader' && this.#raft.term === term);",
     after: 'return term === term;',
   }),
   mutation(
-    'a new leader gives leases less than their time',
+    'a new leader gives leases less than their TTL',
     {
       file: 'src/core/lease/lessor.ts',
       before: 'planExpiries(seconds, nowMs + extendMs)',
@@ -153,7 +153,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     },
   ),
   mutation(
-    'a snapshot stands for a later index than its database',
+    "a snapshot's index is higher than that of its database",
     {
       file: 'src/server/peers/snapshot-dispatch.ts',
       before: 'transport.sendSnapshot({ ...message, snapshot }, ',
@@ -167,19 +167,19 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: 'if (this.#isRestored(mark) || !this.#isOnPath(mark)) this.#replaceBy(mark);',
     after: 'if (!this.#isOnPath(mark)) this.#replaceBy(mark);',
   }),
-  mutation('whoever founded a restored cluster is taken to have its data', {
+  mutation('every initial member of a restored cluster is assumed to have the restored data', {
     file: 'src/core/raft/raft-log.ts',
     before:
       'return this.#isRestored && index === this.#snapshot.index && this.#applied > index ? undefined : this.termAt(index);',
     after: 'return this.termAt(index);',
   }),
-  mutation('a restored member listens to others before it has compared data', {
+  mutation('a restored member accepts Raft messages before it has compared data with its peers', {
     file: 'src/member/wiring/peer-exchange.ts',
     before: 'if (!isRestored && !isBootstrapping) return undefined;',
     after: 'if (isRestored || !isBootstrapping) return undefined;',
   }),
   mutation(
-    'a founder that lost its data founds the cluster again',
+    'an initial member that lost its data bootstraps the cluster again',
     {
       file: 'src/member/wiring/peer-exchange.ts',
       before: 'if (!isRestored && !isBootstrapping) return undefined;',
@@ -196,7 +196,7 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: 'const mayVote = state.rejoining?.mayVoteFor(message) !== false;',
     after: 'const mayVote = true;',
   }),
-  mutation('one of two voters that lost its log votes for whoever asks', {
+  mutation('one of two voters that lost its log votes for any candidate', {
     file: 'src/core/raft/rejoining.ts',
     before: 'return from === this.#otherOfTwo && !entries.some(addsVoter);',
     after: 'return from > 0n && this.#otherOfTwo !== undefined && !entries.some(addsVoter);',
@@ -206,13 +206,13 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
     before: 'if (this.mayFollow(state, state.term) && !expectsLostEntries(state, message)) return true;',
     after: 'if (state.term > 0) return true;',
   }),
-  mutation('a member that lost its log forgets that at its next start', {
+  mutation('a member that lost its log forgets the loss at its next start', {
     file: 'src/member/bootstrap/directory/markers.ts',
     before: 'decode: decodeRejoining',
     after: 'decode: () => undefined',
   }),
   mutation(
-    'a member without its database starts on half a log',
+    'a member that lost its database starts although its WAL lacks the first entries',
     { file: 'src/member/bootstrap/start-plan.ts', before: '(hasLostDatabase(state) && hasSource)', after: 'false' },
     {
       file: 'src/member/bootstrap/lost-database.ts',
@@ -225,27 +225,27 @@ export const SOURCE_MUTATIONS: readonly SourceMutation[] = [
       after: 'if (appliedIndex === 0) return;',
     },
   ),
-  mutation('a second server takes the lock of a directory', {
+  mutation('a second server acquires the lock of a data directory in use', {
     file: 'src/adapters/storage/directory-lock.ts',
     before: 'if (file.tryLock(!isReadOnly)) return file;',
     after: 'file.tryLock();\n      return file;',
   }),
-  mutation('a member that was removed stays', {
+  mutation('a removed member keeps running', {
     file: 'src/server/raft/membership.ts',
     before: "logger.warn('this member was removed from the cluster');",
     after: 'return;',
   }),
-  mutation('a range that others read lacks what is not in the database yet', {
+  mutation('an offloaded range omits writes that are not yet flushed', {
     file: 'src/core/mvcc/range-task.ts',
     before: 'changes: changes.pack(),',
     after: 'changes: [],',
   }),
-  mutation('a range that others read has a revision from after it was handed over', {
+  mutation('an offloaded range reports a revision later than the one it read', {
     file: 'src/server/api/kv-api.ts',
     before: '{ ...response, revision };',
     after: '{ ...response, revision: store.currentRev };',
   }),
-  mutation('a range is shared with those who ask after the next write', {
+  mutation('a range result is shared with requests that arrive after a later write', {
     file: 'src/server/api/shared-ranges.ts',
     before: 'return begunAt === undefined || begunAt === this.#store.currentRev;',
     after: 'return true;',
@@ -276,13 +276,13 @@ function mutation(name: string, ...edits: readonly Edit[]): SourceMutation {
   return { name, edits };
 }
 
-/** Throws where the source is not any more what the mutation was made for. */
+/** Throws if the source no longer matches the mutation. */
 export function mutated({ name, edits }: SourceMutation, path: string, source: string): string {
   let text = source;
   for (const { file, before, after } of edits) {
     if (!path.endsWith(`/${file}`)) continue;
     const deps = text.split(before);
-    if (deps.length !== 2) throw new Error(`mutation "${name}" fits ${deps.length - 1} times into ${file}`);
+    if (deps.length !== 2) throw new Error(`mutation "${name}" matches ${deps.length - 1} times in ${file}`);
     text = deps.join(after);
   }
   return text;

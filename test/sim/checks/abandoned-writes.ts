@@ -1,4 +1,4 @@
-/** A write must not enter Raft after its client has given up, or may have without the member's knowledge. */
+/** A write must not enter Raft after its client has given up, or may have given up without the member's knowledge. */
 import { MessageType } from '#core/gen/raftpb.ts';
 import type { LocalMember } from '#member/wiring/local-member.ts';
 import type { Caller } from '#server/callers/caller.ts';

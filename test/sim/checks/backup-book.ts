@@ -1,4 +1,7 @@
-/** Holds a run's backup to the true, virtual time: nothing within the retention period is lost, and no restore point is mislabelled. */
+/**
+ * Checks a run's backup against the true (virtual) time: nothing within the retention period is lost, and no restore
+ * point is mislabelled.
+ */
 import { readCatalog, type Chain, type Generation } from '#adapters/backup/catalog.ts';
 import { JUMP_TOLERANCE_MS, parseClockRecord, type Stamp } from '#adapters/backup/clock-records.ts';
 import { parseObjectName, type ObjectName } from '#adapters/backup/names.ts';
@@ -9,11 +12,11 @@ import { readPlainChain, type ReadState } from '../../support/plain-backup.ts';
 import type { SimWorld } from '../world/sim-world.ts';
 import { require } from '../world/violation.ts';
 
-/** What a run came across. */
+/** Counts of the situations that a run exercised. */
 export interface BackupCounts {
   jumpRecords: number;
   startRecords: number;
-  /** Removals that ended the restorability of some index. */
+  /** Removals after which some index was no longer restorable. */
   expiries: number;
   restores: number;
   /** Restores whose chain passes a time later than the requested one. */
@@ -39,7 +42,7 @@ export interface Upload {
 
 type Range = readonly [from: number, to: number];
 
-/** Two clocks that agree within the tolerance are not told apart. */
+/** Clocks that differ by less than the tolerance are indistinguishable. */
 const SLACK_MS = JUMP_TOLERANCE_MS;
 /** Stamps are whole milliseconds. */
 const ROUNDING_MS = 10;
@@ -173,7 +176,7 @@ export class BackupBook {
     require(isRight, 'backup mislabelled', problem);
   }
 
-  /** undefined: refused, which takes a wrong clock. */
+  /** Returns undefined if the restore is refused, which is allowed only if a clock was wrong. */
   #restore(generations: readonly Generation[], { name, timeMs }: Written): ReadState | undefined {
     let chain: Chain;
     try {

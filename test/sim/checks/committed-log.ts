@@ -1,7 +1,6 @@
 /**
- * The one log that all members apply. Whatever any process applies at an index is what every process has to apply there,
- * before and after crashes: an acknowledged entry that is lost shows as another entry in its place. And nothing gets into it
- * that nobody asked for.
+ * The single log that all members apply. Every process must apply the same entry at an index, before and after crashes,
+ * so a lost acknowledged entry shows up as a different entry at its index. Every entry must also stem from a request.
  */
 import { equalBytes } from '#core/base/bytes.ts';
 import { decodeInternalRaftRequest } from '#core/gen/raft-internal.ts';
@@ -12,7 +11,7 @@ import { require } from '../world/violation.ts';
 /** A request that a client has sent. */
 interface Invoked {
   readonly request: Uint8Array;
-  /** The client was told that the server never saw it. */
+  /** The client learned that the request never reached the server. */
   refused: boolean;
 }
 
@@ -41,12 +40,12 @@ export class CommittedLog {
     return this.#applied.get(tag);
   }
 
-  /** Somebody is about to apply `entry`. Returns what it brings where nobody has applied it before. */
+  /** Call before a process applies `entry`. Returns its result if no process has applied it before. */
   add(entry: Entry): Applied | undefined {
     const known = this.reference.knows(entry);
     if (known === true) return undefined;
     const { index } = this.reference;
-    require(known === undefined, 'log agreement', () => `${describeEntry(entry)} in place of another one`);
+    require(known === undefined, 'log agreement', () => `${describeEntry(entry)} replaces a different entry`);
     require(entry.index === index + 1, 'gap in the log', () => `${describeEntry(entry)} follows index ${index}`);
     require(entry.term >= this.#lastTerm, 'terms go back', () =>
       `${describeEntry(entry)} follows term ${this.#lastTerm}`);
@@ -58,13 +57,13 @@ export class CommittedLog {
 
   #addTagged(tag: number, applied: Applied, entry: Entry): void {
     const invoked = this.#invoked.get(tag);
-    require(invoked !== undefined, 'invented', () => `nobody asked for ${describeEntry(entry)}`);
+    require(invoked !== undefined, 'invented', () => `no client requested ${describeEntry(entry)}`);
     require(!invoked.refused, 'refused, yet applied', () => describeEntry(entry));
     require(!this.#applied.has(tag), 'applied twice', () => describeEntry(entry));
     const { put, deleteRange, txn, compaction } = decodeInternalRaftRequest(entry.data);
     const request = put ?? deleteRange ?? txn ?? compaction;
     const isSame = request !== undefined && equalBytes(request, invoked.request);
-    require(isSame, 'altered', () => `${describeEntry(entry)} is not what was asked for`);
+    require(isSame, 'altered', () => `${describeEntry(entry)} differs from its request`);
     this.#applied.set(tag, applied);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * What must hold while disks hang or are slow and nothing else goes wrong: a member notices its hung disk and stops leading, the healthy
- * quorum takes writes, a slow disk is not taken for a hung one, and leadership moves only away from a single bad disk, once.
+ * Invariants while hung or slow disks are the only fault: a member detects its hung disk and stops leading, the healthy
+ * quorum accepts writes, a slow disk is not mistaken for a hung one, and leadership moves only away from a single bad
+ * disk, once.
  */
 import type { Server } from '#server/core.ts';
 import type { DiskTrouble, Fault } from '../plan.ts';

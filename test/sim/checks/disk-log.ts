@@ -1,19 +1,19 @@
-/** One member's log as it has been told to the disk, and how much of it the disk has acknowledged. */
+/** One member's log as written to its disk, and how much of it is durable. */
 import type { MemberState } from '#member/bootstrap/member-state.ts';
 import { EntryType, type Entry, type HardState } from '#core/gen/raftpb.ts';
 import type { SnapshotMarkInit } from '#server/raft/durable-log.ts';
 import { require } from '../world/violation.ts';
 
 interface Write {
-  /** It replaces all that was from there on; Infinity: no entries. */
+  /** The write replaces all entries from this index on. Infinity if it has no entries. */
   readonly firstIndex: number;
 }
 
 export class DiskLog {
-  /** What is at `start` or before is not here any more. */
+  /** Entries up to and including `start` are compacted. */
   #start: number;
   #startTerm: number;
-  /** Of the entries after `start`. */
+  /** The terms of the entries after `start`. */
   readonly #terms: number[] = [];
   #confChanges: number[] = [];
   #underWay: Write[] = [];
@@ -21,7 +21,7 @@ export class DiskLog {
   /** Durable votes, by term. */
   readonly #votes = new Map<number, bigint>();
 
-  /** What a process found on its disk. */
+  /** Starts from the state that a process read from its disk. */
   constructor({ logStart, entries, hardState }: Pick<MemberState, 'logStart' | 'entries' | 'hardState'>) {
     this.#start = logStart.index;
     this.#startTerm = logStart.term;
@@ -47,17 +47,17 @@ export class DiskLog {
     return index <= this.durableIndex && (index <= this.#start || this.termAt(index) === term);
   }
 
-  /** It cannot vote for another one in that term, whatever happens. */
+  /** Whether the vote is durable, so that the member can never vote differently in that term. */
   hasVoted(term: number, candidate: bigint): boolean {
     return this.#term > term || this.#votes.get(term) === candidate;
   }
 
-  /** The last change of the members before an index; 0 if there is none. */
+  /** The index of the last conf change before an index, or 0. */
   lastConfChangeBefore(index: number): number {
     return this.#confChanges.findLast((at) => at < index) ?? 0;
   }
 
-  /** The returned function tells that it is durable. */
+  /** Call the returned function when the write is durable. */
   append(hardState: HardState | undefined, entries: readonly Entry[]): () => void {
     const write = { firstIndex: entries[0]?.index ?? Infinity };
     this.#underWay.push(write);
@@ -74,7 +74,10 @@ export class DiskLog {
     };
   }
 
-  /** A mark that the log does not lead to, from the leader, replaces all of it. The returned function tells that it has. */
+  /**
+   * A leader's snapshot mark that does not match the log replaces the entire log. Call the returned function once it
+   * has.
+   */
   mark({ index, term }: SnapshotMarkInit): (() => void) | undefined {
     if (index <= this.#start || this.termAt(index) === term) return undefined;
     const write = { firstIndex: index };
@@ -88,19 +91,19 @@ export class DiskLog {
     };
   }
 
-  /** What was durable here must be in what the next process finds. */
+  /** Everything that was durable must be in the log that the next process reads. */
   requireKept(name: string, next: DiskLog): void {
-    // A snapshot from the leader that this log is in conflict with takes the place of all of it.
+    // A leader's snapshot that conflicts with this log replaces all of it.
     const known = this.termAt(next.#start);
     const end = known === undefined || known === next.#startTerm ? this.durableIndex : 0;
     for (let index = Math.max(this.#start, next.#start) + 1; index <= end; index++) {
       const [was, is] = [this.termAt(index), next.termAt(index)];
       require(was === is, 'durable entry lost', () =>
-        `${name} finds entry ${index} of term ${is}, it was of term ${was}`);
+        `${name} reads entry ${index} with term ${is}, but it was written with term ${was}`);
     }
-    require(next.#term >= this.#term, 'durable term lost', () => `${name} finds term ${next.#term} of ${this.#term}`);
+    require(next.#term >= this.#term, 'durable term lost', () => `${name} reads term ${next.#term}, but had stored ${this.#term}`);
     const [was, is] = [this.#votes.get(next.#term), next.#votes.get(next.#term)];
-    require(was === undefined || was === is, 'durable vote lost', () => `${name} finds vote ${is}, it was ${was}`);
+    require(was === undefined || was === is, 'durable vote lost', () => `${name} reads vote ${is}, but had stored ${was}`);
   }
 
   #push(entries: readonly Entry[]): void {

@@ -1,6 +1,6 @@
 /**
- * When leases may end. A lease lives at least its time to live from the moment when it was granted or kept alive, through
- * crashes and restarts too, unless a client revokes it; and it ends some time after.
+ * Checks when leases expire. Unless a client revokes it, a lease lives for at least its TTL after its grant or last
+ * keep-alive, even across crashes and restarts. It must expire eventually.
  */
 import type { Applied, ReferenceLease, ReferenceMember } from '../model/reference-member.ts';
 import { require } from '../world/violation.ts';
@@ -10,13 +10,13 @@ const TOLERANCE_MS = 250;
 
 export class LeaseBook {
   readonly #reference: ReferenceMember;
-  /** No earlier than this may it end. */
+  /** The earliest time at which each lease may expire. */
   readonly #notBeforeMs = new Map<ReferenceLease, number>();
-  /** Revokes asked for by clients, of this id. */
+  /** The IDs of the leases that clients have asked to revoke. */
   readonly #revokesAsked = new Set<bigint>();
-  /** Grants asked for. */
+  /** The IDs of the leases that clients have requested. */
   readonly #grantsAsked = new Set<bigint>();
-  /** Grants asked for whose id the server picks; by time to live. */
+  /** The number of requested grants with a server-chosen ID, by TTL. */
   readonly #openGrants = new Map<number, number>();
 
   constructor(reference: ReferenceMember) {
@@ -32,20 +32,22 @@ export class LeaseBook {
     this.#revokesAsked.add(id);
   }
 
-  /** Returns whether it was the end of a lease whose time was over. */
+  /** Returns whether the entry revoked an expired lease. */
   applied({ command, index, error }: Applied, nowMs: number): boolean {
     if (error !== undefined) return false;
     if (command.kind === 'leaseGrant') this.#granted(command.request.ID, command.request.TTL, index, nowMs);
     return command.kind === 'leaseRevoke' && this.#ended(command.request.ID, index, nowMs);
   }
 
-  /** Kept alive: the request had reached the member at `arrivedMs`. */
+  /** Records a keep-alive whose request reached the member at `arrivedMs`. */
   renewed(lease: ReferenceLease, arrivedMs: number): void {
     const notBeforeMs = arrivedMs + lease.ttlSeconds * 1000;
     this.#notBeforeMs.set(lease, Math.max(this.#notBeforeMs.get(lease) ?? 0, notBeforeMs));
   }
 
-  /** What a process does in a long step it does at its end: where it died before, nobody was granted anything then. */
+  /**
+   * A long step takes effect at its end. If the process died before then, its grants did not take effect at that time.
+   */
   processDied(nowMs: number): void {
     for (const [lease, notBeforeMs] of this.#notBeforeMs) {
       this.#notBeforeMs.set(lease, Math.min(notBeforeMs, nowMs + lease.ttlSeconds * 1000));
@@ -59,7 +61,7 @@ export class LeaseBook {
   #granted(id: bigint, ttlSeconds: number, index: number, nowMs: number): void {
     if (!this.#grantsAsked.has(id)) {
       const open = this.#openGrants.get(ttlSeconds) ?? 0;
-      require(open > 0, 'invented', () => `nobody asked for lease ${id} of ${ttlSeconds} s`);
+      require(open > 0, 'invented', () => `no client requested lease ${id} with a TTL of ${ttlSeconds} s`);
       this.#openGrants.set(ttlSeconds, open - 1);
     }
     const lease = this.#reference.leaseAt(id, index) as ReferenceLease;
@@ -72,7 +74,7 @@ export class LeaseBook {
     const notBeforeMs = this.notBeforeMs(lease);
     require(nowMs >= notBeforeMs, 'lease too early', () => {
       const early = (notBeforeMs - nowMs).toFixed(0);
-      return `lease ${id} of ${lease.ttlSeconds} s ended ${early} ms before its time`;
+      return `lease ${id} with a TTL of ${lease.ttlSeconds} s expired ${early} ms early`;
     });
     return true;
   }

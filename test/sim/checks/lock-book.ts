@@ -1,15 +1,15 @@
 /**
- * Who holds which lock. A client holds one from when it learns that its key is the oldest, until it gives it back or the time
- * is over for which it knows that its lease lives: at no time do two. And what is written under a lock is fenced by the
- * revision of the lock's key: once a later holder has written, no earlier one does.
+ * Checks mutual exclusion. A client holds a lock from when it learns that its key is the oldest, until it releases the
+ * lock or can no longer be sure that its lease is alive. No two clients hold a lock at once. Writes under a lock are
+ * fenced by the revision of the lock's key: once a later holder has written, no earlier holder writes.
  */
 import { require } from '../world/violation.ts';
 
 export interface Holder {
   readonly name: string;
-  /** The revision that made its key. */
+  /** The create revision of the holder's key. */
   readonly fence: number;
-  /** It knows that its lease lives until then, at the least. */
+  /** The holder knows that its lease lives at least until this time. */
   validUntilMs: number;
 }
 
@@ -29,18 +29,18 @@ export class LockBook {
     require(isFree, 'two holders of a lock', () => {
       return `${holder.name} takes ${lock}, which ${other?.name} holds for another ${(other?.validUntilMs ?? 0) - nowMs} ms`;
     });
-    require(other === undefined || other.fence < holder.fence, 'fence of a lock', () => {
+    require(other === undefined || other.fence < holder.fence, 'lock fence out of order', () => {
       return `${holder.name} takes ${lock} with fence ${holder.fence}, after ${other?.fence}`;
     });
     this.#holders.set(lock, holder);
   }
 
-  /** From here on the holder does nothing more under the lock. */
+  /** The holder does no more work under the lock. */
   released(holder: Holder): void {
     holder.validUntilMs = -Infinity;
   }
 
-  /** A write that was conditional on the holder's key was carried out. */
+  /** Records a successful write that was conditional on the holder's key. */
   wrote(lock: string, holder: Holder, revision: number): void {
     const writes = this.#writes.get(lock) ?? [];
     this.#writes.set(lock, writes);

@@ -1,4 +1,4 @@
-/** What a process is held to at all times, and what it holds when it begins to serve. */
+/** Invariants of a process: those that always hold, and its state when it starts serving. */
 import { rangeOf } from '#core/apply/range-of.ts';
 import type { ReferenceMember } from '../model/reference-member.ts';
 import { membershipText } from '../model/reference-cluster.ts';
@@ -10,7 +10,7 @@ import { isStrayLease } from './inherited.ts';
 
 const ZERO_KEY = new Uint8Array(1);
 
-/** Indexes, terms and revisions that may only grow. What survives a process is for RaftLogs to check. */
+/** Indexes, terms and revisions that must never decrease within a process. RaftLogs checks them across restarts. */
 export class Monotonic {
   #process: SimProcess | undefined;
   #commit = 0;
@@ -66,7 +66,7 @@ export class Leaders {
   }
 }
 
-/** Everything that the process holds against what the log makes of it. */
+/** Compares the entire state of the process with the model. */
 export function checkState(process: SimProcess, reference: ReferenceMember): void {
   const member = process.member as NonNullable<SimProcess['member']>;
   const { store, lessor, alarms, applyLoop, cluster } = member.server;
@@ -101,7 +101,7 @@ export function checkState(process: SimProcess, reference: ReferenceMember): voi
   if (index === reference.index) same('the alarms', alarms.list(0).length, reference.alarmCount);
 }
 
-/** What a process holds on to that nobody asks anything; undefined: nothing, as it should. */
+/** Describes the resources that an idle process still holds. Returns undefined if there are none, as expected. */
 export function heldBy(process: SimProcess): string | undefined {
   const { state, server, jobs } = process.member as NonNullable<SimProcess['member']>;
   const { files } = process.node.disk;

@@ -1,6 +1,6 @@
 /**
- * What Raft promises (paper, figure 3), held against every member's log from its first write on: log matching, leader
- * completeness, commits by a quorum of those that vote, and that nothing is promised to another member that is not durable.
+ * Checks Raft's guarantees (figure 3 of the paper) on every member's log from its first write: log matching, leader
+ * completeness, commits by a quorum of voters, and durability before any vote or acknowledgement is sent.
  */
 import { equalBytes } from '#core/base/bytes.ts';
 import {
@@ -27,18 +27,20 @@ interface Known {
   readonly termBefore: number | undefined;
 }
 
-/** What is known of a process. */
+/** The checker's state for one process. */
 interface Followed {
   readonly raft: Raft;
   readonly disk: DiskLog;
-  /** Up to where its commits are checked. */
+  /** The index up to which its commits have been checked. */
   committed: number;
-  /** What it had applied after the event before. */
+  /** Its applied index after the previous event. */
   applied: number;
-  /** Of the last leadership that was checked. */
+  /** The last term in which its leadership was checked. */
   ledTerm: number;
-  /** What it wrote as the leader of a term that was not durable yet, by index and term: it has told nobody of that. */
-  readonly untold: Map<string, number>;
+  /**
+   * The entries that it wrote as leader of a term that was not yet durable, by index and term. It has not sent them.
+   */
+  readonly unsent: Map<string, number>;
 }
 
 export class RaftLogs {
@@ -47,16 +49,16 @@ export class RaftLogs {
   readonly #entries = new Map<string, Known>();
   /** The term of the committed entry at each index. */
   readonly #committed: number[] = [0];
-  /** The term in which it was committed. */
+  /** The term in which each index was committed. */
   readonly #committedIn: number[] = [0];
   readonly #disks = new Map<SimNode, DiskLog>();
   readonly #diskOfMember = new Map<bigint, DiskLog>();
-  /** Logs that are gone, by member. */
+  /** The logs of lost disks, by member. */
   readonly #lostDisks = new Map<bigint, DiskLog>();
   readonly #followed = new Map<SimProcess, Followed>();
-  /** Whom a member has voted for, by member and term. */
+  /** Each member's vote, by member and term. */
   readonly #votes = new Map<string, bigint>();
-  /** By term. */
+  /** The leader of each term. */
   readonly #leaders = new Map<number, bigint>();
   /** For each vote of a member for itself, how often that member had lost data by then. */
   readonly #lossesAtCandidacy = new Map<string, number>();
@@ -65,7 +67,7 @@ export class RaftLogs {
     this.#cluster = cluster;
   }
 
-  /** The process has opened its log; from here on its writes are followed. */
+  /** Call when the process has opened its log. Its writes are tracked from then on. */
   opened(process: SimProcess): void {
     const member = process.member as NonNullable<SimProcess['member']>;
     const { raft, state } = member;
@@ -85,7 +87,7 @@ export class RaftLogs {
       committed: state.logStart.index,
       applied: raft.appliedIndex,
       ledTerm: 0,
-      untold: new Map(),
+      unsent: new Map(),
     };
     this.#followed.set(process, followed);
     this.#followCommit(process, followed, false);
@@ -111,7 +113,7 @@ export class RaftLogs {
     };
   }
 
-  /** The node's disk is empty now. What others count on for a moment is what was there. */
+  /** Call when the node's disk is wiped. Other members may briefly still rely on its former contents. */
   lost(node: SimNode): void {
     const before = this.#disks.get(node);
     this.#disks.delete(node);
@@ -119,14 +121,14 @@ export class RaftLogs {
   }
 
   /**
-   * Whether everything committed is still found without this member: so many of the others hold it that none can be elected
-   * without the vote of one of them.
+   * Whether every committed entry survives the loss of this member's data: every quorum that can elect a leader must
+   * contain another member that holds it.
    *
-   * Of two voters, the one that comes back helps the other only if it is told that they are two. As long as nobody has applied the
-   * removal of the third one (`applied` is the last entry that anybody has) there is no such help, nor if that is committed only later: the
-   * server has no way out of that.
-   * Nor if there is a change that another one has not applied for which they are two. If its log adds a third, that one and the one that lost
-   * its disk may have gone on without it, for all it knows; and it lets nobody in under new URLs that it has not heard of.
+   * With two voters, the returning member helps the other only if it learns that there are two. That does not happen
+   * while no member has applied the removal of the third (`applied` is the highest applied index), or if the removal
+   * commits only later; the server cannot recover from that. Nor does it happen if the other member has not applied a
+   * change that leaves two voters. If the other member's log adds a third voter, it must assume that the third and the
+   * emptied member may have continued without it. It also admits no member under URLs that it does not know.
    */
   survivesLossOf(
     { id: lost, isLearner }: { readonly id: bigint; readonly isLearner: boolean },
@@ -154,8 +156,8 @@ export class RaftLogs {
   }
 
   /**
-   * Whether all other voters hold an entry of a leader. For one that has none the cluster is new: it cannot tell a founder that lost its
-   * disk from one that starts for the first time.
+   * Whether all other voters hold an entry from a leader. To a voter without one the cluster is new, so it cannot
+   * distinguish an initial member that lost its disk from one that starts for the first time.
    */
   allHaveBeenLed(lost: bigint): boolean {
     const others = this.#cluster.votersAt(Infinity).filter((id) => id !== lost);
@@ -169,7 +171,7 @@ export class RaftLogs {
     return [...this.#followed.values()].find(({ raft }) => raft.id === member)?.raft.appliedIndex ?? 0;
   }
 
-  /** How many such changes of the members there are in any log after that entry, committed or not. */
+  /** The number of such conf changes in any log after that entry, committed or not. */
   #changesAfter(applied: number, kind?: ConfChange['type']): number {
     return [...this.#entries].filter(([key, entry]) => {
       if (entry.type !== EntryType.EntryConfChange || Number.parseInt(key, 10) <= applied) return false;
@@ -180,8 +182,8 @@ export class RaftLogs {
   closed(process: SimProcess): void {
     const followed = this.#followed.get(process);
     this.#followed.delete(process);
-    // A sole voter leads at once. If it has forgotten that, it leads the same term again, and may write something else.
-    for (const [key, term] of followed?.untold ?? []) {
+    // A sole voter becomes leader at once. If it loses that term, it leads it again and may write different entries.
+    for (const [key, term] of followed?.unsent ?? []) {
       if (followed?.disk.hasVoted(term, followed.raft.id) === false) this.#entries.delete(key);
     }
   }
@@ -203,7 +205,7 @@ export class RaftLogs {
     followed.applied = raft.appliedIndex;
   }
 
-  /** A message leaves the process. */
+  /** Call when the process sends a message. */
   sent(process: SimProcess, message: Message): void {
     const followed = this.#followed.get(process);
     if (followed === undefined) return;
@@ -248,7 +250,7 @@ export class RaftLogs {
     this.#votes.set(`${voter}/${term}`, candidate);
   }
 
-  #appends(process: SimProcess, { raft, disk, untold }: Followed, entries: readonly Entry[]): void {
+  #appends(process: SimProcess, { raft, disk, unsent }: Followed, entries: readonly Entry[]): void {
     const [first] = entries;
     if (first === undefined) return;
     const { name } = process;
@@ -257,7 +259,7 @@ export class RaftLogs {
     for (let index = first.index; index <= disk.lastIndex; index++) {
       const lost = disk.termAt(index);
       const isLost = this.#committed[index] === lost && entries[index - first.index]?.term !== lost;
-      require(lost === undefined || !isLost, 'committed entry cut off', () => `${name} replaces entry ${index}`);
+      require(lost === undefined || !isLost, 'committed entry truncated', () => `${name} replaces entry ${index}`);
     }
     let termBefore = disk.termAt(first.index - 1);
     let lastChange = disk.lastConfChangeBefore(first.index);
@@ -265,11 +267,11 @@ export class RaftLogs {
       this.#match(name, entry, termBefore);
       termBefore = entry.term;
       const isOwn = raft.role === 'leader' && entry.term === raft.term;
-      if (isOwn && !disk.hasVoted(entry.term, raft.id)) untold.set(`${entry.index}/${entry.term}`, entry.term);
+      if (isOwn && !disk.hasVoted(entry.term, raft.id)) unsent.set(`${entry.index}/${entry.term}`, entry.term);
       if (entry.type === EntryType.EntryNormal) continue;
       const before = lastChange;
-      require(!isOwn || before <= raft.appliedIndex, 'two changes of the members at once', () => {
-        return `${name} proposes one at ${entry.index}, and that at ${before} is not applied`;
+      require(!isOwn || before <= raft.appliedIndex, 'two conf changes at once', () => {
+        return `${name} proposes a conf change at ${entry.index} before the one at ${before} is applied`;
       });
       lastChange = entry.index;
     }
@@ -285,10 +287,10 @@ export class RaftLogs {
     }
     const isSame = known.type === type && equalBytes(known.data, data);
     const fits = known.termBefore === undefined || termBefore === undefined || known.termBefore === termBefore;
-    require(isSame && fits, 'log matching', () => `${name} has another entry ${index} of term ${term}, or before it`);
+    require(isSame && fits, 'log matching', () => `${name} has a different log at or before entry ${index} of term ${term}`);
   }
 
-  /** One that needs nobody else may have applied a change of the members since, all in one event. */
+  /** A sole voter may have been elected and applied a conf change within one event. */
   #checkElection({ name }: SimProcess, { raft: { id, term, configuration }, applied }: Followed): void {
     const votesOf = (voters: readonly bigint[]): readonly bigint[] =>
       voters.filter((voter) => voter === id || this.#votes.get(`${voter}/${term}`) === id);
@@ -300,7 +302,7 @@ export class RaftLogs {
     });
   }
 
-  /** Leader completeness: it has all that was committed in earlier terms. */
+  /** Leader completeness: the leader has every entry that was committed in earlier terms. */
   #checkLeader({ name }: SimProcess, raft: Raft, last: number): void {
     require(raft.lastIndex >= last, 'leader completeness', () =>
       `${name} leads with entries up to ${raft.lastIndex}, committed is ${last}`);
@@ -317,7 +319,7 @@ export class RaftLogs {
     const before = this.#committed.length;
     for (let index = followed.committed + 1; index <= raft.committed; index++) {
       const term = raft.termAt(index) ?? disk.termAt(index);
-      // What has come in and was not handed to the log yet is looked at later.
+      // Entries that were received but not yet written to the log are checked later.
       if (index > disk.lastIndex || term !== disk.termAt(index)) return;
       followed.committed = index;
       const known = this.#committed[index];
@@ -332,13 +334,15 @@ export class RaftLogs {
       }
     }
     const last = this.#committed.length - 1;
-    // §5.4.2: what earlier terms left behind is committed by an entry of the leader's own.
+    // §5.4.2: entries of earlier terms are committed only through an entry of the leader's own term.
     const isOwn = last < before || raft.role !== 'leader' || this.#committed[last] === raft.term;
     require(isOwn || !byQuorum, 'committed by counting', () =>
       `${process.name} commits entry ${last} of term ${this.#committed[last]} in term ${raft.term}`);
   }
 
-  /** By any of the configurations that may have been in force: changes of the members count from when they are applied. */
+  /**
+   * Accepts a quorum of any configuration that may have been in force. A conf change takes effect when it is applied.
+   */
   #checkQuorum({ name }: SimProcess, { applied }: Followed, index: number, term: number): void {
     const holds = (id: bigint): boolean =>
       [this.#diskOfMember, this.#lostDisks].some((disks) => disks.get(id)?.holds(index, term) === true);

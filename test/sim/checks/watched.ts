@@ -1,6 +1,6 @@
 /**
- * Holds one watch, over however many connections, to what watches promise: filter, ordered, unique, atomic, reliable,
- * resumable, bookmarkable, exact previous values.
+ * Checks etcd's watch guarantees for one watch across reconnects: filtered, ordered, unique, atomic, reliable,
+ * resumable, bookmarkable, and with exact previous values.
  */
 import { toBinaryString } from '#core/base/bytes.ts';
 import { decodeEvent, EventType, type Event } from '#core/gen/mvccpb.ts';
@@ -14,15 +14,15 @@ export class Watched {
   readonly action: WatchAction;
   readonly name: string;
   readonly #store: MvccModel;
-  /** All changes of revisions below it that it asked for were delivered, and none from it on; but for `#at`. */
+  /** All matching changes below this revision have been delivered, and none from it on, except as `#at` records. */
   nextRev: number;
-  /** Where in the list of changes the next event is to be looked for. */
+  /** The position in the list of changes from which to search for the next event. */
   #at = 0;
-  /** Of the fragments so far; undefined when none are to follow. */
+  /** Where the fragments received so far began; undefined if no more are expected. */
   #fragmentsFrom: number | undefined;
   events = 0;
 
-  /** `nextRev`: the first revision it is to see. */
+  /** `nextRev` is the first revision that the watch must receive. */
   constructor(name: string, action: WatchAction, store: MvccModel, nextRev: number) {
     this.name = name;
     this.action = action;
@@ -31,14 +31,14 @@ export class Watched {
     this.#moveTo(nextRev);
   }
 
-  /** A connection broke: what came of a response in fragments is void, and the watch begins anew at `nextRev`. */
+  /** After a reconnect, incomplete fragments are discarded and the watch restarts at `nextRev`. */
   reconnected(): void {
     if (this.#fragmentsFrom === undefined) return;
     this.#at = this.#fragmentsFrom;
     this.#fragmentsFrom = undefined;
   }
 
-  /** A response with events. */
+  /** Checks a response with events. */
   take(response: WatchResponse, compactRev: number): void {
     const revision = response.header?.revision ?? 0;
     this.#fragmentsFrom ??= this.#at;
@@ -48,7 +48,7 @@ export class Watched {
     this.complete(revision, 'a response');
   }
 
-  /** Everything up to `revision` must have come. */
+  /** Checks that every event up to `revision` has arrived. */
   complete(revision: number, after: string): void {
     require(this.#fragmentsFrom === undefined, 'watch fragments', () => `${this.name}: ${after} amid fragments`);
     require(revision <= this.#store.revision, 'watch from the future', () => `${this.name}: ${after} at ${revision}`);
@@ -65,7 +65,7 @@ export class Watched {
     return this.#peek() !== undefined;
   }
 
-  /** What is between is compacted. */
+  /** Skips compacted revisions. */
   skipTo(revision: number): void {
     this.#fragmentsFrom = undefined;
     this.#moveTo(Math.max(revision, this.nextRev));
@@ -79,12 +79,12 @@ export class Watched {
     if (expected === undefined) throw new Violation('watch event invented', `${this.name} on ${key}: ${got}`);
     const wanted = expected.isTombstone ? tombstoneText(expected) : versionText(expected);
     const isType = expected.isTombstone === (event.type === EventType.DELETE);
-    require(isType && got === wanted, 'watch event', () => `${this.name} on ${key}: ${got} in place of ${wanted}`);
+    require(isType && got === wanted, 'watch event', () => `${this.name} on ${key}: got ${got}, expected ${wanted}`);
     this.#at++;
     this.events++;
     const prev = event.prevKv === undefined ? undefined : encodedText(event.prevKv);
     if (wantsPrev !== true) {
-      require(prev === undefined, 'watch prev_kv', () => `${this.name}: ${prev} was not asked for`);
+      require(prev === undefined, 'watch prev_kv', () => `${this.name}: ${prev} was not requested`);
       return;
     }
     const before = this.#store.at(toBinaryString(keyOf(expected)), expected.main - 1);
@@ -94,7 +94,7 @@ export class Watched {
     require(isRight, 'watch prev_kv', () => `${this.name}: ${got} was ${prev}, should be ${mustHave}`);
   }
 
-  /** Moves on to the next change that it asked for. */
+  /** Advances to the next change that matches the watch. */
   #peek(): Version | undefined {
     const { versions } = this.#store;
     while (this.#at < versions.length && !this.#wants(versions[this.#at] as Version)) this.#at++;

@@ -1,4 +1,4 @@
-/** Who belongs to the cluster after each entry of the log, by the rules of etcd's membership, slowly and simply. */
+/** A simple model of etcd's membership rules: the cluster's members after each log entry. */
 import { type EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import { ConfChangeType, type ConfChange } from '#core/gen/raftpb.ts';
 import { decodeMember } from '#core/membership/member.ts';
@@ -19,7 +19,7 @@ export interface MembershipChange {
 }
 
 interface Snapshot {
-  /** From this index of the log on. */
+  /** The log index from which this membership applies. */
   readonly from: number;
   readonly members: readonly ReferenceMembership[];
 }
@@ -44,14 +44,14 @@ export class ReferenceCluster {
     return this.#history.findLast(({ from }) => from <= index)?.members ?? [];
   }
 
-  /** Ids of those who vote at that index. */
+  /** The IDs of the voters at that index. */
   votersAt(index: number): readonly bigint[] {
     return this.membersAt(index)
       .filter(({ isLearner }) => !isLearner)
       .map(({ id }) => id);
   }
 
-  /** Throws what the proposer is told where the change is refused. */
+  /** Throws the error that the proposer receives if the change is refused. */
   change(conf: ConfChange, index: number): MembershipChange {
     const change = changeOf(conf);
     const refusal = this.#refusalOf(change);
@@ -72,7 +72,7 @@ export class ReferenceCluster {
     return change;
   }
 
-  /** What a member tells of itself. */
+  /** Records the attributes that a member publishes. */
   publish(id: bigint, name: string, clientURLs: readonly string[], index: number): void {
     this.#set(
       this.#members.map((member) => (member.id === id ? { ...member, name, clientURLs } : member)),

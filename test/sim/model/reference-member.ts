@@ -1,6 +1,6 @@
 /**
- * What the log makes of a member: applies every committed entry once, in order, and remembers how things stood after each.
- * Members are held to it: what they answer, what they send to watchers, and what they hold.
+ * The model of a member: applies every committed entry once, in order, and keeps the state after each. The members'
+ * responses, watch events and stored state are checked against it.
  */
 import { compareBytes, toBinaryString } from '#core/base/bytes.ts';
 import { crc32c } from '#core/base/crc32c.ts';
@@ -20,7 +20,7 @@ import {
   type TxnRequest,
 } from '#core/gen/rpc.ts';
 import { fromBinaryString } from '#core/base/bytes.ts';
-import { answerRange, deleteText, putText, rangeText, txnText } from './answers.ts';
+import { rangeResponseText, deleteText, putText, rangeText, txnText } from './responses.ts';
 import { changeOf, type MembershipChange, ReferenceCluster } from './reference-cluster.ts';
 import { MvccModel, type Version } from '../../model/mvcc-model.ts';
 import { tagOf } from './tags.ts';
@@ -30,34 +30,34 @@ import { toHex } from '../../support/hex.ts';
 export interface ReferenceLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** It lives after entries from `from` up to but without `to`. */
+  /** The lease exists after the entries from `from` (inclusive) to `to` (exclusive). */
   readonly from: number;
   to: number;
 }
 
-/** What came of an entry. */
+/** The result of applying an entry. */
 export interface Applied {
   readonly index: number;
   readonly command: Command;
   readonly tag: number | undefined;
-  /** The answer as text; undefined for commands that answer nothing. */
-  readonly answer: string | undefined;
+  /** The response as text; undefined for commands without a response. */
+  readonly responseText: string | undefined;
   readonly error: EtcdError | undefined;
-  /** Of the members, carried out. */
+  /** The membership change, if the entry made one. */
   readonly change: MembershipChange | undefined;
 }
 
 export class ReferenceMember {
   readonly store = new MvccModel();
   readonly cluster = new ReferenceCluster();
-  /** Every lease there ever was. An id may come again after its lease is gone. */
+  /** Every lease that ever existed. An ID may be reused after its lease is gone. */
   readonly leases = new Map<bigint, ReferenceLease[]>();
-  /** Whether the cluster has agreed on a version: before, nobody can join. */
+  /** Whether the cluster version has been decided. No member can join before that. */
   hasVersion = false;
   readonly #ttlSecondsMin: number;
   /** What identifies the entry at each index. */
   readonly #entries: string[] = ['none'];
-  /** After the entry at each index. */
+  /** The revision after the entry at each index. */
   readonly #revisions: number[] = [1];
   readonly #compactRevs: number[] = [-1];
   readonly #alarms = new Set<string>();
@@ -66,7 +66,7 @@ export class ReferenceMember {
     this.#ttlSecondsMin = ttlSecondsMin;
   }
 
-  /** Of the last entry. */
+  /** The index of the last entry. */
   get index(): number {
     return this.#entries.length - 1;
   }
@@ -107,20 +107,20 @@ export class ReferenceMember {
     const request = decoded(entry);
     const command: Command = request === undefined ? { kind: 'none' } : commandOf(request);
     const tag = request === undefined ? undefined : taggedWith(request);
-    const { answer, error, change } = this.#attempt(entry, command, index);
+    const { responseText, error, change } = this.#attempt(entry, command, index);
     this.#entries.push(identityOf(entry));
     this.#revisions.push(this.store.revision);
     this.#compactRevs.push(this.store.compactRev);
-    return { index, command, tag, answer, error, change };
+    return { index, command, tag, responseText, error, change };
   }
 
-  #attempt(entry: Entry, command: Command, index: number): Pick<Applied, 'answer' | 'error' | 'change'> {
-    const nothing = { answer: undefined, error: undefined, change: undefined };
+  #attempt(entry: Entry, command: Command, index: number): Pick<Applied, 'responseText' | 'error' | 'change'> {
+    const nothing = { responseText: undefined, error: undefined, change: undefined };
     try {
       if (entry.type !== EntryType.EntryNormal) {
         return { ...nothing, change: this.cluster.change(decodeConfChange(entry.data), index) };
       }
-      return { ...nothing, answer: this.#run(command, index) };
+      return { ...nothing, responseText: this.#run(command, index) };
     } catch (error) {
       if (error instanceof EtcdError) return { ...nothing, error };
       throw error;
@@ -210,11 +210,11 @@ export class ReferenceMember {
     return deleteText(this.store.openRevision, gone.length, shown);
   }
 
-  /** The answer to a transaction that only reads, had it been made at that revision. */
+  /** The response to a read-only transaction at that revision. */
   readTxn({ compare, success, failure }: TxnRequest, revision: number): string {
     const succeeded = compare.every((one) => this.#holds(one, revision));
     const parts = (succeeded ? success : failure).map(({ requestRange }) => {
-      if (requestRange === undefined) throw new Error('not a transaction that only reads');
+      if (requestRange === undefined) throw new Error('not a read-only transaction');
       return this.#range(requestRange, revision);
     });
     return txnText(revision, succeeded, parts);
@@ -222,10 +222,10 @@ export class ReferenceMember {
 
   #range({ key, rangeEnd, limit, keysOnly, countOnly }: RangeRequest, revision: number): string {
     const all = this.store.range(toBinaryString(key), toBinaryString(rangeEnd), revision);
-    return rangeText(revision, answerRange(all, { limit, keysOnly, countOnly }));
+    return rangeText(revision, rangeResponseText(all, { limit, keysOnly, countOnly }));
   }
 
-  /** Nested transactions and reads of the past within one are not among what the simulator's clients ask for. */
+  /** The simulator's clients use neither nested transactions nor historical reads within a transaction. */
   #txn({ compare, success, failure }: TxnRequest, index: number): string {
     const succeeded = compare.every((one) => this.#holds(one, this.store.revision));
     const ops = succeeded ? success : failure;
@@ -241,7 +241,7 @@ export class ReferenceMember {
     throw etcdError('KeyNotFound');
   }
 
-  /** EQUAL and GREATER of VERSION, CREATE, MOD and VALUE: what the simulator's clients ask for. */
+  /** Supports EQUAL and GREATER on VERSION, CREATE, MOD and VALUE, which is all that the simulator's clients use. */
   #holds(compare: Compare, revision: number): boolean {
     const { key, target, result, version, createRevision, modRevision, value } = compare;
     const subject = this.store.at(toBinaryString(key), revision);

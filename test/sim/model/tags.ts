@@ -1,10 +1,10 @@
 /**
- * Clients mark their requests: a field that no server knows, at the end of the message. The server passes the request on as
- * it came, so the log tells which request an entry carries out.
+ * Clients tag each request with an unknown protobuf field at the end of the message. The server logs requests
+ * unchanged, so the tag identifies the request of each entry.
  */
 
 const TAG_FIELD = 900;
-/** Field key for four bytes. */
+/** The protobuf key of a fixed32 field. */
 const KEY = [(((TAG_FIELD << 3) | 5) & 0x7f) | 0x80, ((TAG_FIELD << 3) | 5) >>> 7] as const;
 const TAG_BYTES = KEY.length + 4;
 
@@ -16,7 +16,7 @@ export function withTag(request: Uint8Array, tag: number): Uint8Array {
   return out;
 }
 
-/** undefined for a request that no client marked. */
+/** Returns undefined for an untagged request. */
 export function tagOf(request: Uint8Array): number | undefined {
   const at = request.length - TAG_BYTES;
   if (at < 0 || request[at] !== KEY[0] || request[at + 1] !== KEY[1]) return undefined;

@@ -7,7 +7,7 @@ export function versionText({ key, value, createRevision, main, version, lease }
   return kvText(key, keysOnly ? '' : value, createRevision, main, version, lease);
 }
 
-/** Of an encoded KeyValue. */
+/** Formats an encoded KeyValue. */
 export function encodedText(bytes: Uint8Array): string {
   const { key, value, createRevision, modRevision, version, lease } = decodeKeyValue(bytes);
   return kvText(toBinaryString(key), toBinaryString(value), createRevision, modRevision, version, lease);

@@ -1,21 +1,21 @@
-/** Calls a member, notes when what happened, and judges what every call has in common. */
+/** Calls a member, records the timing, and checks what all calls have in common. */
 import type { EtcdError } from '#core/base/etcd-error.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
-import type { Outcome, Patience } from '../world/sim-network.ts';
+import type { Outcome, ClientTimeouts } from '../world/sim-network.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { SimWorld } from '../world/sim-world.ts';
 import { require } from '../world/violation.ts';
 
-/** When a call was made, seen and answered, and how things stood. */
+/** When a call was sent, received and responded to, and the log's state at those times. */
 export interface Window {
   readonly invokedMs: number;
-  /** When it reached the member; Infinity: it never did. */
+  /** When the request reached the member; Infinity if it never did. */
   arrivedMs: number;
-  /** The log's last index at these moments. */
+  /** The log's last index at those times. */
   readonly invokedIndex: number;
   arrivedIndex: number;
-  answeredIndex: number;
-  /** The newest revision that any client knew when it was made. */
+  respondedIndex: number;
+  /** The newest revision that any client had seen when the call was made. */
   readonly seenRevision: number;
 }
 
@@ -24,27 +24,27 @@ export interface Called {
   readonly window: Window;
 }
 
-/** Errors after which nobody knows what came of the request. */
+/** Errors after which the outcome of the request is unknown. */
 const OPEN_ERRORS: ReadonlySet<string> = new Set(
   (['Timeout', 'TimeoutDueToLeaderFail', 'TimeoutDueToConnectionLost', 'Stopped'] as const).map(
     (name) => etcdError(name).message,
   ),
 );
-/** Errors of a member that cannot just now. */
+/** Errors of a member that is temporarily unable to serve. */
 const BUSY_ERRORS: ReadonlySet<string> = new Set([
   etcdError('TooManyRequests').message,
   etcdError('NoLeader').message,
   etcdError('LeaderChanged').message,
 ]);
 const LEARNER = etcdError('NotSupportedForLearner').message;
-/** A leader that was removed takes no proposals any more. */
+/** A removed leader drops proposals. */
 const DROPPED = 'raft proposal dropped';
 const NO_SPACE = etcdError('NoSpace').message;
 
 export class Caller {
   readonly world: SimWorld;
   readonly name: string;
-  /** The member that it talks to as long as that one serves. */
+  /** The client's preferred member, used for as long as it serves. */
   #home: SimNode;
 
   constructor(world: SimWorld, number: number) {
@@ -60,7 +60,7 @@ export class Caller {
     return others.find(({ serving }) => serving?.isLearner === false) ?? others[0] ?? this.#home;
   }
 
-  /** From here on it talks to another member. */
+  /** Switches to another member. */
   moveOn(): void {
     const { nodes, marks } = this.world;
     const at = nodes.indexOf(this.#home);
@@ -71,12 +71,12 @@ export class Caller {
     marks.hit('clientMoved');
   }
 
-  /** Whether members may be at different places in the log. */
+  /** Whether members may be at different log positions. */
   get isCluster(): boolean {
     return this.world.nodes.length > 1;
   }
 
-  /** Opens a window that is as wide as it can be. */
+  /** Opens a window with the widest possible bounds. */
   window(): Window {
     const { nowMs, seenRevision, log } = this.world;
     const { index } = log.reference;
@@ -85,12 +85,14 @@ export class Caller {
       arrivedMs: Infinity,
       invokedIndex: index,
       arrivedIndex: index,
-      answeredIndex: index,
+      respondedIndex: index,
       seenRevision,
     };
   }
 
-  /** A call that is answered by a stream: `whole` puts the answer together once it has ended well. Gives up if told so. */
+  /**
+   * A server-streaming call. `whole` assembles the response once the stream ends with OK. The client can give up early.
+   */
   gather(
     path: string,
     request: Uint8Array,
@@ -102,7 +104,7 @@ export class Caller {
     const window = this.window();
     return new Promise((resolve, reject) => {
       const settle = (outcome: Outcome): void => {
-        window.answeredIndex = world.log.reference.index;
+        window.respondedIndex = world.log.reference.index;
         resolve({ outcome, window });
       };
       const ended = (error: EtcdError | undefined): void => {
@@ -124,28 +126,28 @@ export class Caller {
     });
   }
 
-  async call(path: string, request: Uint8Array, patience?: Patience): Promise<Called> {
+  async call(path: string, request: Uint8Array, timeouts?: ClientTimeouts): Promise<Called> {
     const { world } = this;
     const { reference } = world.log;
     const window = this.window();
     const { node } = this;
     const outcome = await world.network.call(node, path, request, {
-      patience,
+      timeouts,
       arrived: () => {
         window.arrivedMs = world.nowMs;
         window.arrivedIndex = reference.index;
       },
-      answered: () => {
-        window.answeredIndex = reference.index;
+      responded: () => {
+        window.respondedIndex = reference.index;
         if (node.serving?.member?.server.node.isLeader === false) world.marks.hit('servedByFollower');
         if (node.serving?.isLearner === true) world.marks.hit('servedByLearner');
       },
     });
-    if (outcome.kind === 'unknown') window.answeredIndex = reference.index;
+    if (outcome.kind === 'unknown') window.respondedIndex = reference.index;
     return { outcome, window };
   }
 
-  /** Whether the error only says that the member could not, or not in time. Then it says nothing about the data. */
+  /** Whether the error only means that the member was unavailable or too slow, and so says nothing about the data. */
   isTemporary(error: EtcdError): boolean {
     const { message } = error;
     if (message.startsWith(etcdError('Timeout').message)) this.world.marks.hit('timeout');
@@ -161,28 +163,25 @@ export class Caller {
     return true;
   }
 
-  /**
-   * Judges the answer to a request that went through the log, marked with `tag`. `text` is the answer as text; undefined
-   * unless there is one.
-   */
+  /** Checks the response to a request that went through the log with `tag`. `text` is the response as text, if any. */
   judgeLogged(tag: number, { outcome, window }: Called, text: string | undefined): void {
     const { log } = this.world;
     const applied = log.appliedOf(tag);
     switch (outcome.kind) {
       case 'reply': {
         require(applied !== undefined, 'acknowledged, not applied', () => `#${tag}: ${text}`);
-        const expected = applied.error?.message ?? applied.answer;
-        require(text === expected, 'wrong answer', () => `#${tag} got "${text}", should be "${expected}"`);
-        const inTime = applied.index > window.invokedIndex && applied.index <= window.answeredIndex;
-        require(inTime, 'not in its time', () => `#${tag} applied at ${applied.index}, ${JSON.stringify(window)}`);
+        const expected = applied.error?.message ?? applied.responseText;
+        require(text === expected, 'wrong response', () => `#${tag} got "${text}", should be "${expected}"`);
+        const inTime = applied.index > window.invokedIndex && applied.index <= window.respondedIndex;
+        require(inTime, 'applied outside its call', () => `#${tag} applied at ${applied.index}, ${JSON.stringify(window)}`);
         return;
       }
       case 'error': {
         const { message } = outcome.error;
         if (message === DROPPED) log.refused(tag);
         if (this.isTemporary(outcome.error)) return;
-        const expected = applied?.error?.message ?? applied?.answer ?? 'not applied';
-        require(message === expected, 'wrong answer', () => `#${tag} got "${message}", should be "${expected}"`);
+        const expected = applied?.error?.message ?? applied?.responseText ?? 'not applied';
+        require(message === expected, 'wrong response', () => `#${tag} got "${message}", should be "${expected}"`);
         return;
       }
       case 'refused':

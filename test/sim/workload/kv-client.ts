@@ -1,4 +1,4 @@
-/** Puts, deletes, transactions, ranges and compactions, each held to what the log makes of it. */
+/** Issues puts, deletes, transactions, ranges and compactions, and checks each against the model. */
 import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import { decodeKeyValue } from '#core/gen/mvccpb.ts';
@@ -17,12 +17,12 @@ import {
 } from '#core/gen/rpc.ts';
 import { KVService } from '#core/gen/services.ts';
 import type { RegisterOperation } from '../../support/linearizable.ts';
-import { answerRange, ofCompaction, ofDelete, ofPut, ofRange, ofTxn, rangeText, revisionOf } from '../model/answers.ts';
+import { rangeResponseText, ofCompaction, ofDelete, ofPut, ofRange, ofTxn, rangeText, revisionOf } from '../model/responses.ts';
 import { withTag } from '../model/tags.ts';
 import type { Action, PutAction, RangeAction, TxnAction } from '../plan.ts';
 import { require } from '../world/violation.ts';
 import type { Called, Caller, Window } from './caller.ts';
-import { patienceOf } from './patience.ts';
+import { timeoutsOf } from './timeouts.ts';
 import {
   deleteRequest,
   fillRequest,
@@ -34,7 +34,7 @@ import {
   valueOf,
 } from './requests.ts';
 
-/** Keys whose histories are checked for linearizability on their own: no leases, no ranges of deletes. */
+/** Registers are keys whose histories are checked for linearizability. They have no leases and no range deletes. */
 export function isRegister(key: string): boolean {
   return key.startsWith('r');
 }
@@ -59,7 +59,7 @@ export class KvClient {
     this.#registers = registers;
   }
 
-  /** Whether it was answered, and not with an error that passes. */
+  /** Returns whether a response arrived that was not a temporary error. */
   async put(action: PutAction): Promise<boolean> {
     const tag = this.#nextTag();
     const called = await this.#logged(Put.path, putRequest(action, tag, this.#leaseOf), tag, (bytes) => {
@@ -93,7 +93,7 @@ export class KvClient {
     await this.#logged(Txn.path, fillRequest(from, count, tag), tag, (bytes) => this.#txnText(bytes));
   }
 
-  /** Any transaction; undefined when there is no answer. */
+  /** Sends any transaction. Returns undefined if there is no response. */
   async transact(request: Uint8Array, tag: number): Promise<Uint8Array | undefined> {
     const { outcome } = await this.#logged(Txn.path, request, tag, (bytes) => this.#txnText(bytes));
     return outcome.kind === 'reply' ? outcome.bytes : undefined;
@@ -105,27 +105,28 @@ export class KvClient {
     const { outcome, window } = await this.#caller.call(Txn.path, request);
     if (outcome.kind === 'error') {
       const { error } = outcome;
-      require(this.#caller.isTemporary(error), 'wrong answer', () => `reading txn got "${error.message}"`);
+      require(this.#caller.isTemporary(error), 'wrong response', () => `read-only txn got "${error.message}"`);
     }
     if (outcome.kind !== 'reply') return;
     const response = decodeTxnResponse(outcome.bytes);
     const revision = revisionOf(response);
     const actual = this.#txnText(outcome.bytes);
     world.line(`${name} gets ${actual}`);
-    const latest = reference.revisionAt(window.answeredIndex);
+    const latest = reference.revisionAt(window.respondedIndex);
     const decoded = decodeTxnRequest(request);
-    // Without operations it is answered locally, as on etcd.
+    // A transaction without operations is served locally, as in etcd.
     const isLocal = decoded.success.length + decoded.failure.length === 0 && this.#caller.isCluster;
     const earliest = isLocal ? 0 : window.seenRevision;
     const isFresh = revision >= earliest && revision <= latest;
     require(isFresh, 'stale read', () => `${actual}, not between ${earliest} and ${latest}`);
     const expected = reference.readTxn(decoded, revision);
-    require(actual === expected, 'wrong answer', () => `reading txn got "${actual}", should be "${expected}"`);
+    require(actual === expected, 'wrong response', () => `read-only txn got "${actual}", should be "${expected}"`);
   }
 
   async compact(back: number, physical: boolean): Promise<void> {
     const tag = this.#nextTag();
-    // Not at 0, which is accepted once: the hash that this makes answers for the current revision from then on, as etcd's does.
+    // Avoids revision 0. A compaction at 0 is accepted once, and its hash is then returned for the current revision, as
+    // in etcd.
     const revision = Math.max(1, this.#caller.world.seenRevision - back);
     const request = withTag(encodeCompactionRequest({ revision, physical }), tag);
     await this.#logged(Compact.path, request, tag, (bytes) => {
@@ -161,7 +162,7 @@ export class KvClient {
     return response;
   }
 
-  /** As one call: its chunks put together. */
+  /** Merges the chunks of a RangeStream into one response. */
   #rangeStream(request: Uint8Array): Promise<Called> {
     const chunks: RangeResponse[] = [];
     return this.#caller.gather(
@@ -170,7 +171,7 @@ export class KvClient {
       (bytes) => void chunks.push(decodeRangeStreamResponse(bytes).rangeResponse as RangeResponse),
       () => {
         const last = chunks.at(-1);
-        require(last?.header !== undefined, 'wrong answer', () => `${chunks.length} chunks, and no header`);
+        require(last?.header !== undefined, 'wrong response', () => `${chunks.length} chunks, and no header`);
         if (chunks.length > 1) this.#caller.world.marks.hit('rangeInChunks');
         return encodeRangeResponse({ ...last, kvs: chunks.flatMap(({ kvs }) => kvs) });
       },
@@ -204,12 +205,12 @@ export class KvClient {
     const { world, name } = this.#caller;
     world.log.invoked(tag, request);
     world.line(`${name} asks #${tag} ${path.slice(path.lastIndexOf('/') + 1)}`);
-    const called = await this.#caller.call(path, request, patienceOf(world.plan, tag));
+    const called = await this.#caller.call(path, request, timeoutsOf(world.plan, tag));
     const { outcome } = called;
-    const answer = outcome.kind === 'reply' ? text(outcome.bytes) : undefined;
-    const said = outcome.kind === 'error' ? outcome.error.message : (answer ?? outcome.kind);
+    const responseText = outcome.kind === 'reply' ? text(outcome.bytes) : undefined;
+    const said = outcome.kind === 'error' ? outcome.error.message : (responseText ?? outcome.kind);
     world.line(`${name} gets #${tag} ${said}`);
-    this.#caller.judgeLogged(tag, called, answer);
+    this.#caller.judgeLogged(tag, called, responseText);
     return called;
   }
 
@@ -218,7 +219,7 @@ export class KvClient {
     const { reference } = world.log;
     const { key, end = '', limit = 0, keysOnly = false, countOnly = false, serializable = false } = action;
     const headerRev = revisionOf(response);
-    const latest = reference.revisionAt(window.answeredIndex);
+    const latest = reference.revisionAt(window.respondedIndex);
     const mayBeOld = serializable && this.#caller.isCluster;
     const earliest = mayBeOld ? 0 : window.seenRevision;
     require(headerRev >= earliest && headerRev <= latest, 'stale read', () => {
@@ -227,24 +228,24 @@ export class KvClient {
     const at = revision === 0 ? headerRev : revision;
     if (revision > 0) world.marks.hit('pastRead');
     const compactRev = mayBeOld ? -1 : reference.compactRevAt(window.invokedIndex);
-    require(at <= headerRev && at >= compactRev, 'wrong answer', () => {
+    require(at <= headerRev && at >= compactRev, 'wrong response', () => {
       return `${key} read at ${at}, current ${headerRev}, compacted ${compactRev}`;
     });
-    const found = answerRange(reference.store.range(key, end, at), { limit, keysOnly, countOnly });
+    const found = rangeResponseText(reference.store.range(key, end, at), { limit, keysOnly, countOnly });
     const expected = rangeText(headerRev, found);
     const actual = ofRange(response);
-    require(actual === expected, 'wrong answer', () => `range of ${key} got "${actual}", should be "${expected}"`);
+    require(actual === expected, 'wrong response', () => `range of ${key} got "${actual}", should be "${expected}"`);
   }
 
   #judgeRefusedRange(action: RangeAction, message: string, { outcome, window }: Called, revision: number): void {
     const { world } = this.#caller;
     if (outcome.kind !== 'error' || this.#caller.isTemporary(outcome.error)) return;
-    const isCompacted = message === COMPACTED && revision < world.log.reference.compactRevAt(window.answeredIndex);
+    const isCompacted = message === COMPACTED && revision < world.log.reference.compactRevAt(window.respondedIndex);
     const mayBeOld = action.serializable === true && this.#caller.isCluster;
     const isFuture = message === FUTURE && revision > (mayBeOld ? 0 : window.seenRevision);
     if (isCompacted) world.marks.hit('pastReadCompacted');
     if (isFuture) world.marks.hit('futureRead');
-    require(isCompacted || isFuture, 'wrong answer', () => `range at revision ${revision} got "${message}"`);
+    require(isCompacted || isFuture, 'wrong response', () => `range at revision ${revision} got "${message}"`);
   }
 
   #wrote(called: Called, key: string, value: string | undefined): void {

@@ -1,4 +1,4 @@
-/** Leases as clients use them, each answer held to what the log and the time make of it. */
+/** Uses leases as clients do, and checks each response against the model and the time. */
 import { toBinaryString } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import {
@@ -24,10 +24,10 @@ const { LeaseGrant, LeaseRevoke, LeaseKeepAlive, LeaseTimeToLive, LeaseLeases } 
 const NOT_FOUND = etcdError('LeaseNotFound').message;
 const EXISTS = etcdError('LeaseExist').message;
 const SECOND_MS = 1000;
-/** A client gives up on an answer to a keep-alive after this. */
-const KEEP_ALIVE_PATIENCE_MS = 12_000;
+/** How long a client waits for a keep-alive response. */
+const KEEP_ALIVE_TIMEOUT_MS = 12_000;
 
-/** Which lease a slot stands for; shared by all clients. */
+/** The lease ID of each slot, shared by all clients. */
 export type Slots = Map<number, bigint>;
 
 export class LeaseClient {
@@ -51,13 +51,13 @@ export class LeaseClient {
       world.line(`${name} is granted lease ${response.ID} of ${response.TTL} s`);
       this.#slots.set(slot, response.ID);
       const lease = this.#during(response.ID, window).find(({ from }) => from > window.invokedIndex);
-      require(lease?.ttlSeconds === response.TTL, 'wrong answer', () => `lease ${response.ID} granted, not in the log`);
+      require(lease?.ttlSeconds === response.TTL, 'wrong response', () => `lease ${response.ID} granted, not in the log`);
       return response;
     }
     if (outcome.kind !== 'error' || this.#caller.isTemporary(outcome.error)) return undefined;
     const { message } = outcome.error;
     const isRight = message === EXISTS && this.#during(id, window).length > 0;
-    require(isRight, 'wrong answer', () => `grant of lease ${id} got "${message}"`);
+    require(isRight, 'wrong response', () => `grant of lease ${id} got "${message}"`);
     return undefined;
   }
 
@@ -70,33 +70,35 @@ export class LeaseClient {
     if (outcome.kind === 'reply') {
       world.observe(decodeLeaseRevokeResponse(outcome.bytes).header);
       const isOver = (world.log.reference.leases.get(id) ?? []).some(({ to }) => within(to, window));
-      require(isOver, 'wrong answer', () => `lease ${id} revoked, but not in the log`);
+      require(isOver, 'wrong response', () => `lease ${id} revoked, but not in the log`);
     }
     if (outcome.kind !== 'error' || this.#caller.isTemporary(outcome.error)) return;
     const { message } = outcome.error;
-    require(message === NOT_FOUND && this.#mayBeGone(id, window), 'wrong answer', () => {
+    require(message === NOT_FOUND && this.#mayBeGone(id, window), 'wrong response', () => {
       return `revoke of lease ${id} got "${message}"`;
     });
   }
 
-  /** Over a stream of its own. Returns for how many seconds; 0: it is gone; undefined: nobody knows. */
+  /**
+   * Sends a keep-alive on a new stream. Returns the TTL in seconds, 0 if the lease is gone, or undefined if unknown.
+   */
   async keepAlive(slot: number): Promise<number | undefined> {
     const { world, name } = this.#caller;
     const id = this.#slots.get(slot) ?? 77n;
     const { reference } = world.log;
     const asked = this.#caller.window();
     const window = { ...asked, invokedIndex: Math.min(asked.invokedIndex, this.#appliedByLeaders()) };
-    const answer = await this.#askToKeep(id);
-    if (answer === undefined) return undefined;
-    world.observe(answer.header);
-    world.line(`${name} keeps lease ${id} alive: ${answer.TTL}`);
-    this.#judgeKept(id, answer, { ...window, answeredIndex: reference.index });
-    return answer.TTL;
+    const renewal = await this.#sendKeepAlive(id);
+    if (renewal === undefined) return undefined;
+    world.observe(renewal.header);
+    world.line(`${name} keeps lease ${id} alive: ${renewal.TTL}`);
+    this.#judgeKept(id, renewal, { ...window, respondedIndex: reference.index });
+    return renewal.TTL;
   }
 
   /**
-   * As etcd's, a leader renews a lease that it knows without waiting for its end, which others may have applied already.
-   * It does so for the others before it serves clients itself.
+   * As in etcd, a leader renews a lease that it still knows, although other members may have applied its revocation. It
+   * serves forwarded keep-alives even before it serves its own clients.
    */
   #appliedByLeaders(): number {
     const members = this.#caller.world.nodes.map(({ process }) => process?.member);
@@ -108,7 +110,7 @@ export class LeaseClient {
     const { world } = this.#caller;
     const id = this.#slots.get(slot) ?? 77n;
     const request = encodeLeaseTimeToLiveRequest({ ID: id, keys: true });
-    // Of what others renew while it is under way, the answer may know nothing.
+    // The response may not reflect concurrent keep-alives of other clients.
     const known = world.log.reference.leases.get(id) ?? [];
     const notBeforeMs = new Map(known.map((lease) => [lease, world.leases.notBeforeMs(lease)]));
     const { outcome, window } = await this.#caller.call(LeaseTimeToLive.path, request);
@@ -116,11 +118,11 @@ export class LeaseClient {
     const response = decodeLeaseTimeToLiveResponse(outcome.bytes);
     world.observe(response.header);
     if (response.TTL === -1 && response.grantedTTL === 0) {
-      require(this.#mayBeGone(id, window), 'wrong answer', () => `lease ${id} is said to be gone`);
+      require(this.#mayBeGone(id, window), 'wrong response', () => `lease ${id} is reported as gone`);
       return;
     }
     const [lease] = this.#during(id, window);
-    require(lease?.ttlSeconds === response.grantedTTL, 'wrong answer', () => `lease ${id} of ${response.grantedTTL} s`);
+    require(lease?.ttlSeconds === response.grantedTTL, 'wrong response', () => `lease ${id} of ${response.grantedTTL} s`);
     const isInTime = response.TTL <= response.grantedTTL + world.plan.knobs.electionMs / SECOND_MS;
     const leastMs = (notBeforeMs.get(lease) ?? 0) - world.nowMs;
     require(isInTime && (response.TTL + 1) * SECOND_MS > leastMs, 'lease too early', () => {
@@ -138,32 +140,35 @@ export class LeaseClient {
     const listed = new Set(response.leases.map(({ ID }) => ID).filter((id) => !isStrayLease(id)));
     const { reference } = world.log;
     if (this.#caller.isCluster) {
-      for (const id of listed) require(reference.leases.has(id), 'wrong answer', () => `lease ${id} is listed`);
+      for (const id of listed) require(reference.leases.has(id), 'wrong response', () => `lease ${id} is listed`);
       return;
     }
     for (const id of listed) {
-      require(this.#during(id, window).length > 0, 'wrong answer', () => `lease ${id} is listed`);
+      require(this.#during(id, window).length > 0, 'wrong response', () => `lease ${id} is listed`);
     }
     for (const { id, from, to } of reference.leasesAt(window.arrivedIndex)) {
-      const throughout = from <= window.arrivedIndex && to > window.answeredIndex;
-      require(listed.has(id) || !throughout, 'wrong answer', () => `lease ${id} is not listed`);
+      const throughout = from <= window.arrivedIndex && to > window.respondedIndex;
+      require(listed.has(id) || !throughout, 'wrong response', () => `lease ${id} is not listed`);
     }
   }
 
-  /** The header tells where the member stood that was asked; the leader, or it itself once it had applied more, was further. */
-  #judgeKeys(id: bigint, keys: string, headerRev: number, { answeredIndex }: Window): void {
+  /**
+   * The header gives the revision of the member that was called. The keys may be from a later one: the leader's, or
+   * that member's after it applied more.
+   */
+  #judgeKeys(id: bigint, keys: string, headerRev: number, { respondedIndex }: Window): void {
     const { reference } = this.#caller.world.log;
-    const latest = reference.revisionAt(answeredIndex);
+    const latest = reference.revisionAt(respondedIndex);
     const possible = new Set<string>();
     for (let revision = headerRev; revision <= latest; revision++) {
       possible.add(reference.store.keysOf(id, revision).join());
     }
-    require(possible.has(keys), 'wrong answer', () =>
+    require(possible.has(keys), 'wrong response', () =>
       `lease ${id} has keys ${keys}, should have ${[...possible].join('; ')}`);
   }
 
-  /** undefined when the connection broke, or nobody listens. */
-  #askToKeep(id: bigint): Promise<LeaseKeepAliveResponse | undefined> {
+  /** Returns undefined if the connection broke or was refused. */
+  #sendKeepAlive(id: bigint): Promise<LeaseKeepAliveResponse | undefined> {
     const { world, name } = this.#caller;
     return new Promise((resolve) => {
       const stream = world.network.openStream(this.#caller.node, LeaseKeepAlive.path, {
@@ -179,7 +184,7 @@ export class LeaseClient {
       });
       if (stream === undefined) return resolve(undefined);
       stream.send(encodeLeaseKeepAliveRequest({ ID: id }));
-      world.scheduler.after(KEEP_ALIVE_PATIENCE_MS, `${name} gives up`, () => {
+      world.scheduler.after(KEEP_ALIVE_TIMEOUT_MS, `${name} gives up`, () => {
         stream.cancel();
         resolve(undefined);
       });
@@ -188,15 +193,15 @@ export class LeaseClient {
 
   #judgeKept(id: bigint, { ID, TTL }: LeaseKeepAliveResponse, window: Window): void {
     const { world } = this.#caller;
-    require(ID === id, 'wrong answer', () => `kept lease ${ID}, not ${id}`);
+    require(ID === id, 'wrong response', () => `renewed lease ${ID}, not ${id}`);
     if (TTL === 0) {
       const isGone = this.#mayBeGone(id, window);
-      require(isGone, 'wrong answer', () => `lease ${id} is there, and was not kept`);
+      require(isGone, 'wrong response', () => `lease ${id} exists, but was not renewed`);
       if (this.#during(id, window).length > 0) world.marks.hit('keepAliveTooLate');
       return;
     }
     const kept = this.#during(id, window).find(({ ttlSeconds }) => ttlSeconds === TTL);
-    require(kept !== undefined, 'wrong answer', () => `lease ${id} kept for ${TTL} s`);
+    require(kept !== undefined, 'wrong response', () => `lease ${id} renewed for ${TTL} s`);
     world.marks.hit('keptAlive');
     world.leases.renewed(kept, window.invokedMs);
   }
@@ -204,22 +209,22 @@ export class LeaseClient {
   #judgeFailed(what: string, outcome: Called['outcome']): void {
     if (outcome.kind !== 'error') return;
     const { error } = outcome;
-    require(this.#caller.isTemporary(error), 'wrong answer', () => `${what} got "${error.message}"`);
+    require(this.#caller.isTemporary(error), 'wrong response', () => `${what} got "${error.message}"`);
   }
 
   /** Leases of that id that lived at some time in the window. */
-  #during(id: bigint, { invokedIndex, answeredIndex }: Window): ReferenceLease[] {
+  #during(id: bigint, { invokedIndex, respondedIndex }: Window): ReferenceLease[] {
     const all = this.#caller.world.log.reference.leases.get(id) ?? [];
-    return all.filter(({ from, to }) => from <= answeredIndex && to > invokedIndex);
+    return all.filter(({ from, to }) => from <= respondedIndex && to > invokedIndex);
   }
 
   /** Whether there was a time in the window when no lease of that id lived. */
-  #mayBeGone(id: bigint, { invokedIndex, answeredIndex }: Window): boolean {
+  #mayBeGone(id: bigint, { invokedIndex, respondedIndex }: Window): boolean {
     const all = this.#caller.world.log.reference.leases.get(id) ?? [];
-    return !all.some(({ from, to }) => from <= invokedIndex && to > answeredIndex);
+    return !all.some(({ from, to }) => from <= invokedIndex && to > respondedIndex);
   }
 }
 
-function within(index: number, { invokedIndex, answeredIndex }: Window): boolean {
-  return index > invokedIndex && index <= answeredIndex;
+function within(index: number, { invokedIndex, respondedIndex }: Window): boolean {
+  return index > invokedIndex && index <= respondedIndex;
 }

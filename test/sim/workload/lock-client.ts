@@ -1,4 +1,7 @@
-/** A lock as etcd's client library has it: a key with a lease under the lock's prefix; whoever's key is the oldest holds it. */
+/**
+ * A lock as in etcd's client library: each client puts a leased key under the lock's prefix, and the oldest key holds
+ * the lock.
+ */
 import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import { decodeKeyValue } from '#core/gen/mvccpb.ts';
 import {
@@ -19,17 +22,17 @@ import { valueOf } from './requests.ts';
 
 const SECOND_MS = 1000;
 const POLL_MS = 60;
-/** A client that never gets the lock stops waiting. */
-const PATIENCE_MS = 6000;
+/** How long a client waits for the lock. */
+const LOCK_TIMEOUT_MS = 6000;
 const ATTEMPTS = 3;
 const SLOT = 0;
 
-/** Where no other operation of a plan goes. */
+/** No other operation of a plan uses this prefix. */
 function prefixOf(lock: string): string {
   return `s/${lock}/`;
 }
 
-/** A lease of its own, and what is known of it. */
+/** The client's lease, and what the client knows about it. */
 interface Session {
   readonly id: bigint;
   readonly ttlMs: number;
@@ -70,7 +73,7 @@ export class LockClient {
     return { id: granted.ID, ttlMs, key: prefixOf(name) + granted.ID, validUntilMs: sentMs + ttlMs };
   }
 
-  /** Returns the revision of its key; undefined if it could not be put, or nobody knows. */
+  /** Returns the revision of the client's key, or undefined if the put failed or its outcome is unknown. */
   async #enqueue({ key, id }: Session): Promise<number | undefined> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const response = await this.#transact((tag) => ({
@@ -85,10 +88,10 @@ export class LockClient {
     return undefined;
   }
 
-  /** Until its key is the oldest, or it is gone. */
+  /** Waits until the client's key is the oldest, or is gone. */
   async #wait({ name }: LockAction, session: Session, fence: number): Promise<boolean> {
     const { world } = this.#caller;
-    const untilMs = Math.min(world.nowMs + PATIENCE_MS, world.plan.knobs.horizonMs);
+    const untilMs = Math.min(world.nowMs + LOCK_TIMEOUT_MS, world.plan.knobs.horizonMs);
     while (world.nowMs < untilMs) {
       const found = await this.#kv.range({ kind: 'range', key: prefixOf(name), end: `s/${name}0` });
       const keys = (found?.kvs ?? []).map(decodeKeyValue);
@@ -116,7 +119,7 @@ export class LockClient {
     world.locks.released(holder);
   }
 
-  /** False when the lock is not its own any more. */
+  /** Returns false if the client has lost the lock. */
   async #write({ name: lock }: LockAction, { key }: Session, holder: Holder): Promise<boolean> {
     const { world } = this.#caller;
     const response = await this.#transact((tag) => ({

@@ -1,4 +1,4 @@
-/** What an operator does with the members: adds, promotes, removes, moves and lists them. */
+/** An operator's membership calls: add, promote, remove, update and list. */
 import { etcdError } from '#core/base/etcd-error.ts';
 import {
   decodeMemberAddResponse,
@@ -19,7 +19,7 @@ import type { Called, Caller, Window } from './caller.ts';
 
 const { MemberAdd, MemberList, MemberPromote, MemberRemove, MemberUpdate } = ClusterService.methods;
 
-/** What each change may be refused for, where the log does not say why. */
+/** The errors with which each change may be refused without a log entry that explains it. */
 const REFUSALS: Readonly<Record<MembershipChange['kind'], ReadonlySet<string>>> = {
   add: messages('Unhealthy', 'MemberNotEnoughStarted', 'TooManyLearners', 'PeerURLExist'),
   promote: messages('MemberNotFound', 'MemberNotLearner', 'LearnerNotReady', 'MemberNotEnoughStarted', 'NotLeader'),
@@ -32,7 +32,7 @@ const MARKS: Readonly<Record<MembershipChange['kind'], Mark>> = {
   update: 'memberUpdated',
   remove: 'memberRemoved',
 };
-/** The last voter cannot go. */
+/** The last voter cannot be removed. */
 const DROPPED = 'raft proposal dropped';
 
 export class MemberClient {
@@ -44,7 +44,7 @@ export class MemberClient {
 
   async add(isLearner: boolean): Promise<void> {
     const { world } = this.#caller;
-    if (world.isNoTimeToAdd) return;
+    if (world.isUnsafeToAdd) return;
     const machine = this.#isFormed ? world.roster.newMachine() : undefined;
     if (machine === undefined) return;
     const peerURLs = [world.roster.urlOf(machine)];
@@ -54,12 +54,12 @@ export class MemberClient {
     const done = this.#judge('add', called, (change) => change.peerURLs.join() === peerURLs.join());
     if (!done || called.outcome.kind !== 'reply') return;
     const { member } = decodeMemberAddResponse(called.outcome.bytes);
-    require(member?.isLearner === isLearner, 'wrong answer', () => `added ${machine} as ${member?.isLearner}`);
+    require(member?.isLearner === isLearner, 'wrong response', () => `added ${machine} as ${member?.isLearner}`);
   }
 
   async promote(): Promise<void> {
     const learner = this.#members.find(({ isLearner }) => isLearner);
-    if (learner === undefined || this.#caller.world.isNoTimeToAdd) return;
+    if (learner === undefined || this.#caller.world.isUnsafeToAdd) return;
     const { id } = learner;
     this.#caller.world.roster.asked({ kind: 'promote', id, isLearner: false, peerURLs: [] });
     const called = await this.#caller.world.whileAdding(
@@ -74,7 +74,7 @@ export class MemberClient {
     const leader = world.nodes.find(({ serving }) => serving?.member?.server.node.isLeader === true);
     const id = which === 'leader' ? leader?.serving?.member?.state.memberId : members[which % members.length]?.id;
     if (id === undefined || !this.#isFormed) return;
-    // Of two that are left, one would have to be elected by another without its log.
+    // With two members left, one would need the vote of a member that has lost its log.
     if (world.nodes.some(({ isImpaired }) => isImpaired)) return;
     world.roster.asked({ kind: 'remove', id, isLearner: false, peerURLs: [] });
     const called = await world.whileRemoving(
@@ -96,7 +96,7 @@ export class MemberClient {
     this.#judge('update', called, (change) => change.id === id && change.peerURLs.join() === peerURLs.join());
   }
 
-  /** As the log has them, at some time since the question; without `linearizable`, at some time. */
+  /** The list must match the log at some time since the call, or at any time without `linearizable`. */
   async list(linearizable: boolean): Promise<void> {
     const called = await this.#caller.call(MemberList.path, encodeMemberListRequest({ linearizable }));
     const { outcome, window } = called;
@@ -105,14 +105,14 @@ export class MemberClient {
     const listed = membershipText(decodeMemberListResponse(outcome.bytes).members.map(asReference));
     const { cluster } = this.#caller.world.log.reference;
     const earliest = linearizable ? window.invokedIndex : 0;
-    let index = window.answeredIndex;
+    let index = window.respondedIndex;
     while (index > earliest && membershipText(cluster.membersAt(index)) !== listed) index--;
-    require(membershipText(cluster.membersAt(index)) === listed, 'wrong answer', () => {
-      return `members are ${listed}, should be ${membershipText(cluster.membersAt(window.answeredIndex))}`;
+    require(membershipText(cluster.membersAt(index)) === listed, 'wrong response', () => {
+      return `members are ${listed}, should be ${membershipText(cluster.membersAt(window.respondedIndex))}`;
     });
   }
 
-  /** A cluster that nobody could join yet is not taken apart. */
+  /** Members are removed only once the cluster can accept new ones. */
   get #isFormed(): boolean {
     return this.#caller.world.log.reference.hasVersion;
   }
@@ -121,7 +121,7 @@ export class MemberClient {
     return this.#caller.world.log.reference.cluster.members;
   }
 
-  /** Whether it was carried out. */
+  /** Returns whether the change was applied. */
   #judge(kind: MembershipChange['kind'], called: Called, isIt: (change: MembershipChange) => boolean): boolean {
     const { world, name } = this.#caller;
     const { outcome, window } = called;
@@ -136,7 +136,7 @@ export class MemberClient {
     if (outcome.kind === 'error' && !this.#caller.isTemporary(outcome.error)) {
       const { message } = outcome.error;
       const isRight = REFUSALS[kind].has(message) || message === DROPPED;
-      require(isRight, 'wrong answer', () => `${kind} of a member got "${message}"`);
+      require(isRight, 'wrong response', () => `${kind} of a member got "${message}"`);
       world.marks.hit('changeRefused');
     }
     return false;
@@ -145,12 +145,12 @@ export class MemberClient {
   #mustBeTemporary({ outcome }: Called, what: string): void {
     if (outcome.kind !== 'error') return;
     const { error } = outcome;
-    require(this.#caller.isTemporary(error), 'wrong answer', () => `${what} got "${error.message}"`);
+    require(this.#caller.isTemporary(error), 'wrong response', () => `${what} got "${error.message}"`);
   }
 }
 
-function within(index: number, { answeredIndex }: Window): boolean {
-  return index <= answeredIndex;
+function within(index: number, { respondedIndex }: Window): boolean {
+  return index <= respondedIndex;
 }
 
 function asReference({ ID, name, peerURLs, clientURLs, isLearner }: Member): ReferenceMembership {

@@ -1,4 +1,4 @@
-/** Operations of a plan as encoded requests. */
+/** Encodes the operations of a plan as requests. */
 import { fromBinaryString } from '#core/base/bytes.ts';
 import {
   CompareResult,
@@ -12,7 +12,7 @@ import {
 import { withTag } from '../model/tags.ts';
 import type { Action, PutAction, TxnAction, TxnStep } from '../plan.ts';
 
-/** Which lease a plan's slot is; 0n when none was granted for it yet. */
+/** Returns the lease ID of a slot, or 0n if none has been granted yet. */
 export type LeaseOfSlot = (slot: number) => bigint;
 
 export function valueOf(tag: number, part: number, bytes = 0): Uint8Array {
@@ -59,7 +59,7 @@ export function fillRequest(from: number, count: number, tag: number): Uint8Arra
   return withTag(encodeTxnRequest({ success }), tag);
 }
 
-/** Whether it is answered without the log. */
+/** Whether the transaction is served without a log entry. */
 export function isReadOnly({ success, failure }: TxnAction): boolean {
   return [...success, ...failure].every((step) => 'range' in step);
 }

@@ -1,4 +1,4 @@
-/** A client: carries out its part of the plan, one operation after the other. */
+/** A client that runs its part of the plan, one operation at a time. */
 import type { Action, ClientPlan, Operation, RangeAction } from '../plan.ts';
 import type { SimWorld } from '../world/sim-world.ts';
 import { Caller } from './caller.ts';
@@ -6,16 +6,16 @@ import { KvClient, type Registers } from './kv-client.ts';
 import { LeaseClient, type Slots } from './lease-client.ts';
 import { LockClient } from './lock-client.ts';
 import { MemberClient } from './member-client.ts';
-import { UpkeepClient } from './upkeep-client.ts';
+import { MaintenanceClient } from './maintenance-client.ts';
 import { WatchClient } from './watch-client.ts';
 
-/** How long a client waits before it looks again whether anybody serves. */
+/** How long a client waits before it checks again whether any member serves. */
 const AWAY_MS = 40;
-/** Between clients that ask for the same range. */
+/** The delay between clients that request the same range. */
 const ASKERS_MS = 1.5;
-/** Tags of one client's requests begin here, those of the next one so many later. */
+/** The size of each client's range of request tags. */
 const TAGS_PER_CLIENT = 100_000;
-/** Ids that clients pick for leases: far from those that servers pick. */
+/** Client-chosen lease IDs start here, far from the server-chosen ones. */
 const LEASE_IDS_FROM = 1_000_000n;
 
 type WatchKind = Extract<Action, { kind: 'watch' | 'cancelWatch' | 'askProgress' | 'hangUp' }>;
@@ -34,7 +34,7 @@ export class SimClient {
   readonly watches: WatchClient;
   readonly kv: KvClient;
   readonly leases: LeaseClient;
-  readonly upkeep: UpkeepClient;
+  readonly upkeep: MaintenanceClient;
   readonly members: MemberClient;
   readonly locks: LockClient;
   readonly #world: SimWorld;
@@ -52,7 +52,7 @@ export class SimClient {
     this.kv = new KvClient(caller, nextTag, (slot) => shared.slots.get(slot) ?? 0n, shared.registers);
     this.leases = new LeaseClient(caller, shared.slots);
     this.watches = new WatchClient(caller);
-    this.upkeep = new UpkeepClient(caller);
+    this.upkeep = new MaintenanceClient(caller);
     this.members = new MemberClient(caller);
     this.locks = new LockClient(caller, this.kv, nextTag, () => this.#newLeaseId());
   }

@@ -1,4 +1,4 @@
-/** One watch stream with its watches. When the connection breaks, it opens another and goes on where it was. */
+/** One watch stream with its watches. If the connection breaks, the client reconnects and resumes. */
 import { fromBinaryString } from '#core/base/bytes.ts';
 import type { EtcdError } from '#core/base/etcd-error.ts';
 import { decodeWatchResponse, encodeWatchRequest, type WatchResponse } from '#core/gen/rpc.ts';
@@ -17,9 +17,9 @@ const PROGRESS_OF_ALL = -1n;
 interface Watch {
   readonly name: string;
   readonly action: WatchAction;
-  /** undefined until the server has told where it begins. */
+  /** undefined until the server has reported the start revision. */
   watched: Watched | undefined;
-  /** On the current connection, once created. */
+  /** The watch ID on the current connection, once created. */
   id: bigint | undefined;
   cancelled: boolean;
 }
@@ -28,11 +28,11 @@ export class WatchClient {
   readonly #caller: Caller;
   readonly #watches: Watch[] = [];
   #stream: ClientStream | undefined;
-  /** Asked for on this connection, not answered yet, in order. */
+  /** The watches on this connection that await their `created` response, in order. */
   #creating: Watch[] = [];
-  /** Ids on this connection that the server has cancelled: a cancel that was on its way is answered too. */
+  /** The IDs that the server has cancelled on this connection. A cancel request in flight still gets a response. */
   readonly #gone = new Set<bigint>();
-  /** Goes up with each connection. */
+  /** Incremented for each connection. */
   #connection = 0;
   #reading = true;
 
@@ -83,7 +83,7 @@ export class WatchClient {
     this.#stream?.setReading(reading);
   }
 
-  /** Watches that have not got everything there is. */
+  /** Lists the watches that have not received all of their events. */
   behind(): string[] {
     const late = this.#watches.filter(({ cancelled, watched }) => !cancelled && (watched?.isBehind ?? true));
     return late.map(({ name }) => name);
@@ -147,7 +147,7 @@ export class WatchClient {
 
   #created(response: WatchResponse): void {
     const watch = this.#creating.shift();
-    require(watch !== undefined, 'watch', () => `a watch ${response.watchId} was created that nobody asked for`);
+    require(watch !== undefined, 'watch', () => `watch ${response.watchId} was created without a request`);
     require(!response.canceled, 'watch', () => `${watch.name} is refused: ${response.cancelReason}`);
     watch.id = response.watchId;
     const { store } = this.#caller.world.log.reference;
@@ -193,7 +193,7 @@ export class WatchClient {
 
   #find({ watchId }: WatchResponse): Watch {
     const watch = this.#watches.find(({ id }) => id === watchId);
-    require(watch !== undefined, 'watch', () => `a response for watch ${watchId}, which is not there`);
+    require(watch !== undefined, 'watch', () => `a response for the unknown watch ${watchId}`);
     return watch;
   }
 

@@ -3,7 +3,7 @@ import { SimBackup, writesBackup } from './sim-backup.ts';
 import type { SimProcess } from './sim-node.ts';
 import { SimWorld } from './sim-world.ts';
 
-/** A world whose members write a backup, if the plan's seed says so. */
+/** A world whose members write a backup in some seeds. */
 export class BackedUpWorld extends SimWorld {
   readonly backup = writesBackup(this.plan.seed) ? new SimBackup(this) : undefined;
 

@@ -38,9 +38,9 @@ export class SimContext implements RpcContext {
   }
 }
 
-/** Where the messages of a stream go: the network. */
+/** The network side of a stream, which receives its messages. */
 export interface StreamExit {
-  /** Something waits to be taken; so many bytes do. */
+  /** Reports that messages are queued, and their size. */
   filled(backlogBytes: number): void;
   ended(error: EtcdError | undefined): void;
 }

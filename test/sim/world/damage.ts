@@ -1,4 +1,4 @@
-/** Damages a member's files, wherever an intact copy of the data remains within the member's reach. */
+/** Damages a member's files, but only if the member can still reach an intact copy of the data. */
 import { EMPTY } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { ALL_TABLES, WriteBatch, type Table } from '#core/mvcc/backend.ts';
@@ -72,7 +72,7 @@ export class Damage {
     );
     if (node.process?.member === undefined || !roster.isMember(node.name) || !isAccessible) return;
     if (!this.#isSurvivable(node, target, others)) return;
-    // Members that went on unaware could delete the entries that the healthy one lacks.
+    // Members that continued unaware of the damage could delete the entries that the healthy member lacks.
     for (const other of others) if (other.serving !== undefined) other.crash(false, OTHERS_DOWN_MS);
     if (downMs !== undefined || others.length > 0 || planned === 'wal') node.crash(false, downMs ?? OTHERS_DOWN_MS);
     if (!(target === 'wal' ? this.#damageWal(node) : this.#damageDatabase(node, target))) return;
@@ -117,7 +117,7 @@ export class Damage {
     const row = rows[this.#below(rows.length)];
     if (row === undefined) return false;
     const batch = new WriteBatch();
-    batch.put(row.table, row.key, this.#spoiled(row.value.slice()));
+    batch.put(row.table, row.key, this.#corrupted(row.value.slice()));
     content?.overwrite(batch);
     this.#world.line(`a row of table ${row.table} of ${node.name} is damaged`);
     return true;
@@ -142,7 +142,7 @@ export class Damage {
       const start = end - 1 - this.#below(this.#below(2) === 0 ? end : Math.min(end, 400));
       const bytes = new Uint8Array(Math.min(end - start, 1 + this.#below(600)));
       file.read(bytes, start);
-      file.writeDurable(this.#spoiled(bytes), start);
+      file.writeDurable(this.#corrupted(bytes), start);
       this.#world.line(`${segments[at]?.name} of ${member} is damaged at ${start}`);
       return true;
     } finally {
@@ -151,7 +151,7 @@ export class Damage {
   }
 
   /** Flips a bit, or zeroes all bytes. */
-  #spoiled(bytes: Uint8Array): Uint8Array {
+  #corrupted(bytes: Uint8Array): Uint8Array {
     const at = this.#below(bytes.length);
     if (this.#below(2) === 0) return bytes.fill(0);
     bytes[at] = (bytes[at] as number) ^ (1 << this.#below(8));

@@ -1,4 +1,4 @@
-/** Makes go wrong what the plan says, when it says. */
+/** Injects the plan's faults at their scheduled times. */
 import { checkDiskFault } from '../checks/disk-fault.ts';
 import type { DiskTrouble, Fault } from '../plan.ts';
 import type { SimClient } from '../workload/sim-client.ts';
@@ -120,7 +120,7 @@ function inflict(world: SimWorld, node: SimNode, clients: readonly SimClient[], 
   }
 }
 
-/** Returns what ends a slowdown. A hang ends by itself. */
+/** Returns a function that ends a slowdown. A hang ends by itself. */
 function troubleDisk(world: SimWorld, { disk, database }: SimNode, trouble: DiskTrouble, forMs: number): () => void {
   const { timing } = database;
   const hang = (part: { stuckUntilMs: number }): void => {
@@ -182,7 +182,7 @@ function breakDisk(world: SimWorld, node: SimNode, fault: DiskFault): void {
   world.scheduler.after(fault.forMs, `end of ${fault.kind}`, () => disk.repair());
 }
 
-/** Everything works again once it resolves. */
+/** Resolves when all faults have ended. */
 export async function heal(world: SimWorld, clients: readonly SimClient[]): Promise<void> {
   const { syncMs, commitMs, lookCostMs } = world.plan.knobs;
   for (const node of world.nodes) {

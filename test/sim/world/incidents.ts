@@ -8,7 +8,7 @@ import { Violation } from './violation.ts';
 
 type FaultOf<Kind extends Fault['kind']> = Extract<Fault, { kind: Kind }>;
 
-/** A rolled-back member that no message has told yet. */
+/** A rolled-back member that has not yet received a message that reveals the rollback. */
 interface Unrevealed {
   readonly node: SimNode;
   /** The leader that remembers what the member acknowledged, in `term` and up to `match`. */
@@ -49,10 +49,13 @@ export class Incidents {
     return unrevealed?.node !== node || (from === unrevealed.leader.member?.raft.id && term === unrevealed.term);
   }
 
-  /** A member that bootstrapped again knows no peer of its own history, so any message of its goes to the real cluster. */
+  /**
+   * A member that bootstrapped again knows no peer with its history, so any message that it sends goes to the real
+   * cluster.
+   */
   sentByDiverged({ name }: SimProcess, { type }: Message): void {
     const [kind] = Object.entries(MessageType).find(([, number]) => number === type) ?? [];
-    this.#world.failed(new Violation('diverged member takes part', `${name} sends ${kind}`));
+    this.#world.failed(new Violation('diverged member participates', `${name} sends ${kind}`));
   }
 
   afterEvent(): void {
@@ -157,7 +160,7 @@ export class Incidents {
 
 interface CopiedLog {
   readonly committed: number;
-  /** Of the entries after `committed`, by index. */
+  /** The terms of the entries after `committed`, by index. */
   readonly terms: ReadonlyMap<number, number | undefined>;
 }
 

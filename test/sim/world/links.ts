@@ -1,16 +1,16 @@
-/** The ways from member to member, each direction by itself, and what is wrong with them. */
+/** The links between members, one per direction, and their faults. */
 import type { Random } from '#core/base/random.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** Of a lossy link: one message in so many comes twice, or overtakes others. */
+/** On a lossy link, one message in this many is duplicated or reordered. */
 const DOUBLE_EVERY = 8;
 const OVERTAKE_EVERY = 8;
 
 interface Link {
   /** Nothing passes until then. */
   cutUntilMs: number;
-  /** Until then every so many-th message is lost, and some come twice or late. */
+  /** Until this time, every nth message is lost, and some are duplicated or delayed. */
   lossyUntilMs: number;
   lossEvery: number;
   slowUntilMs: number;
@@ -57,7 +57,10 @@ export class Links {
     return this.#link(from, to).cutUntilMs > this.#scheduler.nowMs;
   }
 
-  /** Messages of one kind stay in order, unless the link is lossy. `once`: it may be lost, but must not come twice. */
+  /**
+   * Messages of one kind stay in order, unless the link is lossy. With `once`, the message may be lost but not
+   * duplicated.
+   */
   arrivals(from: string, to: string, kind: string, sentMs: number, once: boolean): Arrivals {
     const link = this.#link(from, to);
     const lossy = link.lossyUntilMs > this.#scheduler.nowMs;

@@ -1,14 +1,14 @@
 import type { Scheduler } from './scheduler.ts';
 
 /**
- * What a member runs on: one processor, and a clock that is set now and then. Work takes its time here, and whatever is due
- * on this machine meanwhile is late; other machines go on.
+ * A member's machine: one CPU, and a wall clock that can jump. Work takes virtual time and delays other events on this
+ * machine, but not on others.
  */
 export class Machine {
   readonly name: string;
-  /** How far the wall clock is from the truth. */
+  /** The wall clock's offset from the true time. */
   wallOffsetMs = 0;
-  /** A look at the clock costs up to this: stands for the work between two looks. */
+  /** The maximum cost of one clock read, which represents the work between two reads. */
   lookCostMs: number;
   readonly #scheduler: Scheduler;
   #busyUntilMs = 0;
@@ -19,12 +19,12 @@ export class Machine {
     this.lookCostMs = lookCostMs;
   }
 
-  /** Until then nothing else is done here. */
+  /** The CPU is busy until this time. */
   get busyUntilMs(): number {
     return this.#busyUntilMs;
   }
 
-  /** Where the work at hand has come to. */
+  /** The time that the current work has reached. */
   get nowMs(): number {
     return Math.max(this.#busyUntilMs, this.#scheduler.nowMs);
   }

@@ -1,4 +1,4 @@
-/** What a batch of runs must have come across: a fault or a situation that never occurred was not tested. */
+/** The faults and situations that a batch of runs must reach. One that never occurred was not tested. */
 export const MARKS = [
   'powerLoss',
   'powerLossInWrite',
@@ -61,7 +61,7 @@ export const MARKS = [
   'prefetched',
 ] as const;
 
-/** Likewise, in runs with more than one member. */
+/** Additional marks for runs with more than one member. */
 export const CLUSTER_MARKS = [
   'partition',
   'oneWayPartition',
@@ -127,7 +127,7 @@ export const CLUSTER_MARKS = [
 
 export type Mark = (typeof MARKS)[number] | (typeof CLUSTER_MARKS)[number];
 
-/** How often each occurred. */
+/** Counts how often each mark was reached. */
 export class Marks {
   readonly counts = new Map<Mark, number>();
 
@@ -140,7 +140,7 @@ export class Marks {
   }
 }
 
-/** What a batch has not come across. */
+/** Returns the marks that a batch did not reach. */
 export function missingMarks(counts: ReadonlyMap<Mark, number>): Mark[] {
   return [...MARKS, ...CLUSTER_MARKS].filter((mark) => !counts.has(mark));
 }

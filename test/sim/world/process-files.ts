@@ -1,7 +1,7 @@
 import type { File, FileCreated, FileSystem, IoDone, OpenMode } from '#core/ports/file-system.ts';
 import type { ReadFaults } from './read-faults.ts';
 
-/** A machine's files as one process sees them: not at all any more once it is dead, whatever it still tries. */
+/** One process's view of its machine's files. A dead process has no access. */
 export class ProcessFiles implements FileSystem {
   readonly #files: FileSystem;
   readonly #isAlive: () => boolean;

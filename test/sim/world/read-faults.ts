@@ -17,7 +17,7 @@ interface ActiveFault extends ReadFault {
 }
 
 export class ReadFaults {
-  /** Whether there ever was one. */
+  /** Whether a read fault has ever been injected. */
   hasBegun = false;
   readonly #files: MemoryFileSystem;
   readonly #active = new Set<ActiveFault>();

@@ -1,8 +1,11 @@
-/** Clusters that are founded from a snapshot: its data on the founders' disks, as `snapshot restore` leaves them, and in the model. */
+/**
+ * Sets up a cluster that is restored from a snapshot: in the model, and on the initial members' disks as `snapshot
+ * restore` leaves them.
+ */
 import { createHash } from 'node:crypto';
 import { fromBinaryString, putUint64BE } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
-// Members read it when they need it, which would take real time in the middle of a run.
+// Members load this on demand, which would take real time in the middle of a run.
 import '#member/migrate/etcd-data.ts';
 import { encodeLease } from '#core/gen/leasepb.ts';
 import { leaseTableKey } from '#core/lease/lease-table.ts';
@@ -25,7 +28,7 @@ const SNAP_DIR = '/data/member/snap';
 const WAL_DIR = '/data/member/wal';
 const TOKEN = 'etcd-cluster';
 
-/** The model holds so many restored changes, and the entries that found the cluster. */
+/** Gives the model the restored changes and the entries that bootstrap the cluster. */
 export function restoreModel(reference: ReferenceMember, roster: Roster, changes: number): void {
   for (let at = 0; at < changes; at++) {
     reference.store.put(KEYS[at % KEYS.length] as string, `restored ${at}`, 0n);
@@ -60,7 +63,7 @@ export async function restoreNode(
 }
 
 function beginningOf(roster: Roster, name: string): Bootstrap {
-  const members = roster.founders().map((founder) => ({ name: founder, peerURLs: [roster.urlOf(founder)] }));
+  const members = roster.initialMembers().map((initialMember) => ({ name: initialMember, peerURLs: [roster.urlOf(initialMember)] }));
   return bootstrap((bytes) => createHash('sha1').update(bytes).digest(), members, TOKEN, name);
 }
 

@@ -1,4 +1,4 @@
-/** Which machines there are, which of them belong to the cluster, and how a member is configured when it starts. */
+/** Tracks the machines and their membership, and builds the configuration with which each member starts. */
 import { parseCommandLine } from '#adapters/config/command-line.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
 import type { Member } from '#core/membership/member.ts';
@@ -7,7 +7,7 @@ import type { MembershipChange, ReferenceCluster } from '../model/reference-clus
 import type { Knobs } from '../plan.ts';
 import { require } from './violation.ts';
 
-/** Beyond those that the cluster begins with. */
+/** In addition to the initial members. */
 const NEW_MACHINES_MAX = 5;
 
 interface Change {
@@ -30,15 +30,15 @@ export class Roster {
     this.#machines = knobs.members;
   }
 
-  founders(): string[] {
+  initialMembers(): string[] {
     return Array.from({ length: this.#knobs.members }, (_, at) => `m${at + 1}`);
   }
 
-  isFounder(name: string): boolean {
+  isInitialMember(name: string): boolean {
     return Number(name.slice(1)) <= this.#knobs.members;
   }
 
-  /** Returns its name; undefined when there are enough. */
+  /** Returns the new machine's name, or undefined at the limit. */
   newMachine(): string | undefined {
     if (this.#machines >= this.#knobs.members + NEW_MACHINES_MAX) return undefined;
     const name = `m${++this.#machines}`;
@@ -46,7 +46,7 @@ export class Roster {
     return name;
   }
 
-  /** Nobody listens there: addresses are names. */
+  /** The URL is only a name. No socket is opened. */
   urlOf(name: string): string {
     return `http://${name}.sim:2380`;
   }
@@ -60,12 +60,12 @@ export class Roster {
     return /\/\/(\w+)\./.exec(url)?.[1] ?? '';
   }
 
-  /** A client is about to ask for it. */
+  /** Call before a client requests the change. */
   asked(change: MembershipChange): void {
     this.#asked.push(change);
   }
 
-  /** Of the log. Nobody changes the members who was not asked to. */
+  /** Call for each applied entry. Every membership change must have been requested. */
   applied({ change, index }: Applied): void {
     if (change === undefined) return;
     if (index > this.#knobs.members) {
@@ -74,7 +74,7 @@ export class Roster {
           kind === change.kind && (kind === 'add' || id === change.id) && peerURLs.join() === change.peerURLs.join()
         );
       });
-      require(isAsked, 'invented', () => `nobody asked for ${change.kind} of member ${change.id.toString(16)}`);
+      require(isAsked, 'invented', () => `no client requested ${change.kind} of member ${change.id.toString(16)}`);
     }
     this.#changes.push({ change, index });
   }
@@ -83,24 +83,27 @@ export class Roster {
     return this.#changes.filter(({ change }) => change.kind === kind);
   }
 
-  /** Whether the machine is one of the cluster's. */
+  /** Whether the machine is currently a member. */
   isMember(name: string): boolean {
     return this.#cluster.members.some(({ peerURLs }) => peerURLs.some((url) => this.nameAt(url) === name));
   }
 
-  /** Whether it was one of the cluster's, and is not any more. */
+  /** Whether the machine is a former member. */
   isRemoved(name: string): boolean {
     if (this.isMember(name)) return false;
     return this.#changes.some(({ change: { peerURLs } }) => peerURLs.some((url) => this.nameAt(url) === name));
   }
 
-  /** As an operator would write it now. `told`: what a member says of the cluster, where somebody has asked one. */
-  configOf(name: string, joins: boolean, told: readonly Pick<Member, 'peerURLs'>[] = []): ServerConfig {
+  /**
+   * The configuration that an operator would write now. `reported` is a running member's member list, if the operator
+   * asked for it.
+   */
+  configOf(name: string, joins: boolean, reported: readonly Pick<Member, 'peerURLs'>[] = []): ServerConfig {
     const knobs = this.#knobs;
-    const isTold = told.some(({ peerURLs }) => peerURLs.some((url) => this.nameAt(url) === name));
-    const members = isTold ? told : this.#cluster.members;
+    const isReported = reported.some(({ peerURLs }) => peerURLs.some((url) => this.nameAt(url) === name));
+    const members = isReported ? reported : this.#cluster.members;
     const urls = !joins
-      ? this.founders().map((founder) => [founder, this.urlOf(founder)] as const)
+      ? this.initialMembers().map((initialMember) => [initialMember, this.urlOf(initialMember)] as const)
       : members.flatMap(({ peerURLs }) => peerURLs.map((url) => [this.nameAt(url), url] as const));
     const ownUrl = urls.find(([owner]) => owner === name)?.[1] ?? this.urlOf(name);
     const parsed = parseCommandLine(
@@ -135,7 +138,7 @@ export class Roster {
       ...parsed.config,
       watchProgressNotifyMs: knobs.progressMs,
       snapshotCatchupEntries: knobs.catchupEntries,
-      // The simulated operator retries a join, with the flags of that moment.
+      // The simulated operator retries a join itself, with up-to-date flags.
       joinRetryMs: 0,
       leaseCheckpointMs: knobs.leaseCheckpointMs ?? 0,
     };

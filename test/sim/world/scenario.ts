@@ -1,4 +1,6 @@
-/** What a run goes through: work amid faults, then quiet, in which everything has to come right, then one more restart. */
+/**
+ * The phases of a run: a workload with faults, a quiet period in which the cluster must recover, and a final restart.
+ */
 import { isLinearizable } from '../../support/linearizable.ts';
 import { areDifferencesKnown, strayLeaseId } from '../checks/inherited.ts';
 import { checkState, heldBy } from '../checks/process-state.ts';
@@ -9,23 +11,26 @@ import type { SimNode } from './sim-node.ts';
 import type { SimWorld } from './sim-world.ts';
 import { require, Violation } from './violation.ts';
 
-/** Without faults a member serves again after this at most, and answers a request. */
+/** Without faults, a member must serve again and respond to a request within this time. */
 const SERVES_WITHIN_MS = 5000;
-/** Members have to elect a leader first, some after they have waited for one in vain, and the last to bring it up to date. */
+/** A cluster also has to elect a leader, possibly after some members have timed out, and catch up its last member. */
 const CLUSTER_SERVES_WITHIN_MS = 20_000;
-/** What was under way when the faults ended is over by then: the server gives up a request after 7 s, and some operations make several. */
+/**
+ * Operations that were in flight when the faults ended finish within this time. A request times out after 7 s, and some
+ * operations make several.
+ */
 const SETTLES_WITHIN_MS = 25_000;
-/** On a machine that needs this long for a look at the clock, a compaction takes as much longer as there are looks. */
-const SLOW_LOOK_MS = 1;
+/** With clock reads this slow, the duration of a compaction grows with the number of reads. */
+const SLOW_CLOCK_READ_MS = 1;
 const SLOW_SETTLES_WITHIN_MS = 40_000;
-/** Writes that wait after each few keys take so much longer to be applied again, for each millisecond that they wait. */
+/** The extra time to replay sliced writes, per millisecond of pause between slices. */
 const SLOW_WRITES_FACTOR_MS = 1500;
-/** As long as anything on a disk takes at the worst. */
+/** The worst-case duration of a disk operation. */
 const FAILS_WITHIN_MS = 5000;
 const WATCHES_LEVEL_WITHIN_MS = 5000;
-/** A removed member that can reach one that knows it is gone by then, as it is told, and after it has waited a little. */
+/** A removed member must exit within this time if it can reach a peer that knows of the removal. */
 const LEFT_WITHIN_MS = 15_000;
-/** A lease whose time is over is gone by then: the search for such every 500 ms, one failed try, which is repeated after 7 s. */
+/** An expired lease must be revoked within this time. It allows for the 500 ms expiry poll and one retry after 7 s. */
 const LEASE_GONE_WITHIN_MS = 9000;
 /** A sync or commit that begins during one of these faults ends up to OUTLASTS_MS after it. */
 const OUTLASTING = new Set(['verySlow', 'databaseVerySlow', 'longCommits']);
@@ -39,7 +44,7 @@ export class Scenario {
   readonly #world: SimWorld;
   readonly #shared: Shared = { slots: new Map(), registers: new Map() };
   readonly #clients: readonly SimClient[];
-  /** For questions at the end. */
+  /** Makes the final checks. */
   readonly #auditor: SimClient;
 
   constructor(world: SimWorld) {
@@ -64,7 +69,7 @@ export class Scenario {
     await world.sleep(Math.max(0, world.plan.knobs.horizonMs - world.nowMs), 'horizon');
     world.line('faults stop');
     await heal(world, this.#clients);
-    // What fails of what was begun before ends the process.
+    // An operation that began during the faults can still fail and end the process.
     if (world.nodes.some(({ process }) => process?.hadFault === true))
       await world.sleep(FAILS_WITHIN_MS, 'last failures');
     await this.#until(() => !world.damage.isUnrepaired, REPAIRS_WITHIN_MS + this.#withinMs, 'damage stays');
@@ -75,7 +80,7 @@ export class Scenario {
     );
     world.damage.checkForFalseAlarms();
     await this.#serves();
-    const settlesMs = world.plan.knobs.lookCostMs > SLOW_LOOK_MS ? SLOW_SETTLES_WITHIN_MS : SETTLES_WITHIN_MS;
+    const settlesMs = world.plan.knobs.lookCostMs > SLOW_CLOCK_READ_MS ? SLOW_SETTLES_WITHIN_MS : SETTLES_WITHIN_MS;
     await Promise.race([done, this.#until(() => running === 0, settlesMs, 'requests hang')]);
     await this.#left();
     await this.#progress();
@@ -113,7 +118,7 @@ export class Scenario {
     }
   }
 
-  /** Those that the cluster consists of now. */
+  /** The current members. */
   get #members(): SimNode[] {
     const { nodes, roster } = this.#world;
     return nodes.filter(({ name }) => roster.isMember(name));
@@ -124,7 +129,10 @@ export class Scenario {
     return this.#until(all, this.#withinMs, 'does not serve');
   }
 
-  /** Whoever was removed has found out and ended; those that know nobody any more are switched off. */
+  /**
+   * Waits until removed members have learned of their removal and exited. Those that know no current member are shut
+   * down.
+   */
   async #left(): Promise<void> {
     const { nodes, roster } = this.#world;
     const removed = nodes.filter(({ name }) => roster.isRemoved(name));
@@ -133,7 +141,7 @@ export class Scenario {
     await this.#until(gone, LEFT_WITHIN_MS, 'removed member stays');
   }
 
-  /** A write, and a read that sees it, in time. */
+  /** Checks that a write, and a read that sees it, succeed in time. */
   async #progress(): Promise<void> {
     let done = false;
     const work = async (): Promise<void> => {
@@ -154,7 +162,7 @@ export class Scenario {
     const longestMs = Math.max(0, ...left.map(({ ttlSeconds }) => ttlSeconds * 1000));
     const withinMs = longestMs + electionMs + LEASE_GONE_WITHIN_MS;
     const noneLeft = (): boolean => left.every(({ to }) => to < Infinity);
-    await this.#until(noneLeft, withinMs, 'leases do not end');
+    await this.#until(noneLeft, withinMs, 'leases do not expire');
   }
 
   async #differencesKnown(): Promise<void> {
@@ -168,7 +176,7 @@ export class Scenario {
     await this.#until(() => behind().length === 0, WATCHES_LEVEL_WITHIN_MS + this.#outlastsMs, 'watches stay behind');
   }
 
-  /** Every member has applied all that any has. */
+  /** Waits until all members have the same applied index. */
   #level(): Promise<void> {
     const { log } = this.#world;
     const applied = (node: SimNode): number => node.serving?.member?.server.applyLoop.appliedIndex ?? 0;
@@ -212,7 +220,7 @@ export class Scenario {
     return faults.some((fault) => fault.kind === 'diskTrouble' && OUTLASTING.has(fault.trouble)) ? OUTLASTS_MS : 0;
   }
 
-  /** All that can be asked for and compared, once more. */
+  /** Reads all client-visible state once more and compares it with the model. */
   async #audit(): Promise<void> {
     const { kv, upkeep, leases } = this.#auditor;
     const all = { kind: 'range', key: '\0', end: '\0' } as const;

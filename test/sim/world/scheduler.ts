@@ -3,19 +3,19 @@ import type { Machine } from './machine.ts';
 
 export interface SimEvent {
   atMs: number;
-  /** In the order in which they were scheduled: decides between events of the same time. */
+  /** The scheduling order, which breaks ties between events at the same time. */
   readonly sequence: number;
   readonly label: string;
   readonly run: () => void;
-  /** Where it happens: it waits until that machine has nothing else to do. */
+  /** The event waits until this machine is idle. */
   readonly machine: Machine | undefined;
   cancelled: boolean;
 }
 
-/** Virtual time: what is to happen when. Time passes only from event to event. */
+/** The event queue. Virtual time advances only from one event to the next. */
 export class Scheduler {
   nowMs = 0;
-  /** The event that happens now, or happened last. */
+  /** The current or most recent event. */
   current: SimEvent | undefined;
   readonly #events = new Heap<SimEvent>((a, b) => (a.atMs === b.atMs ? a.sequence < b.sequence : a.atMs < b.atMs));
   #sequence = 0;
@@ -39,7 +39,7 @@ export class Scheduler {
     });
   }
 
-  /** Takes the next event, and goes to its time. */
+  /** Removes the next event and advances the time to it. */
   next(): SimEvent | undefined {
     for (;;) {
       const event = this.#events.pop();

@@ -53,7 +53,7 @@ export class SimBackup {
   readonly #world: SimWorld;
   readonly #random: SeededRandom;
   readonly #objects = new Map<string, Uint8Array>();
-  /** On top of the plan's own jumps. They outlast restarts. */
+  /** Added to the plan's own clock jumps. They persist across restarts. */
   readonly #offsetsMs = new Map<Machine, number>();
 
   constructor(world: SimWorld) {
@@ -84,7 +84,7 @@ export class SimBackup {
     };
   }
 
-  /** Sets the clock of the leader or of any machine, and in half of the cases sets it right again later. */
+  /** Changes the clock of the leader or of a random machine. In half of the cases, corrects it later. */
   #jump(): void {
     const { nodes, scheduler } = this.#world;
     const leader = nodes.find(({ serving }) => serving?.member?.raft.role === 'leader');
@@ -143,7 +143,7 @@ export class SimBackup {
     };
   }
 
-  /** Reports each write to the book, and has it check the backup around each removal. */
+  /** Reports each write to the BackupBook, which checks the backup before and after each removal. */
   #watched(archive: Archive, uploads: Upload[]): Archive {
     const { book } = this;
     return {
@@ -166,7 +166,7 @@ export class SimBackup {
     };
   }
 
-  /** The writer would take a violation for a failure of the store. */
+  /** The writer would mistake a thrown violation for a failure of the store. */
   #check(run: () => void): void {
     try {
       run();

@@ -5,7 +5,7 @@ import type { Scheduler } from './scheduler.ts';
 
 /** Some day in 2027. */
 const EPOCH_MS = 1_800_000_000_000;
-/** Timers are late by up to this; so is what runs `soon`. */
+/** The maximum lateness of timers and of `soon` callbacks. */
 const TIMER_LATE_MS = 1;
 const SOON_LATE_MS = 0.05;
 
@@ -17,7 +17,7 @@ export class SimClock implements Clock {
   readonly #label: string;
   readonly #isAlive: () => boolean;
   readonly #startMs: number;
-  /** What is to run soon runs in order. */
+  /** `soon` callbacks run in order. */
   #soonMs = 0;
 
   constructor(scheduler: Scheduler, random: Random, machine: Machine, label: string, isAlive: () => boolean) {
@@ -38,7 +38,7 @@ export class SimClock implements Clock {
     return this.monotonicOf(this.#machine.nowMs);
   }
 
-  /** What the monotonic time of this process is at a moment of virtual time. */
+  /** Converts virtual time to this process's monotonic time. */
   monotonicOf(nowMs: number): number {
     return nowMs - this.#startMs;
   }

@@ -1,4 +1,4 @@
-/** A machine's database: MemoryBackend with a disk that takes its time and forgets at a crash what it may forget. */
+/** A machine's database: a MemoryBackend with disk latency, which can lose unsynced commits in a crash. */
 import type { Random } from '#core/base/random.ts';
 import type { BackendImage, BackendView, Batch, StoredBackend } from '#core/mvcc/backend.ts';
 import { MemoryBackend } from '../../support/memory-backend.ts';
@@ -15,28 +15,28 @@ export const JOURNAL_GENERATION_BYTES = 4000;
 
 export interface DatabaseTiming {
   commitMs: number;
-  /** No commit ends before. */
+  /** No commit completes before this time. */
   stuckUntilMs: number;
 }
 
-export interface DatabaseParts {
+export interface DatabaseDeps {
   readonly scheduler: Scheduler;
   readonly machine: Machine;
   readonly random: Random;
   readonly marks: Marks;
   readonly commitMs: number;
   readonly visibleAtOnce: boolean;
-  /** Members of another form get snapshots as an etcd does. */
+  /** Members with a different image form receive snapshots in etcd's format. */
   readonly imageForm: string;
 }
 
-/** One of the databases that there were on the machine. */
+/** One of the databases that have existed on the machine. */
 interface Stored {
-  /** What the running process uses, or the last one did. */
+  /** The content that the current or last process uses. */
   content: MemoryBackend;
-  /** What a power loss may go back to: the kernel has a commit that the disk may not have. */
+  /** The state to which a power loss may revert, because the last commit may be only in the page cache. */
   older: MemoryBackend | undefined;
-  /** Ends the commit or defragmentation under way. */
+  /** Completes the commit or defragmentation in progress. */
   pending: (() => void) | undefined;
 }
 
@@ -50,12 +50,15 @@ export class SimDatabase {
   readonly #marks: Marks;
   readonly #visible: 'whenDone' | 'atOnce';
   readonly #imageForm: string;
-  /** By the number that its file holds: removed or renamed, that takes the database with it, and brings it back if the disk forgets. */
+  /**
+   * Keyed by the number that each database's file contains. A database thus follows its file through removals, renames
+   * and crashes.
+   */
   readonly #stored = new Map<number, Stored>();
   #era = 0;
 
-  constructor(parts: DatabaseParts) {
-    const { scheduler, machine, random, marks, commitMs, visibleAtOnce, imageForm } = parts;
+  constructor(deps: DatabaseDeps) {
+    const { scheduler, machine, random, marks, commitMs, visibleAtOnce, imageForm } = deps;
     this.#scheduler = scheduler;
     this.#machine = machine;
     this.#random = random;
@@ -65,7 +68,7 @@ export class SimDatabase {
     this.#visible = visibleAtOnce ? 'atOnce' : 'whenDone';
   }
 
-  /** For a process that starts. */
+  /** Opens the database for a starting process. */
   open(files: FileSystem, path: string, isAlive: () => boolean): StoredBackend {
     const opened = this.#at(files, path);
     this.#reopen(opened);
@@ -86,12 +89,12 @@ export class SimDatabase {
     });
   }
 
-  /** The database in that file, as the running process has it. */
+  /** The database in that file, as the running process sees it. */
   contentOf(files: FileSystem, path: string): MemoryBackend | undefined {
     return files.exists(path) ? this.#stored.get(readFileBytes(files, path)[0] ?? 0)?.content : undefined;
   }
 
-  /** The process is gone, and with `powerLoss` what only the kernel knew. */
+  /** Simulates the death of the process. With `powerLoss`, the page cache is lost too. */
   crash(powerLoss: boolean): void {
     this.#era++;
     this.failsNext = false;
@@ -124,7 +127,7 @@ export class SimDatabase {
       return;
     }
     this.#marks.hit('commitInFlightKept');
-    // Its last sync is what is missing: whatever was committed before is on disk.
+    // Only the last sync is missing, so all earlier commits are on disk.
     stored.older = !powerLoss && fate === 2 ? stored.content.afterCrash() : undefined;
     pending();
   }
@@ -148,13 +151,13 @@ export class SimDatabase {
     this.#scheduler.at(Math.max(atMs, this.timing.stuckUntilMs), 'commit', end, this.#machine);
   }
 
-  /** The database whose file that is; a new one if there is no file, or the power went before anything was in it. */
+  /** Returns the database in that file. Creates one if the file is missing, or is empty after a power loss. */
   #at(files: FileSystem, path: string): Stored {
     const isThere = files.exists(path);
     const bytes = isThere ? readFileBytes(files, path) : new Uint8Array(0);
     const known = this.#stored.get(bytes[0] ?? 0);
     if (known !== undefined) return known;
-    // No file holds 0: that is what one reads as that is empty.
+    // Numbers start at 1, because an empty file reads as 0.
     const number = this.#stored.size + 1;
     const content = isImage(bytes) ? MemoryBackend.ofImage(bytes) : new MemoryBackend();
     const stored: Stored = { content, older: undefined, pending: undefined };
@@ -173,17 +176,17 @@ function folderOf(path: string): string {
 
 interface ProcessEvents {
   isAlive(): boolean;
-  /** What the commit or defragmentation that begins now will fail with. */
+  /** The error with which the next commit or defragmentation fails, if any. */
   failure(): Error | undefined;
-  /** Puts the database whose file is at `from` in the place of this one. */
+  /** Replaces this database with the one whose file is at `from`. */
   replaceBy(from: string): Stored;
 }
 
-/** The database as one process sees it: deaf and dumb once the process is dead. */
+/** One process's handle on the database. It does nothing once the process is dead. */
 class ProcessBackend implements StoredBackend {
   readonly imageForm: string;
   #stored: Stored;
-  /** As this process opened it. */
+  /** The database that this process opened. */
   #content: MemoryBackend;
   readonly #process: ProcessEvents;
 
@@ -215,7 +218,7 @@ class ProcessBackend implements StoredBackend {
 
   defragment(done: (error: Error | undefined) => void): void {
     if (!this.#process.isAlive()) return;
-    // Unlike a commit that fails, it leaves everything as it was.
+    // Unlike a failed commit, this failure changes nothing.
     const failure = this.#process.failure();
     this.#content.defragment(() => {
       if (this.#process.isAlive()) done(failure);
@@ -224,7 +227,7 @@ class ProcessBackend implements StoredBackend {
 
   replaceBy(path: string, done: (error: Error | undefined) => void): void {
     if (!this.#process.isAlive()) return;
-    // Takes as long as a commit, at the end of which it is done.
+    // Takes as long as a commit, and takes effect at the end.
     this.#content.defragment(() => {
       if (!this.#process.isAlive()) return;
       this.#stored = this.#process.replaceBy(path);

@@ -1,4 +1,4 @@
-/** A machine's file system with a disk that takes its time. What it forgets at a crash is MemoryFileSystem's. */
+/** A machine's file system with disk latency. MemoryFileSystem decides what a crash loses. */
 import { ReadFaults } from './read-faults.ts';
 import type { Random } from '#core/base/random.ts';
 import { MemoryFileSystem } from '../../support/memory-file-system.ts';
@@ -6,7 +6,7 @@ import type { Machine } from './machine.ts';
 import type { Marks } from './marks.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** One sync in so many takes this much longer. */
+/** One sync in this many has a latency spike. */
 const SPIKE_EVERY = 50;
 const SPIKE_FACTOR = 20;
 const SPIKE_MS_MAX = 50;
@@ -17,17 +17,17 @@ export class SimDisk {
   readonly reads: ReadFaults;
   /** How long a sync usually takes. */
   syncMs: number;
-  /** Nothing ends before. */
+  /** No operation completes before this time. */
   stuckUntilMs = 0;
-  /** The database's volume by itself: how much longer it takes to create a file there, and before when it creates none. */
+  /** Faults of the database's volume alone: the extra delay of file creation, and the time until which it hangs. */
   readonly databaseVolume = { delayMs: 0, stuckUntilMs: 0 };
   readonly #scheduler: Scheduler;
   readonly #machine: Machine;
   readonly #random: Random;
   readonly #marks: Marks;
-  /** Within an operation off the caller's thread: its time has passed already. */
+  /** True during an operation on a background thread, whose latency has already elapsed. */
   #inBackground = false;
-  /** The operation that is being started does not end before. */
+  /** The operation that is being started does not complete before this time. */
   #notBeforeMs = 0;
 
   constructor(scheduler: Scheduler, machine: Machine, random: Random, marks: Marks, seed: number, syncMs: number) {
@@ -52,7 +52,7 @@ export class SimDisk {
     };
   }
 
-  /** Whether an operation on it may fail just now. */
+  /** Whether a disk operation may currently fail. */
   get faulty(): boolean {
     const { write, sync, create } = this.files.faults;
     return write !== undefined || sync !== undefined || create !== undefined;

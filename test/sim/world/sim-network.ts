@@ -1,6 +1,6 @@
 /**
- * What goes between machines. So far between clients and members only: every message takes its time, those of one stream
- * stay in order, and a connection breaks when the process at its end dies.
+ * The network between clients and members. Messages have latency and stay in order within a stream. A connection breaks
+ * when the member's process dies.
  */
 import { Code, EtcdError, etcdError } from '#core/base/etcd-error.ts';
 import type { Random } from '#core/base/random.ts';
@@ -11,7 +11,7 @@ import type { Scheduler } from './scheduler.ts';
 import type { SimNode, SimProcess } from './sim-node.ts';
 import { Violation } from './violation.ts';
 
-/** How a client learns that nobody listens, or nobody does any more. */
+/** How long a client takes to notice a refused or broken connection. */
 const BROKEN_AFTER_MS = 5;
 /** A member's timer for a deadline fires this late. */
 const DEADLINE_LATE_MS = 100;
@@ -20,31 +20,31 @@ const NOTHING: Uint8Array = new Uint8Array(0);
 export type Outcome =
   | { readonly kind: 'reply'; readonly bytes: Uint8Array }
   | { readonly kind: 'error'; readonly error: EtcdError }
-  /** The server never saw it. */
+  /** The request never reached the server. */
   | { readonly kind: 'refused' }
-  /** Whatever came of it. */
+  /** The request may or may not have taken effect. */
   | { readonly kind: 'unknown' };
 
 /** Both times count from the arrival of the request. */
-export interface Patience {
+export interface ClientTimeouts {
   /** The timeout that the request names. */
   readonly deadlineMs?: number;
   /** When the client stops waiting. */
   readonly giveUpMs?: number;
 }
 
-/** What the caller is told while a unary call is under way. */
+/** Notifies the caller of the progress of a unary call. */
 export interface CallWatcher {
-  readonly patience?: Patience | undefined;
-  /** It reached the server. */
+  readonly timeouts?: ClientTimeouts | undefined;
+  /** The request has reached the server. */
   arrived(): void;
-  /** The server has answered; the answer is on its way. */
-  answered(): void;
+  /** The server has sent its response. */
+  responded(): void;
 }
 
 export interface StreamClient {
   message(bytes: Uint8Array): void;
-  /** The server ended it; `undefined`: with OK. */
+  /** The server ended the stream. `undefined` means OK. */
   ended(error: EtcdError | undefined): void;
   /** The connection is gone. */
   broken(): void;
@@ -54,7 +54,7 @@ export interface StreamClient {
 export interface ClientStream {
   send(message: Uint8Array): void;
   halfClose(): void;
-  /** Goes away, and tells the server. */
+  /** Cancels the stream and notifies the server. */
   cancel(): void;
   /** While not reading, the server's messages pile up on its side. */
   setReading(reading: boolean): void;
@@ -79,7 +79,7 @@ export class SimNetwork {
     return this.#delayMs * (0.2 + 1.6 * this.#random.fraction());
   }
 
-  /** Sends a request and waits for what becomes of it. */
+  /** Sends a request and waits for its outcome. */
   call(node: SimNode, path: string, request: Uint8Array, watcher: CallWatcher): Promise<Outcome> {
     return new Promise((resolve) => {
       const arrive = (): void => {
@@ -95,7 +95,7 @@ export class SimNetwork {
     });
   }
 
-  /** undefined when nobody listens. `request`: where the client has but one message to send. */
+  /** Returns undefined if the member is not listening. `request` is the only message of a server-streaming call. */
   openStream(node: SimNode, path: string, client: StreamClient, request = NOTHING): ClientStream | undefined {
     const process = node.serving;
     if (process === undefined) return undefined;
@@ -111,8 +111,8 @@ export class SimNetwork {
     });
   }
 
-  #contextOf(process: SimProcess, path: string, patience: Patience | undefined, onGiveUp: () => void): SimContext {
-    const { deadlineMs, giveUpMs } = patience ?? {};
+  #contextOf(process: SimProcess, path: string, timeouts: ClientTimeouts | undefined, onGiveUp: () => void): SimContext {
+    const { deadlineMs, giveUpMs } = timeouts ?? {};
     const arrivedMs = process.clock.monotonicOf(this.#scheduler.nowMs);
     const context = new SimContext(path, deadlineMs === undefined ? undefined : arrivedMs + deadlineMs);
     if (giveUpMs === undefined) return context;
@@ -130,7 +130,7 @@ export class SimNetwork {
     resolve: (outcome: Outcome) => void,
   ): void {
     let over = false;
-    const context = this.#contextOf(process, path, watcher.patience, () => {
+    const context = this.#contextOf(process, path, watcher.timeouts, () => {
       if (over) return;
       this.#marks.hit('clientGaveUp');
       resolve({ kind: 'unknown' });
@@ -145,7 +145,7 @@ export class SimNetwork {
       if (over || !process.alive) return;
       over = true;
       forget();
-      watcher.answered();
+      watcher.responded();
       const { nowMs } = process.node.machine;
       this.#scheduler.at(nowMs + this.delayMs(), 'reply arrives', () => {
         resolve(process.hasLivedUntil(nowMs) ? outcome : { kind: 'unknown' });
@@ -163,15 +163,15 @@ export class SimNetwork {
     if (method?.kind !== 'unary') throw new Error(`${path} is not a unary method`);
     if (process.isLearner && !method.isServedByLearner(request)) return failed(etcdError('NotSupportedForLearner'));
     process.busy(1);
-    const answered = (reply: Reply): void => settle({ kind: 'reply', bytes: whole(reply) });
+    const responded = (reply: Reply): void => settle({ kind: 'reply', bytes: whole(reply) });
     try {
       const reply = method.handler(context, request);
       if (!(reply instanceof Promise)) {
         process.busy(-1);
-        answered(reply);
+        responded(reply);
         return;
       }
-      reply.then(answered, failed).finally(() => process.busy(-1));
+      reply.then(responded, failed).finally(() => process.busy(-1));
     } catch (error) {
       process.busy(-1);
       failed(error);
@@ -179,7 +179,7 @@ export class SimNetwork {
   }
 }
 
-/** A long answer comes in segments. */
+/** A large response consists of segments. */
 type Reply = Uint8Array | { readonly segments: readonly Uint8Array[] };
 
 function whole(reply: Reply): Uint8Array {
@@ -191,7 +191,7 @@ function asViolation(path: string, error: unknown): Violation {
   return new Violation('internal error', `${path} failed with ${text}`);
 }
 
-interface ConnectionParts {
+interface ConnectionDeps {
   readonly scheduler: Scheduler;
   readonly marks: Marks;
   readonly delayMs: () => number;
@@ -203,7 +203,7 @@ interface ConnectionParts {
 }
 
 class Connection implements ClientStream {
-  readonly #parts: ConnectionParts;
+  readonly #deps: ConnectionDeps;
   readonly #server: SimStream;
   readonly #forget: () => void;
   #open = true;
@@ -213,9 +213,9 @@ class Connection implements ClientStream {
   /** Messages of one direction do not overtake each other. */
   #lastToServerMs = 0;
 
-  constructor(parts: ConnectionParts) {
-    const { process, path, request, backlogWeight, marks } = parts;
-    this.#parts = parts;
+  constructor(deps: ConnectionDeps) {
+    const { process, path, request, backlogWeight, marks } = deps;
+    this.#deps = deps;
     const exit = {
       filled: (backlogBytes: number) => {
         if (backlogBytes > DEFAULT_WATCH_HUB_OPTIONS.streamBacklogBytesMax) marks.hit('watchStalled');
@@ -256,9 +256,9 @@ class Connection implements ClientStream {
     if (reading) this.#deliver();
   }
 
-  /** The process is not done with its calls before the handler is. */
+  /** The call counts as in flight until its handler finishes. */
   #serve(served: void | Promise<void>): void {
-    const { process } = this.#parts;
+    const { process } = this.#deps;
     process.busy(1);
     const failed = (error: unknown): void => {
       if (error instanceof EtcdError) this.#server.fail(error);
@@ -271,7 +271,7 @@ class Connection implements ClientStream {
   }
 
   #toServer(run: () => void): void {
-    const { scheduler, delayMs, process } = this.#parts;
+    const { scheduler, delayMs, process } = this.#deps;
     this.#lastToServerMs = Math.max(this.#lastToServerMs, scheduler.nowMs + delayMs());
     const arrive = (): void => {
       if (process.alive && !this.#server.ctx.cancelled) run();
@@ -279,12 +279,12 @@ class Connection implements ClientStream {
     scheduler.at(this.#lastToServerMs, 'stream to server', arrive, process.node.machine);
   }
 
-  /** One message after the other to the client, while it reads. */
+  /** Delivers the queued messages in order while the client is reading. */
   #deliver(): void {
     const idle = this.#server.queue.length === 0 && this.#end === undefined;
     if (this.#delivering || !this.#open || !this.#reading || idle) return;
     this.#delivering = true;
-    const { scheduler, delayMs, client, process } = this.#parts;
+    const { scheduler, delayMs, client, process } = this.#deps;
     scheduler.at(process.node.machine.nowMs + delayMs(), 'stream to client', () => {
       this.#delivering = false;
       if (!this.#open || !this.#reading) return;
@@ -304,7 +304,7 @@ class Connection implements ClientStream {
     if (!this.#open) return;
     this.#close();
     this.#server.ctx.cancel();
-    const { scheduler, client } = this.#parts;
+    const { scheduler, client } = this.#deps;
     scheduler.after(BROKEN_AFTER_MS, 'stream broken', () => client.broken());
   }
 

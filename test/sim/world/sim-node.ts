@@ -1,4 +1,4 @@
-/** A machine, and the member that runs on it: the real one, over a simulated disk, database and clock. */
+/** A machine that runs the real member code on a simulated disk, database and clock. */
 import { Database } from '#adapters/storage/database/database.ts';
 import { isReadFailure } from '#core/base/read-failure.ts';
 import type { ServerConfig } from '#adapters/config/server-config.ts';
@@ -39,13 +39,13 @@ import { SimDisk } from './sim-disk.ts';
 import type { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
 
-/** Nobody looks at them; they are made once because they cost more than a short run. */
+/** The simulator never reads the metrics. They are shared because creating them costs more than a short run. */
 const METRICS = createEtcdMetrics(new MetricRegistry());
-/** A process that ended by itself is started again after this. */
+/** A process that exited by itself is restarted after this delay. */
 const SUPERVISOR_MS = 300;
-/** As the command: after a signal the process is gone by then, whatever still hangs. */
+/** As with the real command, the process exits within this time after a signal, even if something hangs. */
 const STOP_DEADLINE_MS = 1400;
-/** How long calls under way get to end when the server stops. */
+/** How long calls in flight may continue when the server stops. */
 const STOP_GRACE_MS = 800;
 
 /** How long the verification of an open database takes. */
@@ -55,27 +55,27 @@ const VERIFY_MS = 20;
 const READ_RETRY_MS = 1000;
 
 const DATABASE_DIR = '/data/member/snap';
-/** Some KeyValues. */
+/** Enough for a few KeyValues. */
 const RANGE_CHUNK_BYTES = 200;
 
 export interface NodeHost extends PeersHost {
   readonly trace: Trace;
   /** Set in the runs whose members write a backup. */
   readonly backup?: SimBackup | undefined;
-  /** Its state is read from the disk, and nothing has happened yet. */
+  /** The process has read its state from disk and done nothing else yet. */
   opened(process: SimProcess): void;
   closed(process: SimProcess): void;
-  /** As a member that serves knows them. */
-  membersTold(): readonly Member[];
+  /** The member list as a serving member reports it. */
+  reportedMembers(): readonly Member[];
   /** A machine without data is about to start. */
   joining(node: SimNode): void;
   /** The machine has an empty disk. */
   lostLog(node: SimNode): void;
   /** Just before the process applies it. */
   entry(process: SimProcess, entry: Entry): void;
-  /** The process holds a leader's snapshot from now on: the entries up to its index are not applied. */
-  takenOver(process: SimProcess, index: number): void;
-  /** Serves clients from now on. */
+  /** The process has installed a leader's snapshot, so it does not apply the entries up to that index. */
+  snapshotInstalled(process: SimProcess, index: number): void;
+  /** The process has started serving clients. */
   started(process: SimProcess): void;
   failed(violation: Violation): void;
 }
@@ -91,16 +91,16 @@ export class SimNode {
   readonly #hasReaders: boolean;
   #config: ServerConfig | undefined;
   #process: SimProcess | undefined;
-  /** Somebody started it beside the process, and it waits for the directory. */
+  /** A second process that was started on the same data directory, and waits for its lock. */
   #second: SimProcess | undefined;
-  /** Processes so far. */
+  /** The number of processes started so far. */
   #starts = 0;
   #cancelStart: (() => void) | undefined;
-  /** Whether it has ever served, on the disk that it has. */
+  /** Whether the member has ever served from its current disk. */
   #hasServed = false;
-  /** It lost its disk: started as one that joins, whoever founded the cluster. */
+  /** The member lost its disk, so it starts as a joiner even if it was an initial member. */
   #wasEmptied = false;
-  /** Something was lost, and it does not serve yet with all of it again. */
+  /** The member has lost data, and has not yet recovered it and resumed serving. */
   #isImpaired = false;
   /** How often its disk or database was lost or rolled back. */
   losses = 0;
@@ -149,11 +149,12 @@ export class SimNode {
     const { scheduler, trace, roster } = this.#host;
     const isNew = !this.#hasServed && this.joins;
     if (isNew && roster.isRemoved(this.name)) return;
-    // The flags about the cluster count until there is a log.
+    // The --initial-cluster flags matter only until the member has a log.
     if (isNew || this.#config === undefined) {
-      // The newest member may be one that those who are left have not agreed on: an operator who was refused asks them.
-      const told = this.#starts % 2 === 0 ? [] : this.#host.membersTold();
-      this.#config = roster.configOf(this.name, this.joins, told);
+      // The remaining members may not have applied the newest addition. An operator whose join was refused asks them
+      // for the list.
+      const reported = this.#starts % 2 === 0 ? [] : this.#host.reportedMembers();
+      this.#config = roster.configOf(this.name, this.joins, reported);
     }
     const { damage } = this.#knobs;
     if (damage !== undefined)
@@ -165,7 +166,7 @@ export class SimNode {
     if (isNew) this.#host.joining(this);
     this.#starts++;
     this.machine.reset();
-    trace.line(scheduler.nowMs, `${this.name} starts for the ${this.#starts}. time`);
+    trace.line(scheduler.nowMs, `${this.name} starts (process ${this.#starts})`);
     const process = new SimProcess(
       this,
       this.#host,
@@ -183,7 +184,7 @@ export class SimNode {
     });
   }
 
-  /** What the process finds below it. */
+  /** The simulated ports of the process. */
   #platform(process: SimProcess): Platform {
     const { segmentBytes, fillAhead, logBytes, hasStorageThread, writeWindowBytes } = this.#knobs;
     const { mutation, scheduler, marks } = this.#host;
@@ -242,12 +243,12 @@ export class SimNode {
     this.#startAfter(downMs);
   }
 
-  /** Told to join a cluster that there is, not to found one. */
+  /** Whether the member is configured to join an existing cluster instead of bootstrapping one. */
   get joins(): boolean {
-    return this.#wasEmptied || !this.#host.roster.isFounder(this.name);
+    return this.#wasEmptied || !this.#host.roster.isInitialMember(this.name);
   }
 
-  /** Whether it lacks what it once had, so that another loss could be one too many. */
+  /** Whether the member still lacks data that it lost, so that another loss could be unrecoverable. */
   get isImpaired(): boolean {
     return this.#isImpaired;
   }
@@ -255,7 +256,7 @@ export class SimNode {
   loseDisk(downMs: number, asFounder = false): void {
     this.#isImpaired = true;
     this.losses++;
-    // Who has joined since has the flags of a member that joins: those of today, or it is refused.
+    // A member that joined later needs the current join flags, or it is refused.
     this.#wasEmptied = !asFounder || this.#config?.initialClusterState === 'existing';
     this.#hasServed = false;
     this.crash(false, downMs);
@@ -279,13 +280,13 @@ export class SimNode {
     this.losses++;
     this.crash(false, downMs);
     const { files } = this.disk;
-    // Its errors are for the member, not for whoever removes the files.
+    // Injected disk errors must hit the member, not the simulator's own removal of files.
     files.faults.sync = undefined;
     for (const name of files.list(DATABASE_DIR)) files.remove(`${DATABASE_DIR}/${name}`);
     files.syncDir(DATABASE_DIR);
   }
 
-  /** Somebody starts another server on this machine's disk: it has to leave everything alone. */
+  /** Starts a second server on this machine's disk. It must not change anything. */
   startSecond(): void {
     const { scheduler, marks, trace } = this.#host;
     marks.hit('secondServer');
@@ -293,10 +294,10 @@ export class SimNode {
     const random = new SeededRandom(this.#random.uint32());
     this.#second?.end();
     this.#second = new SimProcess(this, this.#host, `${this.name}.second`, random);
-    void this.#second.bootInVain(this.#config as ServerConfig, this.#platform(this.#second));
+    void this.#second.bootOnLockedDirectory(this.#config as ServerConfig, this.#platform(this.#second));
   }
 
-  /** Its process has ended for good: it does not belong to the cluster any more. */
+  /** Stops the process permanently, because it is no longer a member. */
   retire(): void {
     const process = this.#process;
     if (process === undefined) return;
@@ -312,13 +313,13 @@ export class SimNode {
     const process = this.serving;
     if (process === undefined || process.isStopping) return;
     const { scheduler, trace } = this.#host;
-    trace.line(scheduler.nowMs, `${this.name} is told to stop`);
+    trace.line(scheduler.nowMs, `${this.name} receives a stop signal`);
     void process.stop().then(() => {
       if (this.#process === process) this.crash(false, downMs);
     });
   }
 
-  /** After each event: the power may have gone, or the process ended itself. */
+  /** Call after each event, to detect a power loss or an exit of the process. */
   afterEvent(): void {
     const process = this.#process;
     if (process === undefined) return;
@@ -346,7 +347,7 @@ export class SimNode {
     return this.#knobs.largeWrites;
   }
 
-  /** The next process loses its power at this operation on the disk. */
+  /** The next process loses power at this disk operation. */
   powerLossAtStart: number | undefined;
 
   /** How long the machine is off after a power loss in the middle of a write. */
@@ -371,13 +372,13 @@ export class SimProcess {
   #left = false;
   #callsUnderWay = 0;
   readonly peers: SimPeers;
-  /** Without a planted bug, unlike the member's. */
+  /** Unlike the member's clock, this one never has a planted bug. */
   readonly clock: SimClock;
-  /** Whether the disk or the database failed under it. */
+  /** Whether the disk or the database failed while this process ran. */
   hadFault = false;
   isServing = false;
   isStopping = false;
-  /** It ended because its log does not make up for its database. */
+  /** The process exited because its WAL cannot replace its lost database. */
   lacksData = false;
 
   constructor(node: SimNode, host: NodeHost, name: string, random: SeededRandom) {
@@ -389,35 +390,38 @@ export class SimProcess {
     this.peers = new SimPeers(host, this, random, (nowMs) => this.clock.monotonicOf(nowMs));
   }
 
-  /** From the moment of its death on, nothing that it does counts. */
+  /** Nothing that the process does after its death has any effect. */
   get alive(): boolean {
     return !this.#dead && !this.#exited && !this.node.disk.files.powerLost;
   }
 
-  /** It gave up by itself. */
+  /** Whether the process exited by itself. */
   get hasExited(): boolean {
     return this.#exited;
   }
 
-  /** It gave up because it was removed from the cluster. */
+  /** Whether the process exited because it was removed from the cluster. */
   get hasLeft(): boolean {
     return this.#left;
   }
 
-  /** A learner answers little. */
+  /** A learner serves only a few RPCs. */
   get isLearner(): boolean {
     const member = this.#member;
     return member?.state.cluster.member(member.state.memberId)?.isLearner === true;
   }
 
-  /** Once opened. */
+  /** undefined until the member is opened. */
   get member(): LocalMember | undefined {
     return this.#member;
   }
 
-  /** Starts where another process runs: it waits, for as long as that one lives, and leaves everything alone. */
-  async bootInVain(config: ServerConfig, platform: Platform): Promise<void> {
-    const outcome = await LocalMember.open(this.#memberParts(config, platform)).then(
+  /**
+   * Starts on a directory that another process has locked. It must wait for as long as that process lives, and change
+   * nothing.
+   */
+  async bootOnLockedDirectory(config: ServerConfig, platform: Platform): Promise<void> {
+    const outcome = await LocalMember.open(this.#memberDeps(config, platform)).then(
       () => 'opened the data',
       (error: unknown) =>
         this.#isOfStoredData(error) ? undefined : `ended: ${error instanceof Error ? error.message : String(error)}`,
@@ -426,15 +430,15 @@ export class SimProcess {
       this.fail(new Violation('two servers on one directory', `${this.name} ${outcome}`));
   }
 
-  /** Nobody hears of it any more. */
+  /** Marks the process as dead. */
   end(): void {
     this.#dead = true;
   }
 
-  /** True when it has come to serve clients. */
+  /** Resolves to true once the member serves clients. */
   async boot(config: ServerConfig, platform: Platform): Promise<boolean> {
     try {
-      const member = await LocalMember.open(this.#memberParts(config, platform));
+      const member = await LocalMember.open(this.#memberDeps(config, platform));
       if (!this.alive) return false;
       this.#member = member;
       const { finishedCompactRev, compactRev } = member.state.store;
@@ -457,13 +461,15 @@ export class SimProcess {
     }
   }
 
-  /** Nobody caught what it threw. */
+  /** Handles an uncaught exception of the process. */
   crashed(error: unknown): void {
     if (this.mayFailWith(error)) this.#fatal('uncaught exception', error);
     else this.fail(new Violation('exception', error instanceof Error ? (error.stack ?? error.message) : String(error)));
   }
 
-  /** A step that takes long is done at once, and what it sends leaves at its end: not if the process dies before. */
+  /**
+   * A long step is computed at once, but its messages leave at its end, and only if the process is still alive then.
+   */
   hasLivedUntil(timeMs: number): boolean {
     return timeMs <= this.#diedMs;
   }
@@ -479,23 +485,23 @@ export class SimProcess {
     this.#onDeath.clear();
   }
 
-  /** What becomes of work for others when this process dies: nobody ever knows. */
+  /** The returned promise never settles if this process dies first. */
   unlessDead<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const lose = (): void => reject(new Error(`${this.name} died`));
       const forget = this.onDeath(lose);
-      // Whoever lost its power is noticed after the event, and may have gone on until then.
+      // A power loss is noticed only after the event, so the process may have continued until then.
       work.then((value) => (this.alive ? resolve(value) : lose()), reject).finally(forget);
     });
   }
 
-  /** The returned function forgets the callback. */
+  /** The returned function unregisters the callback. */
   onDeath(callback: () => void): () => void {
     this.#onDeath.add(callback);
     return () => void this.#onDeath.delete(callback);
   }
 
-  /** Whether an error of a handler is nobody's fault: the disk failed, or the process is dead. */
+  /** Whether a handler's error is expected, because the disk failed or the process is dead. */
   mayFailWith(error: unknown): boolean {
     return !this.alive || (this.hadFault && !(error instanceof AssertionError)) || this.#isOfStoredData(error);
   }
@@ -514,7 +520,10 @@ export class SimProcess {
     this.#callsUnderWay += by;
   }
 
-  /** As the command does: hands over, answers what is under way, and ends in any case when its time is up. */
+  /**
+   * As the real command does: transfers leadership, finishes the calls in flight, and exits by the deadline in any
+   * case.
+   */
   async stop(): Promise<void> {
     this.isStopping = true;
     const { scheduler } = this.#host;
@@ -533,7 +542,7 @@ export class SimProcess {
     if (this.alive) await member.stop();
   }
 
-  /** What the real process ends itself for. Without a fault that explains it, it should not have come to that. */
+  /** Handles an error on which the real process exits. It is a violation unless an injected fault explains it. */
   #fatal(what: string, error: unknown): void {
     if (!this.alive) return;
     const { scheduler, trace } = this.#host;
@@ -548,22 +557,22 @@ export class SimProcess {
       else if (!this.hadFault) this.node.divergence = 'recorded';
       return;
     }
-    // Its operator does as he is told: an empty directory, and another start.
+    // The operator follows the error message: empties the directory and starts the member again.
     this.lacksData =
       this.node.isImpaired && /^the database in \/data is gone, |has already been bootstrapped/.test(text);
     if (this.hadFault || this.lacksData || this.#mayFailToJoin(text) || this.#isOfStoredData(error)) return;
     const details = error instanceof Error ? error.stack : text;
-    this.fail(new Violation('fatal', `${this.name} ended itself without reason: ${what}: ${details}`));
+    this.fail(new Violation('fatal', `${this.name} exited without an injected fault: ${what}: ${details}`));
   }
 
-  /** Whoever joins needs others that answer, and flags that fit what they say: its operator tries again. */
+  /** A join needs peers that respond, and flags that match their member list. The operator retries otherwise. */
   #mayFailToJoin(error: string): boolean {
     if (this.#member !== undefined || !this.node.joins) return false;
     this.#host.marks.hit('joinRepeated');
     return /^cannot fetch cluster info|^error validating peerURLs/.test(error);
   }
 
-  /** As the command: it stops in order if it serves, and then starts again. */
+  /** As the real command does: stops gracefully if the member is serving, and then starts it again. */
   #restart(): void {
     const { scheduler } = this.#host;
     const stop = (): void => {
@@ -584,7 +593,7 @@ export class SimProcess {
     if (!roster.isRemoved(this.node.name)) this.fail(new Violation('left', `${this.name} left, and was not removed`));
   }
 
-  #memberParts(config: ServerConfig, platform: Platform): MemberDeps {
+  #memberDeps(config: ServerConfig, platform: Platform): MemberDeps {
     const { mutation } = this.#host;
     return {
       config,
@@ -603,7 +612,7 @@ export class SimProcess {
         if (this.alive) this.#host.entry(this, entry);
       },
       onSnapshotInstalled: (index) => {
-        if (this.alive) this.#host.takenOver(this, index);
+        if (this.alive) this.#host.snapshotInstalled(this, index);
       },
     };
   }

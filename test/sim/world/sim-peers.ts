@@ -1,6 +1,6 @@
 /**
- * The ports that members talk to each other through, over simulated links. Messages go as bytes, so that members share
- * nothing; a message reaches whoever runs at the other end when it arrives, a process that was started since included.
+ * The peer transport over simulated links. Messages are encoded, so that members share no objects. A message reaches
+ * the process that runs at the destination when it arrives, even one that started after it was sent.
  */
 import { EtcdError } from '#core/base/etcd-error.ts';
 import type { Random } from '#core/base/random.ts';
@@ -21,17 +21,19 @@ import type { Roster } from './roster.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { SimNode, SimProcess } from './sim-node.ts';
 
-/** Whoever asks another member gives up after this. */
-const CALL_PATIENCE_MS = 1000;
-/** How soon a sender learns that nobody takes its messages, if it does. */
+/** The timeout of a call to a peer. */
+const CALL_TIMEOUT_MS = 1000;
+/** How soon a sender notices that a peer is unreachable, if it does. */
 const NOTICE_MS = 20;
-/** One loss in so many is noticed by the sender. */
+/** The sender notices one lost message in this many. */
 const NOTICE_EVERY = 3;
-/** Between two attempts of a removed member to reach the others. */
+/** The interval at which a removed member redials its peers. */
 const DIAL_MS = 1000;
-/** Of a snapshot: each takes its time, so that much is written while one is under way, and it can be cut short anywhere. */
-const PIECE_BYTES = 4096;
-/** What may come twice does no harm in Raft; a proposal would be made twice, which the transport rules out. */
+/**
+ * The size of a snapshot segment. Each takes time, so writes continue during a transfer, and it can break at any point.
+ */
+const SEGMENT_BYTES = 4096;
+/** Raft tolerates duplicate messages, except proposals, which the real transport never duplicates. */
 const ONCE: ReadonlySet<number> = new Set([MessageType.MsgProp, MessageType.MsgSnap]);
 
 export interface PeersHost {
@@ -41,27 +43,27 @@ export interface PeersHost {
   readonly nodes: readonly SimNode[];
   readonly roster: Roster;
   readonly mutation: Mutation | undefined;
-  /** A snapshot begins to arrive there. */
+  /** A snapshot begins to arrive at the node. */
   snapshotArrives(node: SimNode): void;
   /** False where the message would cause a loss that no member could detect. */
   mayReach(node: SimNode, message: Message): boolean;
-  /** A message leaves the process. */
+  /** Call when the process sends a message. */
   sent(process: SimProcess, message: Message): void;
 }
 
-/** One process's way to the others. */
+/** One process's peer transport. */
 export class SimPeers implements PeerNetwork, PeerTransport {
   readonly #host: PeersHost;
   readonly #process: SimProcess;
   readonly #random: Random;
   readonly #monotonicOf: (nowMs: number) => number;
   readonly #peers = new Map<bigint, SimNode>();
-  /** Members that this one has not heard of yet: it answers them, no more. */
+  /** Senders that this member does not know yet. It only responds to them. */
   readonly #remotes = new Map<bigint, SimNode>();
   #dials = false;
   #handler: PeerHandler | undefined;
   #startedMs = 0;
-  /** To whom a snapshot is under way. */
+  /** The peers to which a snapshot is being sent. */
   readonly #sending = new Set<bigint>();
 
   constructor(host: PeersHost, process: SimProcess, random: Random, monotonicOf: (nowMs: number) => number) {
@@ -71,7 +73,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     this.#monotonicOf = monotonicOf;
   }
 
-  /** What answers the others; undefined while nothing does. */
+  /** The handler of peer requests; undefined while the member is not listening. */
   get handler(): PeerHandler | undefined {
     return this.#process.alive ? this.#handler : undefined;
   }
@@ -88,7 +90,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
 
   calls(): PeerCalls {
     const first = <T>(urls: readonly string[], ask: Ask<T>): Promise<T> =>
-      this.#whileAlive(this.#firstAnswer(urls, ask));
+      this.#whileAlive(this.#firstResponse(urls, ask));
     // The model does not follow the data of a diverged member, so that member says nothing about them.
     const ofData = <T>(urls: readonly string[], ask: Ask<T>): Promise<T> =>
       first(urls, (handler, process) =>
@@ -97,7 +99,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     return {
       members: (urls) =>
         first(urls, async (handler, { member }) => {
-          if (member === undefined) throw new PeerCallError('nobody there');
+          if (member === undefined) throw new PeerCallError('the peer is not running');
           return { clusterId: member.state.clusterId, members: handler.members(), progress: handler.progress() };
         }),
       knowsMember: (urls, id) =>
@@ -121,7 +123,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
   start(handler: PeerHandler): void {
     this.#handler = handler;
     this.#startedMs = this.#host.scheduler.nowMs;
-    if (this.#host.roster.isRemoved(this.#name)) this.awaitFarewell();
+    if (this.#host.roster.isRemoved(this.#name)) this.awaitRemovalNotice();
   }
 
   stop(): Promise<void> {
@@ -135,7 +137,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
   }
 
   updateSelf(): void {
-    // Whoever hears of this member knows where it is.
+    // A peer that receives a message from this member learns its address.
   }
 
   updatePeer(id: bigint, urls: readonly string[]): void {
@@ -240,7 +242,9 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     }
   }
 
-  /** As the real transport: whoever was removed is told so, and a sender that is not known yet can be answered. */
+  /**
+   * As in the real transport, a removed sender is informed of its removal, and an unknown sender can get a response.
+   */
   #receive(handler: PeerHandler, message: Message, sender: SimPeers): void {
     const from = sender.#process.member?.state.memberId ?? message.from;
     if (!this.#peers.has(from)) {
@@ -263,8 +267,10 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     );
   }
 
-  /** This member was removed, whether or not it knows. It goes on dialling its peers, and those that know tell it. */
-  awaitFarewell(): void {
+  /**
+   * This member was removed, whether or not it knows. It keeps dialling its peers, and learns of its removal from them.
+   */
+  awaitRemovalNotice(): void {
     if (this.#dials) return;
     this.#dials = true;
     const dial = (): void => {
@@ -280,7 +286,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     this.#host.scheduler.after(DIAL_MS, 'dial', dial, this.#process.node.machine);
   }
 
-  /** Whether anybody who belongs to the cluster could tell it. */
+  /** Whether it knows any current member that could inform it of its removal. */
   get knowsMembers(): boolean {
     return [...this.#peers.values()].some(({ name }) => this.#host.roster.isMember(name));
   }
@@ -291,14 +297,14 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     scheduler.after(NOTICE_MS, 'loss noticed', () => this.handler?.reportUnreachable(id), this.#process.node.machine);
   }
 
-  /** Rejects when the snapshot did not arrive, or the sender cannot know. */
+  /** Rejects if the snapshot did not arrive, or if the sender cannot know that it did. */
   async #carrySnapshot(node: SimNode, message: Message, source: OutgoingSnapshot): Promise<void> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of source.chunks()) chunks.push(chunk);
     await this.#travel(this.#name, node);
     const receiver = node.process;
     const handler = receiver?.peers.handler;
-    if (receiver === undefined || handler === undefined) throw new PeerCallError('nobody there');
+    if (receiver === undefined || handler === undefined) throw new PeerCallError('the peer is not running');
     this.#host.snapshotArrives(node);
     const received = this.#received(node, chunks);
     if (source.isImage === true) this.#host.marks.hit('imageSent');
@@ -309,14 +315,14 @@ export class SimPeers implements PeerNetwork, PeerTransport {
 
   async *#received(node: SimNode, chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
     for (const chunk of chunks) {
-      for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
+      for (let at = 0; at < chunk.length; at += SEGMENT_BYTES) {
         await this.#travel(this.#name, node);
-        yield chunk.subarray(at, at + PIECE_BYTES);
+        yield chunk.subarray(at, at + SEGMENT_BYTES);
       }
     }
   }
 
-  /** Something goes from one to the other; rejects when it does not arrive. */
+  /** Simulates one transmission. Rejects if it is lost. */
   #travel(from: string, to: SimNode): Promise<void> {
     const { scheduler, links } = this.#host;
     return new Promise((resolve, reject) => {
@@ -328,7 +334,7 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     });
   }
 
-  /** A dead process waits for ever. */
+  /** The returned promise never settles for a dead process. */
   #whileAlive<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       work.then(
@@ -342,35 +348,35 @@ export class SimPeers implements PeerNetwork, PeerTransport {
     });
   }
 
-  /** Of the first that answers, in the order of the addresses. */
-  async #firstAnswer<T>(urls: readonly string[], ask: Ask<T>): Promise<T> {
+  /** Tries the addresses in order, and returns the first response. */
+  async #firstResponse<T>(urls: readonly string[], ask: Ask<T>): Promise<T> {
     for (const url of urls) {
       const node = this.#nodeOf([url]);
       if (node === undefined) continue;
       try {
-        return await this.#answerOf(node, ask);
+        return await this.#responseOf(node, ask);
       } catch (error) {
         if (error instanceof EtcdError) throw error;
       }
     }
-    throw new PeerCallError('nobody answers');
+    throw new PeerCallError('no peer responded');
   }
 
-  #answerOf<T>(node: SimNode, ask: Ask<T>): Promise<T> {
+  #responseOf<T>(node: SimNode, ask: Ask<T>): Promise<T> {
     const { scheduler } = this.#host;
-    const answer = async (): Promise<T> => {
+    const respond = async (): Promise<T> => {
       await this.#travel(this.#name, node);
       const process = node.process;
       const handler = process?.peers.handler;
-      if (process === undefined || handler === undefined) throw new PeerCallError('nobody there');
+      if (process === undefined || handler === undefined) throw new PeerCallError('the peer is not running');
       const result = await process.unlessDead(ask(handler, process));
       await this.#travel(node.name, this.#process.node);
       return result;
     };
-    const impatient = scheduler.sleep(CALL_PATIENCE_MS, 'peer call given up').then((): never => {
-      throw new PeerCallError('no answer');
+    const timeout = scheduler.sleep(CALL_TIMEOUT_MS, 'peer call timed out').then((): never => {
+      throw new PeerCallError('no response');
     });
-    return Promise.race([answer(), impatient]);
+    return Promise.race([respond(), timeout]);
   }
 }
 

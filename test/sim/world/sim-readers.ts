@@ -1,4 +1,4 @@
-/** Reads ranges as other threads do: some time after they were asked for, from the backend as it was, while all else goes on. */
+/** Simulates reader threads: a range is read after a delay, from the backend as it was, while the member continues. */
 import { rangeTaskResponseJob, type RangeResponseJob } from '#core/apply/range-response-job.ts';
 import type { RangeBlocksBuilder } from '#core/apply/range-response-builder.ts';
 import { DamagedDataError } from '#core/base/damage.ts';
@@ -19,7 +19,7 @@ import type { Scheduler } from './scheduler.ts';
 
 const STEP_MS_MAX = 4;
 
-export interface SimReadersParts {
+export interface SimReadersDeps {
   readonly files: FileSystem;
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
@@ -27,18 +27,18 @@ export interface SimReadersParts {
 }
 
 export class SimReaders implements Readers {
-  /** Every range, however short: there are few keys. */
+  /** Offloads every range, because the simulator has few keys. */
   readonly keysMin = -1;
   readonly #backend: Backend;
   readonly #files: FileSystem;
   readonly #scheduler: Scheduler;
   readonly #random: SeededRandom;
-  /** Nothing goes on in a process that was killed. */
+  /** A killed process does no more work. */
   readonly #isAlive: () => boolean;
   readonly #open = new Set<{ giveUp(): void }>();
   #isStopped = false;
 
-  constructor(backend: Backend, { files, scheduler, random, isAlive }: SimReadersParts) {
+  constructor(backend: Backend, { files, scheduler, random, isAlive }: SimReadersDeps) {
     this.#backend = backend;
     this.#files = files;
     this.#scheduler = scheduler;
@@ -185,7 +185,7 @@ class SimRead implements WorkerRead<WorkerResponse> {
     this.giveUp();
   }
 
-  /** Nobody reads the view from here on. */
+  /** Abandons the view. */
   giveUp(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;

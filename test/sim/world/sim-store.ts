@@ -1,4 +1,4 @@
-/** One process's access to the object store of a run. Calls take time, and some fail before or after they took effect. */
+/** One process's access to the run's object store. Calls have latency, and some fail before or after taking effect. */
 import { ObjectMissing, type ObjectStore, type StoredObject } from '#adapters/backup/object-store.ts';
 import type { Random } from '#core/base/random.ts';
 import type { Clock } from '#core/ports/clock.ts';

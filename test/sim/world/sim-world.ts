@@ -1,4 +1,4 @@
-/** One run's machines, network, clients' books, and the time that they share. */
+/** The machines, network, checkers and virtual time of one run. */
 import { must } from '#core/base/assert.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import type { Entry, Message } from '#core/gen/raftpb.ts';
@@ -41,7 +41,7 @@ export class SimWorld implements NodeHost {
   readonly mutation: Mutation | undefined;
   readonly network: SimNetwork;
   readonly links: Links;
-  /** Every machine there ever was. */
+  /** Every machine that has existed in the run. */
   readonly nodes: SimNode[] = [];
   readonly roster: Roster;
   readonly log: CommittedLog;
@@ -51,15 +51,15 @@ export class SimWorld implements NodeHost {
   readonly incidents = new Incidents(this);
   readonly damage = new Damage(this);
   violation: Violation | undefined;
-  /** For whoever receives a snapshot next. */
+  /** The faults for the next member that receives a snapshot. */
   readonly snapshotFaults: Extract<Fault, { kind: 'powerLossInSnapshot' }>[] = [];
-  /** For whoever starts next without data. */
+  /** The faults for the next member that starts without data. */
   readonly joinFaults: Extract<Fault, { kind: 'powerLossInJoin' }>[] = [];
   #additions = 0;
   #removals = 0;
-  /** The newest revision that any client has been told of. */
+  /** The newest revision that any client has seen. */
   seenRevision = 0;
-  /** Requests whose clients never learned what came of them. */
+  /** The requests whose outcome their clients never learned. */
   readonly unknownTags: number[] = [];
   #memberIds = new Set<bigint>();
   readonly #monotonic = new Map<SimNode, Monotonic>();
@@ -82,7 +82,7 @@ export class SimWorld implements NodeHost {
     this.raftLogs = new RaftLogs(cluster);
     this.#random = new SeededRandom(seed + 3);
     this.roster = new Roster(knobs, cluster, (name) => this.#addNode(name));
-    for (const name of this.roster.founders()) this.#addNode(name);
+    for (const name of this.roster.initialMembers()) this.#addNode(name);
   }
 
   #addNode(name: string): void {
@@ -104,19 +104,19 @@ export class SimWorld implements NodeHost {
     return this.scheduler.sleep(delayMs, label);
   }
 
-  /** What every answer tells besides its own matter. */
+  /** Checks the header of a response. */
   observe(header: ResponseHeader | undefined): void {
-    require(header !== undefined, 'header', () => 'an answer without header');
+    require(header !== undefined, 'header', () => 'a response without a header');
     const { memberId, revision, raftTerm } = header;
     this.#memberIds.add(memberId);
-    require(this.#memberIds.size <= this.nodes.length, 'header', () => `a member ${memberId} nobody started`);
+    require(this.#memberIds.size <= this.nodes.length, 'header', () => `a response from the unknown member ${memberId}`);
     require(raftTerm > 0, 'header', () => 'no term');
     const { reference } = this.log;
-    require(revision <= reference.store.revision, 'header', () => `revision ${revision} is of the future`);
+    require(revision <= reference.store.revision, 'header', () => `revision ${revision} is in the future`);
     this.seenRevision = Math.max(this.seenRevision, revision);
   }
 
-  /** After each event: notices crashes and what must hold at all times. */
+  /** Call after each event, to detect crashes and check the invariants. */
   afterEvent(): void {
     for (const node of this.nodes) {
       node.afterEvent();
@@ -130,9 +130,9 @@ export class SimWorld implements NodeHost {
     this.incidents.afterEvent();
   }
 
-  /** Something was thrown that nobody caught: the end of the process that was at work. Of a dead one it does not count. */
+  /** An uncaught exception ends the process that was running. It is ignored if that process is already dead. */
   crashed(error: unknown): void {
-    // Whoever lost its power is noticed after the event.
+    // A power loss is handled after the event.
     if (error instanceof PowerLoss) return;
     const machine = this.scheduler.current?.machine;
     const node = this.nodes.find((one) => one.machine === machine);
@@ -153,7 +153,7 @@ export class SimWorld implements NodeHost {
         return;
       }
       const { error } = applied;
-      this.line(`${process.name} applies ${describeEntry(entry)}: ${error?.message ?? applied.answer ?? 'done'}`);
+      this.line(`${process.name} applies ${describeEntry(entry)}: ${error?.message ?? applied.responseText ?? 'done'}`);
       if (applied.command.kind === 'compaction' && error === undefined) this.marks.hit('compacted');
       if (applied.command.kind === 'leaseCheckpoint') this.marks.hit('leaseCheckpointed');
       if (this.leases.applied(applied, process.node.machine.nowMs)) this.marks.hit('leaseExpired');
@@ -165,7 +165,7 @@ export class SimWorld implements NodeHost {
     }
   }
 
-  takenOver(process: SimProcess, index: number): void {
+  snapshotInstalled(process: SimProcess, index: number): void {
     this.line(`${process.name} holds a snapshot up to index ${index}`);
     try {
       checkState(process, this.log.reference);
@@ -175,7 +175,7 @@ export class SimWorld implements NodeHost {
     }
   }
 
-  /** Machines are switched on when they belong to the cluster; those that do not any more learn it from the others. */
+  /** A machine starts when it is added to the cluster. A removed one learns of its removal from its peers. */
   #carryOut({ kind, id, peerURLs }: MembershipChange): void {
     if (kind === 'add') {
       const node = this.nodes.find(({ name }) => peerURLs.some((url) => this.roster.nameAt(url) === name));
@@ -184,7 +184,7 @@ export class SimWorld implements NodeHost {
     }
     if (kind !== 'remove') return;
     const node = this.nodes.find(({ process }) => process?.member?.state.memberId === id);
-    node?.process?.peers.awaitFarewell();
+    node?.process?.peers.awaitRemovalNotice();
   }
 
   opened(process: SimProcess): void {
@@ -204,10 +204,10 @@ export class SimWorld implements NodeHost {
   }
 
   /** The operator follows the runbook, and asks the member that has applied the most. */
-  membersTold(): readonly Member[] {
+  reportedMembers(): readonly Member[] {
     const members = this.nodes.flatMap(({ serving }) => serving?.member ?? []);
     const [newest] = members
-      // One that was removed may not have ended yet.
+      // A removed member may not have exited yet.
       .filter(({ state }) => state.cluster.member(state.memberId) !== undefined)
       .sort((a, b) => b.server.applyLoop.appliedIndex - a.server.applyLoop.appliedIndex);
     return newest?.state.cluster.members() ?? [];
@@ -225,24 +225,28 @@ export class SimWorld implements NodeHost {
     this.raftLogs.lost(node);
   }
 
-  /** Whether a loss of this machine's data is one that a cluster has to survive. `asFounder`: it comes back as if it were new. */
+  /**
+   * Whether the cluster must survive the loss of this machine's data. With `asFounder`, it returns with its bootstrap
+   * flags.
+   */
   survivesLossOf(node: SimNode, asFounder = false): boolean {
     if (this.nodes.some(({ isImpaired }) => isImpaired) || !this.roster.isMember(node.name)) return false;
     const self = this.log.reference.cluster.members.find(({ peerURLs }) =>
       peerURLs.some((url) => this.roster.nameAt(url) === node.name),
     );
-    // A founder without client URLs has not run yet, as far as the others know.
-    if (self === undefined || (self.clientURLs.length === 0 && this.roster.isFounder(node.name))) return false;
+    // To its peers, an initial member without client URLs has never run.
+    if (self === undefined || (self.clientURLs.length === 0 && this.roster.isInitialMember(node.name))) return false;
     if (this.#additions > 0 && this.#isUnguardedPair) return false;
     if (asFounder && !this.raftLogs.allHaveBeenLed(self.id)) return false;
     return this.raftLogs.survivesLossOf(self, this.log.reference.index);
   }
 
   /**
-   * One of two members takes an addition into its log while the other one lacks its data, which that one cannot tell from an addition that
-   * was committed before. By default the server refuses it (strict-reconfig-check); without that, no operator should ask for it.
+   * With two members, one might log a member addition while the other lacks its data. The emptied member cannot
+   * distinguish that from an addition that was committed earlier. The server refuses it by default
+   * (strict-reconfig-check), and without that check an operator should not request it.
    */
-  get isNoTimeToAdd(): boolean {
+  get isUnsafeToAdd(): boolean {
     return this.nodes.some((node) => node.isImpaired) && this.#isUnguardedPair;
   }
 
@@ -309,7 +313,7 @@ export class SimWorld implements NodeHost {
     }
   }
 
-  /** All that was ever applied is its own, and it leads. */
+  /** A sole member must be the leader, and must have applied every entry that was ever applied. */
   #checkOnlyMember({ name, member }: SimProcess): void {
     const { applyLoop, node } = (member as NonNullable<typeof member>).server;
     const { appliedIndex, appliedTerm } = applyLoop;
@@ -317,7 +321,7 @@ export class SimWorld implements NodeHost {
     require(appliedIndex === index, 'acknowledged entries lost', () => {
       return `${name} serves at index ${appliedIndex}, the log ended at ${index}`;
     });
-    // Only then it is known what of the log's end is committed.
+    // The commit index of the log's tail is known only after an entry of the current term is applied.
     require(appliedTerm === node.term, 'serves too soon', () => `${name} is at term ${appliedTerm} of ${node.term}`);
   }
 
@@ -330,5 +334,5 @@ export class SimWorld implements NodeHost {
 
 /** Far enough apart that no two nodes share a sequence. */
 const SEEDS_PER_NODE = 1000;
-/** A new machine is there at most so long after it was made a member. */
+/** A new machine starts within this time after it is added as a member. */
 const SWITCHED_ON_MS = 300;

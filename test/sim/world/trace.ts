@@ -1,4 +1,6 @@
-/** What happened in a run, in order: always as a hash, on request as text. Two runs of one plan must give the same. */
+/**
+ * The ordered record of a run: always as a hash, and as text on request. Two runs of one plan must give the same trace.
+ */
 const FNV_PRIME = 0x0100_0193;
 const OFFSETS = [0x811c_9dc5, 0x9747_b28c] as const;
 
@@ -16,13 +18,13 @@ export class Trace {
     return [this.#a, this.#b].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');
   }
 
-  /** An event that is not worth a line. */
+  /** Hashes an event without adding a line of text. */
   step(atMs: number, label: string): void {
     this.#number(atMs * 1000);
     this.#text(label);
   }
 
-  /** `details` are for whoever reads it: they cost more than they tell two traces apart. */
+  /** `details` appear only in the text. They are expensive to build and add little to the hash. */
   line(atMs: number, text: string, details?: () => string): void {
     this.#number(atMs * 1000);
     this.#text(text);

@@ -1,7 +1,7 @@
-/** Something that must never happen, happened. */
+/** A violated invariant. */
 export class Violation extends Error {
   override readonly name = 'Violation';
-  /** Which promise was broken, in a word or two: what shrinking holds on to. */
+  /** A short name for the invariant. Shrinking keeps it the same. */
   readonly rule: string;
 
   constructor(rule: string, message: string) {
@@ -9,7 +9,7 @@ export class Violation extends Error {
     this.rule = rule;
   }
 
-  /** Anything else that the simulator throws is a mistake of its own. */
+  /** Wraps any other exception, which indicates a bug in the simulator. */
   static of(error: unknown): Violation {
     if (error instanceof Violation) return error;
     return new Violation('simulator', error instanceof Error ? (error.stack ?? error.message) : String(error));

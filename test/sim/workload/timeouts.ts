@@ -1,11 +1,11 @@
 /** How long the client of a write waits for the response. */
 import { SeededRandom } from '#core/base/random.ts';
 import type { Plan } from '../plan.ts';
-import type { Patience } from '../world/sim-network.ts';
+import type { ClientTimeouts } from '../world/sim-network.ts';
 
 const PLAN_SEED = 19_000_013;
 /** Beyond the end of any run, also on a wall clock, which a planted bug uses in place of the monotonic one. */
-const DISTANT_MS = 1e15;
+const FAR_FUTURE_MS = 1e15;
 
 /** Clients give up in one plan of four. The rest of the plan does not depend on it. */
 export function withImpatientClients(plan: Plan): Plan {
@@ -14,10 +14,10 @@ export function withImpatientClients(plan: Plan): Plan {
 }
 
 /** Depends only on the plan and the request's tag. */
-export function patienceOf({ seed, knobs }: Plan, tag: number): Patience {
+export function timeoutsOf({ seed, knobs }: Plan, tag: number): ClientTimeouts {
   const random = new SeededRandom(seed * 1009 + tag);
   const hasDeadline = random.below(2) === 0;
-  if (knobs.clientsGiveUp !== true || random.below(2) === 0) return hasDeadline ? { deadlineMs: DISTANT_MS } : {};
+  if (knobs.clientsGiveUp !== true || random.below(2) === 0) return hasDeadline ? { deadlineMs: FAR_FUTURE_MS } : {};
   const afterMs = 1 + random.below(2 * knobs.electionMs);
   return { giveUpMs: afterMs, ...(hasDeadline && { deadlineMs: afterMs }) };
 }

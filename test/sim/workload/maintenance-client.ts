@@ -1,4 +1,4 @@
-/** What operators ask for: hashes, defragmentation, snapshots, and an end to the alarm. */
+/** An operator's maintenance calls: hashes, defragmentation, snapshots and disarming alarms. */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '#core/base/bytes.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
@@ -24,7 +24,7 @@ const FUTURE = etcdError('FutureRev').message;
 const NOTHING = new Uint8Array(0);
 const SNAPSHOT_UNIT_BYTES = 512;
 
-export class UpkeepClient {
+export class MaintenanceClient {
   readonly #caller: Caller;
 
   constructor(caller: Caller) {
@@ -37,9 +37,9 @@ export class UpkeepClient {
     const { outcome, window } = await this.#caller.call(HashKV.path, encodeHashKVRequest({ revision }));
     if (outcome.kind === 'error' && !this.#caller.isTemporary(outcome.error)) {
       const { message } = outcome.error;
-      const isCompacted = message === COMPACTED && revision < world.log.reference.compactRevAt(window.answeredIndex);
+      const isCompacted = message === COMPACTED && revision < world.log.reference.compactRevAt(window.respondedIndex);
       const isRight = isCompacted || (message === FUTURE && revision > this.#knownRevision(window));
-      require(isRight, 'wrong answer', () => `hash at ${revision} got "${message}"`);
+      require(isRight, 'wrong response', () => `hash at ${revision} got "${message}"`);
     }
     if (outcome.kind !== 'reply') return;
     const response = decodeHashKVResponse(outcome.bytes);
@@ -54,11 +54,11 @@ export class UpkeepClient {
     const { outcome } = await this.#caller.call(Defragment.path, NOTHING);
     if (outcome.kind === 'reply') this.#caller.world.marks.hit('defragmented');
     const isRight = outcome.kind !== 'error' || this.#caller.isTemporary(outcome.error);
-    require(isRight, 'wrong answer', () =>
+    require(isRight, 'wrong response', () =>
       `defragmentation got "${outcome.kind === 'error' && outcome.error.message}"`);
   }
 
-  /** Takes a snapshot and looks whether it came whole. */
+  /** Downloads a snapshot and checks that it is complete. */
   async snapshot(giveUpMs: number | undefined): Promise<void> {
     const blobs: Uint8Array[] = [];
     const { outcome } = await this.#caller.gather(
@@ -80,9 +80,9 @@ export class UpkeepClient {
     );
     world.observe(header);
     const earliest = this.#caller.isCluster ? 0 : window.arrivedIndex;
-    const isOfTime = raftAppliedIndex >= earliest && raftAppliedIndex <= window.answeredIndex;
+    const isOfTime = raftAppliedIndex >= earliest && raftAppliedIndex <= window.respondedIndex;
     const isConsistent = raftIndex >= raftAppliedIndex && raftTerm === header?.raftTerm && dbSizeInUse <= dbSize;
-    require(isOfTime && isConsistent && (leader !== 0n || this.#caller.isCluster), 'wrong answer', () => {
+    require(isOfTime && isConsistent && (leader !== 0n || this.#caller.isCluster), 'wrong response', () => {
       return `status: commit ${raftIndex}, applied ${raftAppliedIndex}, term ${raftTerm}, sizes ${dbSize}, ${dbSizeInUse}`;
     });
   }
@@ -102,14 +102,14 @@ export class UpkeepClient {
     if (outcome.kind === 'reply') world.observe(decodeAlarmResponse(outcome.bytes).header);
   }
 
-  /** A hash may be one that a compaction made on its way: then it tells the compact revision from before. */
+  /** A hash that was computed during a compaction reports the previous compact revision. */
   #judgeHash({ hash, hashRevision, compactRevision }: HashKVResponse, window: Window, revision: number): void {
     const { reference } = this.#caller.world.log;
     const { store } = reference;
-    const isOfTime = hashRevision <= reference.revisionAt(window.answeredIndex);
+    const isOfTime = hashRevision <= reference.revisionAt(window.respondedIndex);
     const isAsked = revision === 0 ? hashRevision >= this.#knownRevision(window) : hashRevision === revision;
-    require(isOfTime && isAsked, 'wrong answer', () => `hash of revision ${hashRevision} for ${revision}`);
-    const known = [this.#caller.isCluster ? 0 : window.invokedIndex, window.answeredIndex].map((index) =>
+    require(isOfTime && isAsked, 'wrong response', () => `hash of revision ${hashRevision} for ${revision}`);
+    const known = [this.#caller.isCluster ? 0 : window.invokedIndex, window.respondedIndex].map((index) =>
       reference.compactRevAt(index),
     );
     const isNow = compactRevision >= (known[0] as number) && compactRevision <= (known[1] as number);
@@ -122,7 +122,7 @@ export class UpkeepClient {
     });
   }
 
-  /** What any member knows: hashes are of what the member that is asked has applied. */
+  /** A revision that every member has. A hash covers only what the called member has applied. */
   #knownRevision({ seenRevision }: Window): number {
     return this.#caller.isCluster ? 0 : seenRevision;
   }

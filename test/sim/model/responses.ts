@@ -1,4 +1,4 @@
-/** Answers as texts: the same from a member's reply and from the reference, so that they can be compared. */
+/** Formats responses as text, so that a member's response can be compared with the model's. */
 import type {
   CompactionResponse,
   DeleteRangeResponse,
@@ -71,8 +71,8 @@ export interface RangeShape {
   readonly countOnly: boolean;
 }
 
-/** The answer to a range that found `all`. */
-export function answerRange(all: readonly Version[], { limit, keysOnly, countOnly }: RangeShape): RangeResult {
+/** The response to a range that matched `all`. */
+export function rangeResponseText(all: readonly Version[], { limit, keysOnly, countOnly }: RangeShape): RangeResult {
   if (countOnly) return { kvs: [], count: all.length, more: false };
   const more = limit > 0 && all.length > limit;
   const shown = more ? all.slice(0, limit) : all;
