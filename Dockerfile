@@ -1,14 +1,14 @@
-# quorate as an image that takes the place of etcd's: the same command lines, the same ports, /usr/local/bin/etcd included.
+# A drop-in replacement for etcd's image: it has the same command lines and ports, and /usr/local/bin/etcd.
 #
 #   docker build -t quorate .
 #   docker run -p 2379:2379 -v quorate-data:/var/lib/quorate quorate
 #
-# The versions of all packages come from package-lock.json. Behind a registry or a proxy of your own, hand over npm's
-# configuration and its certificate authority as secrets; neither is left in the image:
+# package-lock.json pins all package versions. To use a private registry or a proxy, pass npm's configuration and the
+# CA certificates as build secrets. Neither is left in the image:
 #
 #   docker build --secret id=npmrc,src=$HOME/.npmrc --secret id=ca,src=/etc/ssl/certs/ca-certificates.crt -t quorate .
 #
-# docs/kubernetes.md tells how it is used there.
+# docs/kubernetes.md describes its use in Kubernetes.
 ARG NODE_IMAGE=node:24.23.0-bookworm-slim
 # The source of etcdctl and etcdutl in the kubeadm target. No other target pulls it.
 ARG ETCD_IMAGE=gcr.io/etcd-development/etcd:v3.7.5
@@ -17,7 +17,7 @@ FROM ${NODE_IMAGE} AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 COPY scripts/node scripts/node
-# No package's scripts run: the native parts come ready-made.
+# No install scripts run, because the native modules are prebuilt.
 RUN --mount=type=secret,id=npmrc,target=/root/.npmrc --mount=type=secret,id=ca \
     if [ -f /run/secrets/ca ]; then export NODE_EXTRA_CA_CERTS=/run/secrets/ca; fi; \
     npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error
@@ -25,23 +25,23 @@ COPY src src
 COPY scripts scripts
 RUN node scripts/build.ts && node scripts/docker/root-fs.ts /rootfs && mkdir /empty
 
-# Only what runs: Node, the libraries it loads, the bundle, LMDB. No shell, no package manager.
+# Only the runtime files: Node, its libraries, the bundle and LMDB. There is no shell and no package manager.
 FROM scratch AS quorate
 COPY --from=build /rootfs /
-# The second is where kubeadm and many manifests have the data.
+# kubeadm and many manifests keep the data in the second directory.
 COPY --from=build --chown=65532:65532 /empty /var/lib/quorate
 COPY --from=build --chown=65532:65532 /empty /var/lib/etcd
 ENV PATH=/usr/local/bin:/usr/bin
 USER 65532:65532
-# Data go to <name>.etcd in here, unless --data-dir or ETCD_DATA_DIR says otherwise. Not a variable of the image: whoever also
-# gives the flag would be told that both are set.
+# Data goes to <name>.etcd in this directory, unless --data-dir or ETCD_DATA_DIR is set. The image does not set that
+# variable, because it would conflict with a user's flag.
 WORKDIR /var/lib/quorate
 VOLUME /var/lib/quorate
 EXPOSE 2379 2380 2381
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["quorate", "health", "--of-process", "1"]
 ENTRYPOINT ["quorate"]
-# For a member alone, with what variables say. Arguments of `docker run` take the place of this.
+# Runs a single member that is configured by variables. Arguments to `docker run` replace this.
 CMD ["--container-defaults"]
 
 FROM ${ETCD_IMAGE} AS etcd

@@ -9,8 +9,8 @@ import { TallyReporter } from './test/support/test-tally.ts';
 const ALL = 'test/**/*.test.ts';
 const UNIT = 'test/unit/**/*.test.ts';
 /**
- * Tests of whole processes depend on how busy the machine is, and CI's may stand still for seconds. Who looks for a fault wants to
- * see the first failure; in CI it is named at the end, and a test that fails twice fails.
+ * Tests with real processes depend on the machine's load, and a CI machine may stall for seconds. So CI retries a test
+ * once, and lists the retried tests at the end. Local runs show the first failure.
  */
 const RETRIES = process.env.CI === 'true' ? 1 : 0;
 
@@ -23,16 +23,16 @@ const OTHER_SUITE = globSync(ALL, { cwd: import.meta.dirname }).filter(
 
 export default defineConfig({
   test: {
-    // Against tests that hang, on whatever machine: what has to be fast says so itself.
+    // Only a guard against hangs. A test that must be fast asserts that itself.
     testTimeout: 90_000,
     hookTimeout: 120_000,
     pool: 'forks',
     reporters: [process.env['TEST_REPORTER'] ?? 'default', new RetriedTests(), new TallyReporter()],
-    // Many tests wait for processes and timers: more workers than cores.
+    // More workers than cores, because many tests wait for processes and timers.
     maxWorkers: 3,
     sequence: { sequencer: LongestFirst },
     projects: [
-      // They leave nothing behind in their process, so that its modules need not be loaded for each file anew.
+      // Unit tests leave no state in their process, so they share loaded modules across files.
       { extends: true, test: { name: 'unit', include: [UNIT], exclude: OTHER_SUITE, isolate: false } },
       { extends: true, test: { name: 'system', include: [ALL], exclude: [UNIT, ...OTHER_SUITE], retry: RETRIES } },
     ],

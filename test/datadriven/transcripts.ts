@@ -4,25 +4,25 @@ import { describe, expect, test } from 'vitest';
 
 const REWRITE = process.env['REWRITE'] === '1';
 
-/** What the commands of a story work on. */
+/** The system on which a transcript's commands run. */
 interface Script {
-  /** Carries out a command; what it prints. */
+  /** Runs a command and returns its output. */
   run(line: string): string;
 }
 
 /**
- * Each .txt file of `folder` is a story: blocks of commands, a line `----`, and what they print. REWRITE=1 takes the output of
- * now as expected, to be reviewed as a diff.
+ * Each .txt file in `folder` is a transcript: blocks of commands, a line `----`, and their output. REWRITE=1 records
+ * the current output as expected, to be reviewed as a diff.
  */
 export function describeTranscripts(folder: string, filesMin: number, newScript: () => Script): void {
   describe('transcripts', () => {
     const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
 
-    test('there are some', () => {
+    test('the folder contains the expected number of transcripts', () => {
       expect(files.length).toBeGreaterThanOrEqual(filesMin);
     });
 
-    test.each(files)('%s', (name) => {
+    test.each(files)('replaying %s gives the recorded output', (name) => {
       const path = join(folder, name);
       const expected = readFileSync(path, 'utf8');
       const actual = replay(newScript(), expected);
@@ -32,7 +32,7 @@ export function describeTranscripts(folder: string, filesMin: number, newScript:
   });
 }
 
-/** Runs all blocks of `text` and returns it with the output of now. */
+/** Runs all blocks of `text`, and returns it with the current output. */
 function replay(script: Script, text: string): string {
   const blocks = text.trimEnd().split(/\n{2,}/);
   const replayed = blocks.map((block) => {

@@ -45,7 +45,7 @@ export class ClusterSession {
     return names.map((name) => this.member(name).server.endpoint).join(',');
   }
 
-  async handTo(name: string): Promise<void> {
+  async moveLeaderTo(name: string): Promise<void> {
     const leader = await this.cluster.leader();
     if (leader.name !== name) await leader.client.moveLeader(this.member(name).id);
     if ((await this.cluster.leader()).name !== name) throw new Error(`${name} does not lead`);

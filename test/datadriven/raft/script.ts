@@ -1,4 +1,4 @@
-/** The cluster that transcripts act on: commands in, what happened out, as text. README.md lists the commands. */
+/** The cluster on which transcripts run their commands. README.md lists the commands. */
 import { must } from '#core/base/assert.ts';
 import { EMPTY } from '#core/base/bytes.ts';
 import { utf8Encode } from '#core/base/utf8.ts';
@@ -15,7 +15,7 @@ interface Command {
   readonly options: Options;
 }
 
-/** Draws the middle: election timeouts are electionTicks * 3 / 2, so transcripts can count ticks. */
+/** Always draws the midpoint, so election timeouts are electionTicks * 3 / 2 and transcripts can count ticks. */
 const MIDDLE = { below: (bound: number): number => Math.floor(bound / 2), fraction: (): number => 0.5 };
 
 export class Script {
@@ -109,7 +109,7 @@ export class Script {
     }
   }
 
-  /** Carries out what the member's Ready asks for; a slow disk only takes note of it. */
+  /** Processes the member's Ready. A slow disk only queues its writes. */
   #process(member: Member): boolean {
     let busy = false;
     do {
@@ -130,7 +130,7 @@ export class Script {
     return busy;
   }
 
-  /** Until nobody has anything to do. */
+  /** Runs until no member has work left. */
   #settle(quiet: boolean): void {
     for (let round = 0; round < 100; round++) {
       let busy = false;

@@ -1,4 +1,4 @@
-/** How transcripts show entries, messages, Readys and states: only what is not zero, always in the same order. */
+/** Formats entries, messages, Readys and states for transcripts. Zero fields are omitted, and the order is fixed. */
 import { getUint64BE } from '#core/base/bytes.ts';
 import { ConfChangeType, MessageType } from '#core/gen/raftpb.ts';
 import { decodeAnyConfChange, type AnyConfChange } from '#core/raft/conf-change.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toBinaryString } from '#core/base/bytes.ts';
 import type { SeededRandom } from '#core/base/random.ts';
-import { BackupPlace, hashOfDirectory } from '../../integration/backup/backup-place.ts';
+import { BackupDestination, hashOfDirectory } from '../../integration/backup/backup-destination.ts';
 import type { MvccModel } from '../../model/mvcc-model.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import type { FaultType, Round } from '../campaign.ts';
@@ -55,20 +55,20 @@ export class BackupFaults implements FaultType {
 
 /** The rounds of one history, which ends with the loss of the data directory. */
 class Series {
-  readonly #backup: BackupPlace;
+  readonly #backup: BackupDestination;
   readonly #member: CrashingMember;
   readonly #model: MvccModel;
   /** Each compaction, with the store's revision at that time. */
   readonly #compactions: { readonly compactRev: number; readonly atRevision: number }[] = [];
 
-  private constructor(backup: BackupPlace, member: CrashingMember) {
+  private constructor(backup: BackupDestination, member: CrashingMember) {
     this.#backup = backup;
     this.#member = member;
     this.#model = member.verifier.model.store;
   }
 
   static async begin(): Promise<Series> {
-    const backup = await BackupPlace.make();
+    const backup = await BackupDestination.make();
     const flags = [`--backup-to=${backup.url}`, `--restore-from=${backup.url}`];
     const server = await startQuorate({ flags, dataDir: join(backup.dir, 'data') });
     // Once the first snapshot exists, every later write can be restored.

@@ -1,4 +1,4 @@
-/** Authentication on clusters of real processes, also with etcd among the members, over restarts and in snapshots. */
+/** Authentication on clusters of real processes: with etcd members, across restarts and in snapshots. */
 import { spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ const FLAGS = ['--bcrypt-cost=4'];
 
 withBundleForFile();
 
-/** root, and a user who may read and write own/. */
+/** Creates root, and a user who may read and write own/. */
 async function prepare(client: RawClient): Promise<void> {
   const auth = new AuthClient(client);
   await auth.addUser('root', 'toor');
@@ -40,7 +40,10 @@ function tokenOf({ options }: AuthClient): string {
   return options.metadata?.['token'] ?? '';
 }
 
-/** The token of a login that every member knows of: etcd's may need a moment more for that than they wait by themselves. */
+/**
+ * Returns a login's token once every member accepts it. etcd members may need longer for that than they wait by
+ * themselves.
+ */
 async function knownToken(members: readonly ClusterMember[], login: Promise<AuthClient>): Promise<string> {
   const { options } = await login;
   for (const { client } of members) {
@@ -50,7 +53,7 @@ async function knownToken(members: readonly ClusterMember[], login: Promise<Auth
   return options.metadata?.['token'] ?? '';
 }
 
-/** What one may do through every member with a token of any of them. */
+/** Checks that every member grants the user's permissions to this token. */
 async function expectUser(members: readonly ClusterMember[], token: string): Promise<void> {
   const options = { metadata: { token } };
   for (const { client, name } of members) {
@@ -62,7 +65,7 @@ async function expectUser(members: readonly ClusterMember[], token: string): Pro
   }
 }
 
-describe('one member', () => {
+describe('a single member with authentication enabled', () => {
   let server: ServerProcess;
   let client: RawClient;
 
@@ -78,14 +81,14 @@ describe('one member', () => {
     await server?.stop();
   });
 
-  test('tells its health and its metrics without credentials', async () => {
+  test('serves /health and /metrics without credentials', async () => {
     const health = await fetch(`${server.clientUrl}/health`);
     expect(await health.json()).toEqual({ health: 'true', reason: '' });
     const metrics = await (await fetch(`${server.clientUrl}/metrics`)).text();
     expect(metrics).toMatch(/^etcd_debugging_auth_revision 8$/m);
   });
 
-  test('lets leases end that a user made', async () => {
+  test('expires leases that a user granted', async () => {
     const { options } = await loginAt({ client }, 'user', 'secret');
     const { ID } = await client.leaseGrant({ TTL: 2 }, options);
     await client.put({ key: 'own/leased', lease: ID }, options);
@@ -93,25 +96,25 @@ describe('one member', () => {
     await expect.poll(count, { timeout: 20_000, interval: 200 }).toBe(0n);
   });
 
-  test('serves others during a storm of logins', async () => {
+  test('keeps serving other clients during a flood of logins', async () => {
     const { options } = await loginAt({ client }, 'user', 'secret');
-    let answered = 0;
+    let finished = 0;
     const storm = Array.from({ length: 64 }, async (_, i) => {
-      const answer = await loginAt({ client }, 'user', `guess ${i}`).then(() => 'in', String);
-      answered++;
-      return answer;
+      const outcome = await loginAt({ client }, 'user', `guess ${i}`).then(() => 'in', String);
+      finished++;
+      return outcome;
     });
     for (let i = 0; i < 20; i++) await client.put({ key: 'own/a' }, options);
-    // The right password is remembered, and need not queue.
+    // A correct password is cached, so this login does not queue.
     await loginAt({ client }, 'user', 'secret');
-    expect(answered).toBeLessThan(storm.length);
-    const answers = new Set(await Promise.all(storm));
-    expect([...answers].map((answer) => answer.replace(/^.*?etcdserver: /, '')).sort()).toEqual([
+    expect(finished).toBeLessThan(storm.length);
+    const outcomes = new Set(await Promise.all(storm));
+    expect([...outcomes].map((outcome) => outcome.replace(/^.*?etcdserver: /, '')).sort()).toEqual([
       'authentication failed, invalid user ID or password',
     ]);
   });
 
-  test('stays closed over a restart, and lets in who was let in before', async () => {
+  test('still requires and accepts the same credentials after a restart, and stores no password in plain text', async () => {
     const before = await loginAt({ client }, 'root', 'toor');
     const { authRevision } = await before.call<{ authRevision: bigint }>('AuthStatus');
     expect(server.logTail(1000)).not.toMatch(/toor|secret|guess/);
@@ -138,20 +141,20 @@ describe('one member', () => {
   });
 });
 
-describe('three members', () => {
+describe('three members with authentication enabled', () => {
   let cluster: TestCluster;
 
   afterEach(async () => {
     await cluster?.stop();
   });
 
-  test('share users, tokens and refusals', async () => {
+  test("accept each other's tokens and enforce the same users and permissions", async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], FLAGS);
     const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await prepare(one.client);
     await new AuthClient(two.client).call('AuthEnable');
     for (const member of cluster.members) {
-      // At once elsewhere: a member that is behind waits for the entry that the token tells of.
+      // Use the token on other members at once: a lagging member must wait for the log index in the token.
       const token = tokenOf(await loginAt(member, 'user', 'secret'));
       await expectUser(cluster.members, token);
     }
@@ -165,7 +168,7 @@ describe('three members', () => {
     }
     await expectError(loginAt(three, 'user', 'secret'), 'AuthFailed');
     await expectUser(cluster.members, tokenOf(await loginAt(three, 'user', 'new')));
-    // Another leader, and the one before comes back.
+    // Elect another leader, then restart the old one.
     const leader = await cluster.leader();
     await leader.server.kill();
     const next = await cluster.leader();
@@ -195,7 +198,7 @@ describe('JSON web tokens', () => {
 
   afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-  /** An etcd and two quorate, with authentication on. */
+  /** Starts one etcd member and two quorate members, with authentication enabled. */
   async function startMixed(): Promise<[ClusterMember, ClusterMember]> {
     const flag = `--auth-token=jwt,pub-key=${dir}/jwt.pub,priv-key=${dir}/jwt.key,sign-method=RS256,ttl=10m`;
     cluster = await TestCluster.start(['etcd', 'quorate', 'quorate'], [...FLAGS, flag]);
@@ -205,12 +208,12 @@ describe('JSON web tokens', () => {
     return [etcd, ours];
   }
 
-  test.skipIf(!available)('of etcd are good for quorate, and the other way round', async () => {
+  test.skipIf(!available)('issued by etcd are accepted by quorate, and vice versa', async () => {
     const [etcd, ours] = await startMixed();
     for (const member of [etcd, ours]) {
       const user = await loginAt(member, 'user', 'secret');
       await expectUser(cluster.members, tokenOf(user));
-      // A token of before a change is too old for everybody.
+      // Every member rejects a token that predates an auth change.
       const root = await loginAt(ours, 'root', 'toor');
       await root.call('RoleAdd', { name: `after ${member.name}` });
       for (const { client } of cluster.members) {
@@ -221,7 +224,7 @@ describe('JSON web tokens', () => {
     }
   });
 
-  test.skipIf(!available)('of root end leases on every member, however old they are', async () => {
+  test.skipIf(!available)('of root can revoke a lease on every member even if their auth revision is old', async () => {
     const [etcd, ours] = await startMixed();
     for (const member of [etcd, ours]) {
       const root = await loginAt(member, 'root', 'toor');
@@ -241,21 +244,21 @@ describe('JSON web tokens', () => {
     }
   });
 
-  test('a key that is none is said at the start', async () => {
+  test('with an invalid public key make the server fail at startup with a clear error', async () => {
     writeFileSync(join(dir, 'none.pub'), 'none');
     const flag = `--auth-token=jwt,pub-key=${dir}/none.pub,sign-method=RS256`;
     await expect(startQuorate({ flags: [flag] })).rejects.toThrow('--auth-token: pub-key is no key in PEM format');
   });
 });
 
-describe.skipIf(!available)('with etcd', () => {
+describe.skipIf(!available)('authentication in a mixed cluster with etcd', () => {
   let cluster: TestCluster;
 
   afterEach(async () => {
     await cluster?.stop();
   });
 
-  test('members of both kinds know the same users, passwords and tokens, whoever leads', async () => {
+  test('etcd and quorate members accept the same users, passwords and tokens under either leader', async () => {
     cluster = await TestCluster.start(['etcd', 'quorate', 'quorate'], FLAGS);
     const [etcd, ours] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await prepare(etcd.client);
@@ -281,7 +284,7 @@ describe.skipIf(!available)('with etcd', () => {
       await expectSameAuth(root);
       expect(new Set(await cluster.hashes()).size).toBe(1);
     }
-    // Leases end with authentication on, whoever leads.
+    // Leases expire with authentication enabled, under either leader.
     const token = await knownToken(cluster.members, loginAt(ours, 'user', 'secret'));
     const options = { metadata: { token } };
     const { ID } = await etcd.client.leaseGrant({ TTL: 2 }, options);
@@ -292,7 +295,7 @@ describe.skipIf(!available)('with etcd', () => {
     }
   });
 
-  /** What every member shows of users and roles. */
+  /** Checks that all members report the same users and roles. */
   async function expectSameAuth(rootToken: string): Promise<void> {
     const shown = await Promise.all(
       cluster.members.map(async ({ client }) => {
@@ -308,7 +311,7 @@ describe.skipIf(!available)('with etcd', () => {
     for (const other of shown.slice(1)) expect(other).toEqual(shown[0]);
   }
 
-  test('users travel in snapshots, from etcd to quorate and from quorate to etcd', async () => {
+  test('Raft snapshots carry users from etcd to quorate and from quorate to etcd', async () => {
     const flags = [...FLAGS, '--snapshot-count=20', '--experimental-snapshot-catchup-entries=5'];
     cluster = await TestCluster.start(['etcd'], flags);
     const [etcd] = cluster.members as [ClusterMember];
@@ -319,14 +322,14 @@ describe.skipIf(!available)('with etcd', () => {
     cluster.useToken(tokenOf(root));
     const peerUrl = await cluster.newPeerUrl();
     await etcd.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
-    // It knows nothing yet: neither that authentication is on, nor the token.
+    // The new member knows neither the token nor that authentication is enabled.
     const ours = await cluster.join('quorate', peerUrl);
     await expect.poll(() => loginAt(ours, 'user', 'secret').then(() => 'in', String), { timeout: 20_000 }).toBe('in');
     expect(ours.server.logTail(1000)).toContain('taking over a snapshot from the leader');
     await expectUser(cluster.members, await knownToken(cluster.members, loginAt(ours, 'user', 'secret')));
   });
 
-  test('a backup of quorate lets the same users into etcd', async () => {
+  test('etcd accepts the same users after it is restored from a snapshot of quorate', async () => {
     const bin = etcdBinDir() ?? '';
     const dir = mkdtempSync(join(tmpdir(), 'auth-backup-'));
     const run = (tool: string, ...args: string[]): void => {

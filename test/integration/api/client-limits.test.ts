@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 
-it("counts a refusal in the metrics, and logs it with the client's address", async () => {
+it("an oversized request is counted in the metrics and logged with the client's address", async () => {
   const server = await startQuorate({ flags: ['--max-request-bytes=1000'] });
   const client = new RawClient(server.endpoint);
   onTestFinished(async () => {

@@ -2,7 +2,7 @@ import { Etcd3, EtcdLeaseInvalidError, EtcdLockFailedError, type IKeyValue } fro
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { describeTargets } from '../../support/target.ts';
 
-/** The npm package etcd3 as it is, against each target. */
+/** Runs the unmodified npm package etcd3 against each target. */
 describeTargets('the etcd3 client', (target) => {
   let client: Etcd3;
 
@@ -32,7 +32,7 @@ describeTargets('the etcd3 client', (target) => {
     expect((await client.delete().prefix('kv/').exec()).deleted).toBe('2');
   });
 
-  it('reads the past and reports its revisions', async () => {
+  it('reads past revisions and reports revision numbers', async () => {
     await client.put('past').value('old');
     const { kvs } = await client.get('past').exec();
     await client.put('past').value('new');
@@ -41,7 +41,7 @@ describeTargets('the etcd3 client', (target) => {
     expect(await client.get('past').string()).toBe('new');
   });
 
-  it('runs transactions by its comparators', async () => {
+  it('runs transactions with comparisons', async () => {
     await client.put('txn').value('1');
     const swap = async (expected: string, next: string): Promise<boolean> => {
       const { succeeded } = await client
@@ -59,7 +59,7 @@ describeTargets('the etcd3 client', (target) => {
     expect(created.succeeded).toBe(true);
   });
 
-  it('retries its software transactional memory until it fits', async () => {
+  it('retries a software transactional memory (STM) transaction until it commits', async () => {
     await client.put('counter').value(0);
     const increments = Array.from({ length: 5 }, () =>
       client.stm({ retries: 50 }).transact(async (tx) => {
@@ -82,7 +82,7 @@ describeTargets('the etcd3 client', (target) => {
     await expect(lease.keepaliveOnce()).rejects.toThrow(EtcdLeaseInvalidError);
   });
 
-  it('watches keys, prefixes and the past', async () => {
+  it('watches keys and prefixes, also from a past revision', async () => {
     const watcher = await client.watch().prefix('watch/').withPreviousKV().create();
     const seen: string[] = [];
     const text = (kv: IKeyValue | undefined): string => kv?.value.toString() ?? '-';
@@ -102,7 +102,7 @@ describeTargets('the etcd3 client', (target) => {
     await later.cancel();
   });
 
-  it('locks', async () => {
+  it('acquires and releases locks', async () => {
     const lock = client.lock('resource');
     await lock.acquire();
     await expect(client.lock('resource').acquire()).rejects.toThrow(EtcdLockFailedError);
@@ -126,7 +126,7 @@ describeTargets('the etcd3 client', (target) => {
     await observer.cancel();
   });
 
-  it('answers maintenance and cluster calls', async () => {
+  it('makes maintenance and cluster calls', async () => {
     const status = await client.maintenance.status();
     expect(status.version).toBe(target().version);
     const { members } = await client.cluster.memberList({});

@@ -7,14 +7,14 @@ import { etcdBinDir, etcdIsAtLeast, NO_ETCD } from '../../support/real-etcd.ts';
 import { Target } from '../../support/target.ts';
 
 /**
- * etcdctl of a real etcd, run against that etcd and against quorate with the same commands: what it prints must be the same,
- * apart from ids, ports and times.
+ * Runs the same etcdctl commands against etcd and quorate. The output must be the same, apart from IDs, ports and
+ * times.
  */
 
 const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
 if (reason !== undefined) console.info(`skipped: etcdctl: ${reason}`);
 
-/** A target, and the commands so far with what they printed. */
+/** A target, and the transcript of the commands run against it. */
 class Session {
   readonly target: Target;
   readonly #leases: string[] = [];
@@ -31,12 +31,12 @@ class Session {
   /** Runs a command and adds it, with its exit code and output, to the transcript. */
   async run(args: readonly string[], options: ToolOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await etcdctl(this.endpoint, args, options);
-    // Of one kind of server these two may have 16 digits and of the other 15, and the leases are numbered.
+    // These two IDs may have 16 digits on one server and 15 on the other. Exclude them before the leases are numbered.
     const others = [this.target.memberId.toString(16), this.target.clusterId.toString(16)];
     for (const [id] of stdout.matchAll(/\b[0-9a-f]{16}\b/g)) {
       if (!others.includes(id) && !this.#leases.includes(id)) this.#leases.push(id);
     }
-    // The client library's own log lines tell of its retries.
+    // Drop the client library's log lines about retries.
     const errors = stderr.split('\n').filter((line) => line !== '' && !line.startsWith('{"level"'));
     this.note(`$ etcdctl ${args.join(' ')} -> ${code}\n${stdout}${errors.map((line) => `! ${line}\n`).join('')}`);
     return stdout;
@@ -87,9 +87,12 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  /** Runs the scenario on both and compares; `expected` are lines that must be there, so that equal nonsense does not pass. */
+  /**
+   * Runs the scenario on both servers and compares the output. `expected` lines must occur, so that two identical
+   * failures do not pass.
+   */
   function same(name: string, expected: readonly (string | RegExp)[], scenario: Scenario): void {
-    it(`prints the same: ${name}`, { timeout: 60_000 }, async () => {
+    it(`prints the same output for quorate as for etcd: ${name}`, { timeout: 60_000 }, async () => {
       await Promise.all(sessions.map(scenario));
       const transcripts = sessions.map((session) => session.take());
       for (const line of expected) expect(transcripts[0]).toMatch(line);
@@ -221,7 +224,7 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     },
   );
 
-  it('endpoint status', async () => {
+  it("endpoint status reports the version, leadership and Raft indexes", async () => {
     for (const { endpoint, target } of sessions) {
       const json = await etcdctl(endpoint, ['endpoint', 'status', '-w', 'json']);
       const [{ Status: status }] = JSON.parse(json.stdout) as [{ Status: Record<string, unknown> }];
@@ -245,12 +248,12 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
       expect([isLeader, isLearner]).toEqual(['true', 'false']);
       expect(Number(term)).toBeGreaterThan(0);
       expect(Number(index)).toBeGreaterThan(0);
-      // etcd answers a moment before it notes the index as applied.
+      // etcd responds just before it records the index as applied.
       expect(Number(index) - Number(applied)).toBeOneOf([0, 1]);
     }
   });
 
-  it('downgrade', { timeout: 60_000 }, async (context) => {
+  it('downgrade validate, enable and cancel work against both servers', { timeout: 60_000 }, async (context) => {
     if (!etcdIsAtLeast('3.6')) {
       const text = 'etcdctl has it since 3.6';
       console.info(`skipped: ${context.task.name}: ${text}`);
@@ -272,19 +275,19 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     }
   });
 
-  it('snapshot save', { timeout: 60_000 }, async () => {
+  it('snapshot save writes a valid snapshot file', { timeout: 60_000 }, async () => {
     for (const { endpoint, target } of sessions) {
       const file = join(folder, `${target.kind}.db`);
       await target.client.put({ key: 'saved', value: 'x' });
       const saved = await etcdctl(endpoint, ['snapshot', 'save', file]);
       expect(saved.stdout).toContain(`Snapshot saved at ${file}`);
       expect(saved.code).toBe(0);
-      // The data in whole sectors, then the SHA-256 of it.
+      // The file holds the data in complete sectors, followed by its SHA-256.
       expect((await stat(file)).size % 512).toBe(32);
-      // etcdctl has only `save` since 3.6; etcdutl, which has the others, is in tests of its own.
+      // Since 3.6, etcdctl has only `save`. The other subcommands moved to etcdutl, which has its own tests.
       if (etcdIsAtLeast('3.6')) continue;
-      const told = await etcdctl(endpoint, ['snapshot', 'status', file, '-w', 'json']);
-      const { revision, totalKey, totalSize } = JSON.parse(told.stdout) as Record<string, number>;
+      const printed = await etcdctl(endpoint, ['snapshot', 'status', file, '-w', 'json']);
+      const { revision, totalKey, totalSize } = JSON.parse(printed.stdout) as Record<string, number>;
       const { header } = await target.client.range({ key: 'any' });
       expect([revision, totalSize]).toEqual([Number(header.revision), (await stat(file)).size - 32]);
       expect(totalKey).toBeGreaterThan(0);
@@ -324,7 +327,7 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     await observer.stop();
   });
 
-  it('make-mirror, in both directions', { timeout: 60_000 }, async () => {
+  it('make-mirror, in both directions, copies keys between etcd and quorate', { timeout: 60_000 }, async () => {
     const [one] = sessions;
     const other = sessions[1] ?? one;
     if (!one || !other) throw new Error('no target');
@@ -401,14 +404,14 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     },
   );
 
-  it('check datascale', { timeout: 120_000 }, async () => {
+  it('check datascale succeeds', { timeout: 120_000 }, async () => {
     for (const { endpoint } of sessions) {
       const check = await etcdctl(endpoint, ['check', 'datascale', '--load=s'], { timeoutMs: 110_000 });
       expect(check.stdout).toMatch(/PASS: Approximate system memory used/);
     }
   });
 
-  it('check perf', { timeout: 200_000 }, async (context) => {
+  it('check perf runs to completion', { timeout: 200_000 }, async (context) => {
     if (process.env['CHECK_PERF'] === undefined) {
       console.info('skipped: check perf takes a minute for each server; set CHECK_PERF=1');
       context.skip('takes a minute for each server; set CHECK_PERF=1');

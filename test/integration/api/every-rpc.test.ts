@@ -6,7 +6,7 @@ import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient, RpcError } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
-/** Long enough for an answer; what waits for more than an empty request is there, too. */
+/** Long enough for a response. A call that times out waiting for more input also counts as served. */
 const TIMEOUT_MS = 1000;
 
 let server: ServerProcess;
@@ -32,7 +32,7 @@ async function codeOf(path: string): Promise<number> {
   }
 }
 
-test('every method of proto/ is served', async () => {
+test('every RPC declared in proto/ has a handler', async () => {
   const paths = ALL_SERVICES.flatMap(({ methods }) => Object.values(methods).map(({ path }) => path));
   const codes = await Promise.all(paths.map(async (path) => [path, await codeOf(path)] as const));
   expect(codes.filter(([, code]) => code === Code.Unimplemented)).toEqual([]);

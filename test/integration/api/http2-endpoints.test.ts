@@ -1,6 +1,6 @@
 /**
- * Health checks of HAProxy and Envoy speak HTTP/2 without TLS and without a word before. etcd refuses them on the client port,
- * which takes every member out.
+ * The health checks of HAProxy and Envoy use plaintext HTTP/2 with prior knowledge. etcd refuses them on the client
+ * port, so the load balancer marks every member as down.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -21,7 +21,7 @@ describe.each(['h2', 'grpc-js'])('plaintext HTTP/2 over transport %s', (transpor
     return running;
   };
 
-  test('every path answers as over HTTP/1.1, on client and metrics URLs', async () => {
+  test('every path responds as over HTTP/1.1, on client and metrics URLs', async () => {
     const metricsUrl = `http://127.0.0.1:${await freePort()}`;
     const { clientUrl } = await start(`--listen-metrics-urls=${metricsUrl}`, '--enable-ui', '--enable-pprof');
     const monitoring = ['/health', '/livez', '/readyz?verbose', '/nothing', '/ui/'];
@@ -42,7 +42,7 @@ describe.each(['h2', 'grpc-js'])('plaintext HTTP/2 over transport %s', (transpor
     );
   });
 
-  test('URLs for HTTP alone serve it, and those beside them only gRPC', async () => {
+  test('with separate HTTP-only URLs, those serve HTTP/2 requests and the client URLs serve only gRPC', async () => {
     const httpUrl = `http://127.0.0.1:${await freePort()}`;
     const { clientUrl, endpoint } = await start(`--listen-client-http-urls=${httpUrl}`);
     expect((await http2(`${httpUrl}/health`)).status).toBe(200);

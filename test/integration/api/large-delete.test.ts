@@ -1,4 +1,4 @@
-/** Deletes of many keys on clusters of real processes: nobody loses the leader, and every member ends with the same history. */
+/** Deletes many keys on clusters of real processes. No member loses the leader, and all end with the same history. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { TestCluster } from '../../support/test-cluster.ts';
 
 withBundleForFile();
 
-/** At be9d69c members lost their leader with this many, where others used the processors, too. */
+/** Enough keys to make members lose their leader on a busy machine if the delete were applied in one step. */
 const MANY_KEYS = 60_000;
 const KEYS_PER_TXN = 120;
 const TXNS_AT_ONCE = 8;
@@ -38,13 +38,13 @@ async function fill(client: RawClient, count: number, lease = 0n): Promise<void>
   await Promise.all(Array.from({ length: TXNS_AT_ONCE }, write));
 }
 
-/** As many processes that only use up time as there are processors. */
+/** Starts one busy-looping process per CPU. */
 function keepBusy(): void {
   for (let i = availableParallelism(); i > 0; i--) hogs.push(spawn(process.execPath, ['-e', 'for (;;);']));
 }
 
-describe('a large delete', () => {
-  test('costs three members neither their leader nor their reads', { timeout: 240_000 }, async () => {
+describe('a delete of very many keys', () => {
+  test('causes no leader change and no failed read in a three-member cluster', { timeout: 240_000 }, async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [], { readyTimeoutMs: 60_000 });
     const leader = await cluster.leader();
     await fill(leader.client, MANY_KEYS);
@@ -69,7 +69,7 @@ describe('a large delete', () => {
   const withEtcd = etcdBinDir() === undefined ? test.skip : test;
   if (etcdBinDir() === undefined) console.warn(`skipped: a large delete beside etcd: ${NO_ETCD}`);
 
-  withEtcd('leaves an etcd with the same history as a quorate', { timeout: 180_000 }, async () => {
+  withEtcd('leaves etcd and quorate members with the same history', { timeout: 180_000 }, async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'etcd'], [], { readyTimeoutMs: 60_000 });
     const { client } = await cluster.leader();
     const sameHashes = async (): Promise<void> => {

@@ -1,4 +1,4 @@
-/** Ranges that other threads read from the data file, while it is written to, replaced and closed. */
+/** Ranges that reader threads read from the data file while it is written, replaced and closed. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ import { StoreRig, toQuery } from '../../model/mvcc-rig.ts';
 import { toHex } from '../../support/hex.ts';
 
 const KEYS = 4000;
-/** Now and then one has pages of its own. */
+/** Some values are large enough for overflow pages. */
 const VALUE_BYTES = [0, 100, 1000, 1000, 9000];
 
 let dir = '';
@@ -90,7 +90,7 @@ function expected(query: RangeQuery = ALL): object {
   return { keyValues: kvs.map(toHex), count, more };
 }
 
-test('a range is as it was when it began, whatever happens to the file meanwhile', { timeout: 120_000 }, async () => {
+test('a range on a reader thread sees the state at its start, despite concurrent changes to the data file', { timeout: 120_000 }, async () => {
   const random = new SeededRandom(5);
   for (let i = 0; i < 40; i++) write(random, 200);
   await rig.flushed();
@@ -112,11 +112,11 @@ test('a range is as it was when it began, whatever happens to the file meanwhile
     reads++;
     expect(await finish(read)).toEqual(wanted);
   }
-  // Now and then the file is just being changed.
+  // Some reads cannot be offloaded, because the file is being changed.
   expect(reads).toBeGreaterThan(40);
 });
 
-test('a hash and a snapshot are of the moment in which they were asked for', { timeout: 120_000 }, async () => {
+test('a hash and a snapshot reflect the state at the time of their request', { timeout: 120_000 }, async () => {
   const random = new SeededRandom(8);
   const jobs = new JobRunner(new NodeClock(), () => false);
   const logger = { child: () => logger, debug() {}, info() {}, warn: fail, error: fail };
@@ -148,7 +148,7 @@ function fail(message: string, fields?: object): void {
   throw new Error(`${message} ${JSON.stringify(fields)}`);
 }
 
-test('what is held for sorting counts, however little is answered, and grows no further than it is let', async () => {
+test('the memory of a sorted range is accounted and bounded, even if its limit returns one key', async () => {
   write(new SeededRandom(7), 3 * KEYS);
   await rig.flushed();
   await readyThread();
@@ -170,7 +170,7 @@ test('what is held for sorting counts, however little is answered, and grows no 
   expect(heldThere).toBeLessThan(bytes * 0.7);
 });
 
-test('reads that nobody waits for any more let the file go', async () => {
+test('abandoned reads release the data file', async () => {
   write(new SeededRandom(6), KEYS);
   await rig.flushed();
   await readyThread();
@@ -183,7 +183,7 @@ test('reads that nobody waits for any more let the file go', async () => {
   while (lmdbOf(rig.backend).openViews() > open) await new Promise((resolve) => setTimeout(resolve, 5));
 });
 
-test('where no more files can be opened, no thread reads, and what asks for one reads itself', async () => {
+test('when file descriptors run out, reads fall back to the main thread', async () => {
   write(new SeededRandom(9), KEYS);
   await rig.flushed();
   let isFull = false;
@@ -206,7 +206,7 @@ test('where no more files can be opened, no thread reads, and what asks for one 
   expect(await finish(must(begin(), 'read'))).toEqual(expected());
 });
 
-test('a stop ends reads under way, and none begins', async () => {
+test('stopping the reader threads ends reads in progress and starts no new ones', async () => {
   write(new SeededRandom(7), KEYS);
   await rig.flushed();
   await readyThread();

@@ -1,4 +1,7 @@
-/** Snapshots that a thread makes as they are taken: the same bytes as those of a file, however the two take turns. */
+/**
+ * Snapshots that a thread streams on demand. They must equal a snapshot file byte for byte, even if the source switches
+ * from thread to file.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +26,7 @@ const VALUE_BYTES = [0, 100, 1000, 4040, 9000];
 const META = new Map([['consistent_index', new Uint8Array(8)]]);
 const files = new NodeFileSystem();
 
-/** Seconds pass in a hundredth of their time, and a test may let more of them pass. */
+/** Runs 100 times as fast as real time. A test can also advance it. */
 class QuickClock extends NodeClock {
   passedMs = 0;
 
@@ -74,7 +77,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  // Whatever a test has done, no state stays held and no file stays behind.
+  // After every test, no database view may remain open and no file may be left behind.
   await expect
     .poll(() => [lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length, copies()])
     .toEqual([1, 0, []]);
@@ -103,7 +106,10 @@ async function wantedNow(): Promise<Buffer> {
   return readFileSync(path);
 }
 
-/** Takes a snapshot and compares it; `meanwhile` runs after its third piece. Returns whether there was a file for it. */
+/**
+ * Takes a snapshot and compares it. `meanwhile` runs after the third segment. Returns whether a temporary file was
+ * used.
+ */
 async function take(meanwhile: () => Promise<unknown>, pieceBytes = 32 * 1024): Promise<boolean> {
   const wanted = await wantedNow();
   const opening = snapshots.open(pieceBytes);
@@ -123,7 +129,7 @@ async function take(meanwhile: () => Promise<unknown>, pieceBytes = 32 * 1024): 
   return hadFile;
 }
 
-test('a snapshot needs no file, whatever is written, compacted and defragmented meanwhile', async () => {
+test('a snapshot streams without a temporary file during writes, compaction and defragmentation', async () => {
   for (const pieceBytes of [32 * 1024, 256 * 1024]) {
     write(300);
     write(2, 1_400_000);
@@ -150,7 +156,7 @@ const COSTS = {
   },
 };
 
-test.for(Object.entries(COSTS))('a client that waits while %s holds no state, and gets the rest', async ([, cost]) => {
+test.for(Object.entries(COSTS))('if a client stalls while %s, the snapshot releases its database view and still completes', async ([, cost]) => {
   const hadFile = await take(async () => {
     await cost();
     await expect.poll(() => lmdbOf(rig.backend).openViews(), { timeout: 10_000 }).toBe(1);
@@ -158,12 +164,12 @@ test.for(Object.entries(COSTS))('a client that waits while %s holds no state, an
   expect([hadFile, errors]).toEqual([true, []]);
 });
 
-test('where the thread ends, the rest comes from a file', async () => {
+test('if the streaming thread exits, the rest of the snapshot comes from a file', async () => {
   expect(await take(() => threads.stop())).toBe(true);
   expect(errors[0]).toMatch('a thread did not make a snapshot to its end');
 });
 
-test('a snapshot that is closed early gives no wrong end', async () => {
+test('reading a snapshot that was closed early fails instead of ending normally', async () => {
   const snapshot = await snapshots.open();
   const pieces = snapshot.pieces()[Symbol.asyncIterator]();
   await pieces.next();
@@ -174,7 +180,7 @@ test('a snapshot that is closed early gives no wrong end', async () => {
   await expect(rest()).rejects.toThrow('the snapshot is closed');
 });
 
-test.for([0, 5, 400])('a member that stops after %i ms lets go of all, though nobody closes', async (ms) => {
+test.for([0, 5, 400])('a member that stops %i ms into a snapshot releases all its resources, even if the snapshot is never closed', async (ms) => {
   write(3000);
   const opening = snapshots.open().catch(() => undefined);
   await new Promise((resolve) => setTimeout(resolve, ms));

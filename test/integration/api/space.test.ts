@@ -17,7 +17,7 @@ afterEach(async () => {
   cluster = undefined;
 });
 
-/** Puts objects of all sizes until one is refused; how many there are then. */
+/** Puts objects of all sizes until one is refused, and returns their number. */
 async function fill(client: RawClient, round: number): Promise<number> {
   for (let i = 0; i < 2000; i++) {
     const value = Buffer.alloc(SIZES[(i * 5 + round) % SIZES.length] ?? 0, i & 255);
@@ -31,7 +31,7 @@ async function fill(client: RawClient, round: number): Promise<number> {
   throw new Error('the quota was never reached');
 }
 
-/** What a kube-apiserver does every five minutes: it compacts only if its mark went through. */
+/** Compacts as kube-apiserver does every five minutes: only if its write of the compaction key succeeds. */
 async function compactAsApiServer(client: RawClient, time: number): Promise<void> {
   const { header } = await client.range({ key: MARK });
   const put = { request_put: { key: MARK, value: String(header.revision) } };
@@ -42,13 +42,13 @@ async function compactAsApiServer(client: RawClient, time: number): Promise<void
 }
 
 describe.each<{ kinds: readonly ServerKind[] }>([{ kinds: ['quorate'] }, { kinds: ['quorate', 'quorate', 'etcd'] }])(
-  '$kinds',
+  'a cluster of $kinds',
   ({ kinds }) => {
     it(
-      `gets out of its quota ${ROUNDS} times by deletes and the API server's compactions alone`,
+      `recovers from NOSPACE ${ROUNDS} times through deletes and kube-apiserver's compactions alone`,
       { timeout: 60_000 + ROUNDS * 60_000 },
       async () => {
-        // An etcd counts its whole file, free pages too: it needs more room than the others, or a defragmentation.
+        // etcd counts its entire file, including free pages, so it needs a larger quota or a defragmentation.
         const quota = (kind: ServerKind): string => `--quota-backend-bytes=${kind === 'etcd' ? 64 * QUOTA : QUOTA}`;
         const flagsOf = (kind: ServerKind): string[] => [quota(kind), ...(kind === 'quorate' ? ['--auto-disarm'] : [])];
         cluster = await TestCluster.start(kinds, [], { flagsOf });
@@ -65,12 +65,12 @@ describe.each<{ kinds: readonly ServerKind[] }>([{ kinds: ['quorate'] }, { kinds
               .poll(used, { timeout: 30_000, message: `${member.server.kind} in round ${round}` })
               .toBeLessThan(QUOTA / 4);
           }
-          // Nobody defragments, and nobody disarms.
+          // The alarm must clear without a defragmentation or a manual disarm.
           await expect.poll(async () => (await client.alarm({})).alarms, { timeout: 30_000 }).toEqual([]);
           const put = (): Promise<string> => client.put({ key: 'k', value: 'v' }).then(() => 'done', String);
           await expect.poll(put, { timeout: 30_000 }).toBe('done');
         }
-        // As much fits each time.
+        // About the same amount of data fits in each round.
         expect(Math.min(...filled)).toBeGreaterThan(0.7 * Math.max(...filled));
         await expect.poll(async () => Number((await client.status()).dbSize), { timeout: 30_000 }).toBeLessThan(QUOTA);
         expect(new Set(await cluster.hashes()).size).toBe(1);
@@ -79,10 +79,10 @@ describe.each<{ kinds: readonly ServerKind[] }>([{ kinds: ['quorate'] }, { kinds
   },
 );
 
-describe('an alarm that its member cannot lift by itself', () => {
+describe('a NOSPACE alarm whose member went down', () => {
   const alarms = async (client: RawClient): Promise<unknown> => (await client.alarm({})).alarms;
 
-  it('is lifted after a restart, even if the member was killed before the alarm was in its database', async () => {
+  it('is cleared after a restart, even if the member was killed before the alarm reached its database', async () => {
     cluster = await TestCluster.start(['quorate'], ['--quota-backend-bytes=1000000']);
     const { client, server } = cluster.members[0]!;
     await expect(client.put({ key: 'too large', value: Buffer.alloc(1_100_000) })).rejects.toThrow(NO_SPACE);
@@ -93,13 +93,14 @@ describe('an alarm that its member cannot lift by itself', () => {
     await client.put({ key: 'k' });
   });
 
-  it('is lifted by the others when its member is removed', async () => {
+  it('is cleared by the other members when its member is removed', async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--auto-disarm']);
     const [first, , last] = cluster.members;
     const { client } = first!;
     const { id } = last!;
     await client.alarm({ action: 'ACTIVATE', memberID: id, alarm: 'NOSPACE' });
-    // Others must have been connected for five seconds. Until then the alarm is its member's own matter.
+    // A removal needs peers that have been connected for five seconds. Until then, only the alarm's member may clear
+    // it.
     const remove = (): Promise<unknown> => client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: id });
     await expect.poll(() => remove().then(() => 'removed', String), { timeout: 20_000 }).toBe('removed');
     await expect.poll(() => alarms(client), { timeout: 10_000 }).toEqual([]);

@@ -1,15 +1,15 @@
-/** A backup in a bucket, with a proxy before it that a test can let fail. */
+/** A backup in an S3 bucket, behind a proxy that can inject faults. */
 import { S3Proxy } from '../../support/s3-proxy.ts';
 import { newS3Url, startS3 } from '../../support/s3-server.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 
-/** `ends`: gets what ends all of it, to be called from the last on. */
-export async function startBucket(ends: (() => Promise<unknown>)[]): Promise<{ proxy: S3Proxy; place: BackupPlace }> {
+/** Appends cleanup functions to `ends`. Call them in reverse order. */
+export async function startBucket(ends: (() => Promise<unknown>)[]): Promise<{ proxy: S3Proxy; destination: BackupDestination }> {
   const bucket = await startS3();
   ends.push(() => bucket.stop());
   const proxy = await S3Proxy.start(bucket.port);
   ends.push(() => proxy.stop());
-  const place = await BackupPlace.make({ url: newS3Url(proxy.port) });
-  ends.push(() => place.remove());
-  return { proxy, place };
+  const destination = await BackupDestination.make({ url: newS3Url(proxy.port) });
+  ends.push(() => destination.remove());
+  return { proxy, destination };
 }

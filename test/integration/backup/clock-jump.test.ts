@@ -1,4 +1,4 @@
-/** A server whose wall clock is a year ahead for a moment. */
+/** A server whose wall clock is briefly a year ahead. */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -7,7 +7,7 @@ import { sample } from '../../support/metrics.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { runQuorate } from '../../support/run-subcommand.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 
 const YEAR_MS = 365 * 24 * 3600 * 1000;
 /** Adds the number in the file beside it to Date.now(). */
@@ -23,19 +23,19 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-test('--at-time restores the times before and after, and refuses those during the jump', async () => {
-  const place = await BackupPlace.make();
-  ends.push(() => place.remove());
+test('--at-time restores times before and after a clock jump, and refuses times during it', async () => {
+  const destination = await BackupDestination.make();
+  ends.push(() => destination.remove());
   const setOffset = (offsetMs: number): void => {
-    writeFileSync(join(place.dir, 'offset.new'), String(offsetMs));
-    renameSync(join(place.dir, 'offset.new'), join(place.dir, 'offset'));
+    writeFileSync(join(destination.dir, 'offset.new'), String(offsetMs));
+    renameSync(join(destination.dir, 'offset.new'), join(destination.dir, 'offset'));
   };
   setOffset(0);
-  writeFileSync(join(place.dir, 'clock.cjs'), PRELOAD);
+  writeFileSync(join(destination.dir, 'clock.cjs'), PRELOAD);
   const server = await startQuorate({
-    // A snapshot is due by the wall clock otherwise, and the restore would not have to read across the jump.
-    flags: [`--backup-to=${place.url}`, '--backup-interval=100ms', '--backup-snapshot-interval=20000h'],
-    env: { NODE_OPTIONS: `--require ${JSON.stringify(join(place.dir, 'clock.cjs'))}` },
+    // Otherwise the jump would trigger a snapshot, and the restore would not have to read across it.
+    flags: [`--backup-to=${destination.url}`, '--backup-interval=100ms', '--backup-snapshot-interval=20000h'],
+    env: { NODE_OPTIONS: `--require ${JSON.stringify(join(destination.dir, 'clock.cjs'))}` },
   });
   const client = new RawClient(server.endpoint);
   ends.push(async () => {
@@ -45,7 +45,7 @@ test('--at-time restores the times before and after, and refuses those during th
   /** Resolves to a revision, and a true time at which it was the newest in the backup. */
   const put = async (): Promise<{ revision: number; timeMs: number }> => {
     const { header } = await client.put({ key: 'a', value: 'b' });
-    await place.untilHolds(header.revision);
+    await destination.untilHolds(header.revision);
     const timeMs = Date.now();
     await expect.poll(() => Date.now()).toBeGreaterThan(timeMs);
     return { revision: Number(header.revision), timeMs };
@@ -63,8 +63,8 @@ test('--at-time restores the times before and after, and refuses those during th
   expect(await sample(server.endpoint, 'quorate_backup_clock_jumps_total')).toBe(2);
 
   const restoreAt = (timeMs: number): ReturnType<typeof runQuorate> => {
-    const flags = [`--data-dir=${join(place.dir, String(timeMs))}`, `--at-time=${new Date(timeMs).toISOString()}`];
-    return runQuorate('restore', `--from=${place.url}`, ...flags);
+    const flags = [`--data-dir=${join(destination.dir, String(timeMs))}`, `--at-time=${new Date(timeMs).toISOString()}`];
+    return runQuorate('restore', `--from=${destination.url}`, ...flags);
   };
   for (const { revision, timeMs } of [before, after]) {
     const { out, error } = await restoreAt(timeMs);

@@ -26,21 +26,21 @@ test.each([
   ['--at-time', '2026-02-30T00:00:00Z'],
   ['--at-revision', ''],
   ['--at-revision'],
-])('restore refuses %j %j', async (...flags) => {
+])('`quorate restore` rejects invalid input: %j %j', async (...flags) => {
   const dataDir = join(dir, 'restored');
   const { exitCode, error } = await runQuorate('restore', '--from', `file://${dir}`, '--data-dir', dataDir, ...flags);
   expect([exitCode, error]).toEqual([128, expect.stringContaining(`for ${flags[0]?.replace('=', '')}:`)]);
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test('backups fails on a folder or a prefix that does not exist', async () => {
+test('`quorate backups` fails on a folder or a prefix that does not exist', async () => {
   for (const url of [`file://${dir}/typo`, newS3Url(server.port)]) {
     const { exitCode, error } = await runQuorate('backups', url);
     expect([exitCode, error]).toEqual([1, expect.stringContaining(`no backup found at ${url}`)]);
   }
 });
 
-test('an empty folder can be listed, but does not pass --check', async () => {
+test('`quorate backups` lists an empty folder, but fails on it with --check', async () => {
   expect(await runQuorate('backups', `file://${dir}`, '-w', 'json')).toMatchObject({ exitCode: 0, out: '[]' });
   expect(await runQuorate('backups', `file://${dir}`, '--check')).toMatchObject({ exitCode: 1 });
 });
@@ -56,7 +56,7 @@ test.each([
   's3://backups/p?endpoint=http://id:hunter2@127.0.0.1:PORT',
   'sftp://id:hunter2@127.0.0.1:PORT/p',
   'file:///no/such/folder?key=hunter2',
-])('no error quotes the secret in %s', async (template) => {
+])('no error message reveals the secret in %s', async (template) => {
   const url = template.replace('PORT', String(server.port));
   for (const args of [
     ['backups', url],

@@ -23,12 +23,12 @@ let dirs = 0;
 beforeAll(async () => {
   member = await SoleMember.start(cleanups);
   await member.putAndStop('plain');
-  const keyFile = join(member.place.dir, 'key');
+  const keyFile = join(member.destination.dir, 'key');
   await writeFile(keyFile, randomBytes(32));
   keyFlag = `--key-file=${keyFile}`;
   await member.server.restart([`--backup-key-file=${keyFile}`]);
   await until('a second snapshot', async () => (await member.objects('snapshot')).length === 2, 60_000);
-  await member.place.untilHolds(await member.put('a'));
+  await member.destination.untilHolds(await member.put('a'));
   revision = await member.put('b');
   await member.stop();
   const path = (await member.objects('log')).at(-1)!;
@@ -40,34 +40,34 @@ afterAll(async () => {
 });
 
 function restore(url: string, ...flags: readonly string[]): Promise<CommandResult> {
-  return runQuorate('restore', '--from', url, '--data-dir', join(member.place.dir, `dir${dirs++}`), ...flags);
+  return runQuorate('restore', '--from', url, '--data-dir', join(member.destination.dir, `dir${dirs++}`), ...flags);
 }
 
 async function copyOfBackup(): Promise<string> {
-  const copy = join(member.place.dir, `dir${dirs++}`);
-  await cp(join(member.place.dir, 'backup'), copy, { recursive: true });
+  const copy = join(member.destination.dir, `dir${dirs++}`);
+  await cp(join(member.destination.dir, 'backup'), copy, { recursive: true });
   return copy;
 }
 
-test('a future --at-time restores the newest state under its own time, with a warning', async () => {
-  const { exitCode, out, error } = await restore(member.place.url, keyFlag, '--at-time', '2999-01-01 05:30:00 +0530');
+test("a future --at-time restores the newest state, reports that state's time, and warns", async () => {
+  const { exitCode, out, error } = await restore(member.destination.url, keyFlag, '--at-time', '2999-01-01 05:30:00 +0530');
   expect(exitCode).toBe(0);
   expect(out).toContain(`Revision ${revision} of ${new Date(lastLog.end.timeMs).toISOString()}`);
   expect(error).toContain('Warning: --at-time 2999-01-01T00:00:00.000Z is in the future');
 });
 
 test('--key-file can be repeated, and accepts a plain generation only with "none"', async () => {
-  const { url } = member.place;
+  const { url } = member.destination;
   const partial = await runQuorate('backups', url, '--check', keyFlag);
   expect([partial.exitCode, partial.out]).toEqual([1, expect.stringContaining('another key')]);
-  const lines = await member.place.lines('--check', keyFlag, '--key-file=none');
+  const lines = await member.destination.lines('--check', keyFlag, '--key-file=none');
   expect(lines.map(({ state }) => state)).toEqual(['ok', 'ok']);
   expect(await restore(url, keyFlag, '--key-file=none')).toMatchObject({ exitCode: 0, error: '' });
   const refused = await restore(url, keyFlag, keyFlag, '--generation=g00000001');
   expect([refused.exitCode, refused.error]).toEqual([1, expect.stringContaining('add --key-file=none')]);
 });
 
-test('both commands warn of log objects after a gap', async () => {
+test('`restore` and `backups` warn of log objects after a gap', async () => {
   const copy = await copyOfBackup();
   for (const path of (await member.objects('log')).slice(0, -1)) {
     await rm(join(copy, basename(dirname(path)), basename(path)));
@@ -77,7 +77,7 @@ test('both commands warn of log objects after a gap', async () => {
   expect((await restore(`file://${copy}`, keyFlag)).error).toMatch(warning);
 });
 
-test('backups shows a clock jump', async () => {
+test('`quorate backups` reports a clock jump', async () => {
   const copy = await copyOfBackup();
   const { generation, end } = lastLog;
   const [previousMs, timeMs] = [end.timeMs + 1000, end.timeMs + 3_600_000];

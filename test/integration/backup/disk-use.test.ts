@@ -1,41 +1,41 @@
-/** How much of its volume a restore needs: docs/production.md says how large that has to be. */
+/** Checks the disk space that a restore needs, which docs/production.md states. */
 import { lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 
 const KEYS = 6000;
 const AT_A_TIME = 500;
 const VALUE = Buffer.alloc(2000, 'x');
-/** Times the database, with what a log takes. */
+/** As a multiple of the database's size, including the WAL. */
 const PEAK_MAX = 2.5;
-const LOOK_MS = 2;
-/** What stat(2) counts blocks in. */
+const POLL_MS = 2;
+/** The unit of st_blocks in stat(2). */
 const BLOCK_BYTES = 512;
 
-let place: BackupPlace;
+let destination: BackupDestination;
 
 beforeEach(async () => {
-  place = await BackupPlace.make();
+  destination = await BackupDestination.make();
 });
 
-afterEach(() => place.remove());
+afterEach(() => destination.remove());
 
-/** What is really taken below a directory, each file once whatever names it has. */
+/** The allocated bytes below a directory. Hard links count once. */
 function takenBytes(dir: string): number {
   const files = new Map<number, number>();
-  const look = (path: string): void => {
+  const poll = (path: string): void => {
     const found = lstatSync(path, { throwIfNoEntry: false });
-    if (found?.isDirectory() === true) for (const name of readdirSync(path)) look(join(path, name));
+    if (found?.isDirectory() === true) for (const name of readdirSync(path)) poll(join(path, name));
     else if (found !== undefined) files.set(found.ino, found.blocks * BLOCK_BYTES);
   };
-  look(dir);
+  poll(dir);
   return [...files.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-test('a restore needs room for the database twice', { timeout: 120_000 }, async () => {
+test("a restore needs about twice the database's size in disk space", { timeout: 120_000 }, async () => {
   const server = await startQuorate();
   const client = new RawClient(server.endpoint);
   try {
@@ -43,19 +43,19 @@ test('a restore needs room for the database twice', { timeout: 120_000 }, async 
       await Promise.all(Array.from({ length: AT_A_TIME }, (_, i) => client.put({ key: `k${at + i}`, value: VALUE })));
     }
     await server.kill();
-    await server.restart([`--backup-to=${place.url}`, '--backup-interval=100ms']);
-    // The first snapshot holds all of that, and some entries of the log follow it.
-    await place.untilHolds(KEYS + 1);
+    await server.restart([`--backup-to=${destination.url}`, '--backup-interval=100ms']);
+    // The first snapshot holds all of these keys, and some log entries follow it.
+    await destination.untilHolds(KEYS + 1);
     const { header } = await client.put({ key: 'later', value: 'x' });
-    await place.untilHolds(header.revision);
+    await destination.untilHolds(header.revision);
   } finally {
     client.close();
     await server.stop();
   }
-  const dataDir = join(place.dir, 'restored1');
+  const dataDir = join(destination.dir, 'restored1');
   let peak = 0;
-  const timer = setInterval(() => (peak = Math.max(peak, takenBytes(dataDir))), LOOK_MS);
-  expect(await place.restore()).toBe(dataDir);
+  const timer = setInterval(() => (peak = Math.max(peak, takenBytes(dataDir))), POLL_MS);
+  expect(await destination.restore()).toBe(dataDir);
   clearInterval(timer);
   const { size } = lstatSync(join(dataDir, 'member', 'snap', 'db'));
   expect(peak / size).toBeLessThan(PEAK_MAX);

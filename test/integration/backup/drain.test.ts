@@ -1,4 +1,4 @@
-/** A pod without a volume that is told to end: its disk goes with it, and the backup has to have everything. */
+/** A pod without a persistent volume receives SIGTERM. Its disk is lost, so the backup must contain every write. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -14,16 +14,16 @@ import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { type S3Proxy, SILENCE } from '../../support/s3-proxy.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 import { startBucket } from './bucket.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-/** For each answer of the bucket: longer than a server waits whose disk stays. */
+/** The latency of each S3 response: longer than a server with a persistent disk would wait. */
 const SLOW_MS = 600;
-/** After which Kubernetes kills a pod. */
+/** Kubernetes kills a pod after this time. */
 const GRACE_MS = 30_000;
-/** What a busy machine adds to the time of a server that has nothing to wait for. */
+/** The time that a server with nothing to wait for may take to exit on a busy machine. */
 const END_MS_MAX = 8000;
 
 const ends: (() => Promise<unknown>)[] = [];
@@ -33,9 +33,9 @@ afterEach(async () => {
 });
 
 async function startPod(): Promise<{ proxy: S3Proxy; server: ServerProcess; client: RawClient; dataDir: string }> {
-  const { proxy, place } = await startBucket(ends);
-  const dataDir = join(place.dir, 'data');
-  const server = await startQuorate({ flags: [`--backup-to=${place.url}`, `--restore-from=${place.url}`], dataDir });
+  const { proxy, destination } = await startBucket(ends);
+  const dataDir = join(destination.dir, 'data');
+  const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, `--restore-from=${destination.url}`], dataDir });
   ends.push(() => server.stop());
   const client = new RawClient(server.endpoint);
   ends.push(() => Promise.resolve(client.close()));
@@ -49,7 +49,7 @@ async function drain(server: ServerProcess): Promise<{ code: number | null; took
   return { code, tookMs: performance.now() - startMs };
 }
 
-test('what was acknowledged is there again, however young the store and slow the bucket', async () => {
+test('SIGTERM drains every acknowledged write into the backup, even for a new store and a slow bucket', async () => {
   const { proxy, server, client, dataDir } = await startPod();
   const keys: string[] = [];
   for (const key of ['first', 'second']) {
@@ -68,7 +68,7 @@ test('what was acknowledged is there again, however young the store and slow the
   }
 });
 
-test('a bucket that does not answer does not keep it until it is killed', async () => {
+test('after SIGTERM, the server exits within the grace period even if the bucket does not respond', async () => {
   const { proxy, server, client } = await startPod();
   proxy.handler = () => Promise.resolve(SILENCE);
   await client.put({ key: 'a', value: 'x' });
@@ -78,14 +78,14 @@ test('a bucket that does not answer does not keep it until it is killed', async 
   expect(server.logTail()).toContain('the server stops before its backup is finished');
 });
 
-test('a folder that hangs when all is in the backup is not waited for', async () => {
-  const place = await BackupPlace.make();
-  ends.push(() => place.remove());
-  const flags = [`--backup-to=${place.url}`, `--restore-from=${place.url}`, '--backup-interval=100ms'];
-  const server = await startQuorate({ flags, dataDir: join(place.dir, 'data') });
+test('after SIGTERM, the server does not wait for a hung backup folder that already holds every write', async () => {
+  const destination = await BackupDestination.make();
+  ends.push(() => destination.remove());
+  const flags = [`--backup-to=${destination.url}`, `--restore-from=${destination.url}`, '--backup-interval=100ms'];
+  const server = await startQuorate({ flags, dataDir: join(destination.dir, 'data') });
   ends.push(() => server.stop());
   expect(await drain(server)).toMatchObject({ code: 0 });
-  const [found] = await listBackup({ store: await openObjectStore(place.url), signal: new AbortController().signal });
+  const [found] = await listBackup({ store: await openObjectStore(destination.url), signal: new AbortController().signal });
   const last = found && lastRestorePoint(found);
   if (found === undefined || last === undefined) throw new Error('nothing was written');
   // The disk needs the entries that the planted objects name: a member refuses a backup that is ahead of it.
@@ -94,11 +94,11 @@ test('a folder that hangs when all is in the backup is not waited for', async ()
   await client.put({ key: 'a', value: 'x' });
   client.close();
   await server.kill();
-  // Two of an hour that is over, which are to become one. To open a pipe that nobody writes into takes for ever.
+  // Two log objects of a past hour, which the writer will merge. Opening a FIFO without a writer blocks forever.
   for (const index of [last.index + 1, last.index + 2]) {
     const end = { ...last, index, term: last.term + 1, timeMs: last.timeMs - 7_200_000 };
     const name = objectText({ kind: 'log', generation: found.name, first: index, end });
-    const path = join(fileURLToPath(place.url), name);
+    const path = join(fileURLToPath(destination.url), name);
     mkdirSync(dirname(path), { recursive: true });
     execFileSync('mkfifo', [path]);
   }

@@ -1,11 +1,11 @@
-/** A restored copy of a cluster that writes into the same place as the cluster itself, which goes on. */
+/** A restored copy of a cluster writes to the same backup destination as the original, which keeps running. */
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { BackupPlace, hashOfDirectory } from './backup-place.ts';
+import { BackupDestination, hashOfDirectory } from './backup-destination.ts';
 
 const ends: (() => Promise<void>)[] = [];
 
@@ -13,8 +13,8 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-async function serve(place: BackupPlace, dataDir: string): Promise<{ server: ServerProcess; client: RawClient }> {
-  const server = await startQuorate({ flags: [`--backup-to=${place.url}`, '--backup-interval=100ms'], dataDir });
+async function serve(destination: BackupDestination, dataDir: string): Promise<{ server: ServerProcess; client: RawClient }> {
+  const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, '--backup-interval=100ms'], dataDir });
   const client = new RawClient(server.endpoint);
   ends.push(async () => {
     client.close();
@@ -24,28 +24,28 @@ async function serve(place: BackupPlace, dataDir: string): Promise<{ server: Ser
 }
 
 test(
-  'what is restored is the newest state, and the output names what else there is',
+  'if two generations share a destination, restore picks the newest state and names the other generation',
   { timeout: 120_000 },
   async () => {
-    const place = await BackupPlace.make();
-    ends.push(() => place.remove());
-    const { client } = await serve(place, join(place.dir, 'original'));
+    const destination = await BackupDestination.make();
+    ends.push(() => destination.remove());
+    const { client } = await serve(destination, join(destination.dir, 'original'));
     const before = await client.put({ key: 'a', value: 'before' });
-    await place.untilHolds(before.header.revision);
-    const copy = await serve(place, await place.restore());
+    await destination.untilHolds(before.header.revision);
+    const copy = await serve(destination, await destination.restore());
     const tried = await copy.client.put({ key: 'a', value: 'tried' });
-    await place.untilHolds(tried.header.revision);
+    await destination.untilHolds(tried.header.revision);
     await copy.server.stop();
 
     const { header } = await client.put({ key: 'a', value: 'after' });
-    const [original, other] = [...new Set((await place.lines()).map(({ generation }) => generation))];
+    const [original, other] = [...new Set((await destination.lines()).map(({ generation }) => generation))];
     await expect
-      .poll(async () => (await place.lines()).find(({ generation }) => generation === original)?.toRevision, {
+      .poll(async () => (await destination.lines()).find(({ generation }) => generation === original)?.toRevision, {
         timeout: 10_000,
       })
       .toBe(Number(header.revision));
-    const dataDir = join(place.dir, 'newest');
-    const output = await quorateOutput('restore', '--from', place.url, '--data-dir', dataDir, '--exact');
+    const dataDir = join(destination.dir, 'newest');
+    const output = await quorateOutput('restore', '--from', destination.url, '--data-dir', dataDir, '--exact');
     const withoutTimes = output.replaceAll(/ of \S+Z/g, '');
     expect(withoutTimes.split('\n')).toEqual([
       `Revision ${header.revision} (${original}) restored to ${dataDir}`,

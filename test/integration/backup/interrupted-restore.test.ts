@@ -43,7 +43,7 @@ afterEach(async () => {
 /** Its backup has a snapshot and a log. */
 async function emptiedMember(): Promise<SoleMember> {
   const member = await SoleMember.start(cleanups, { hasWalDir: true });
-  await member.place.untilHolds(await member.put('first'));
+  await member.destination.untilHolds(await member.put('first'));
   await member.putAndStop('precious');
   await member.loseVolume();
   return member;
@@ -58,7 +58,7 @@ async function startHere(
   const config = configOf([
     ...member.restoreFlags,
     `--wal-dir=${member.volume}/wal`,
-    `--restore-from=${member.place.url}`,
+    `--restore-from=${member.destination.url}`,
   ]);
   const restore = (leave: () => Promise<void>): Promise<void> =>
     restoreAtStart(config, must(config.restoreFrom, 'flag'), access, silentLogger, leave);
@@ -85,7 +85,7 @@ async function startHere(
 
 test('a second server waits for a restore in progress, and a second restore is refused', async () => {
   const member = await emptiedMember();
-  const { server, place, dataDir } = member;
+  const { server, destination, dataDir } = member;
   let second: Promise<void> | undefined;
   await startHere(member, {
     ...directoryAccess,
@@ -95,7 +95,7 @@ test('a second server waits for a restore in progress, and a second restore is r
       await expect.poll(() => server.logTail(), { timeout: 60_000 }).toMatch(/; waiting until|ready to serve/);
       expect(contentsOf(dataDir)).toEqual(before);
       for (const command of [
-        ['restore', `--from=${place.url}`],
+        ['restore', `--from=${destination.url}`],
         ['snapshot', 'restore', import.meta.filename],
       ]) {
         expect((await runQuorate(...command, ...member.restoreFlags)).error).toContain('in use by another process');
@@ -109,7 +109,7 @@ test('a second server waits for a restore in progress, and a second restore is r
   expect(fs.readdirSync(dataDir)).toEqual(['member']);
 });
 
-/** Adds a copy of `volume` to `copies` before each file operation of `run` that finds other names or sizes. */
+/** Before each file operation of `run`, adds a copy of `volume` to `copies` if file names or sizes have changed. */
 async function copyAtEachOperation(
   volume: string,
   copies: Map<string, string>,

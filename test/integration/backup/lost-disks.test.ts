@@ -6,12 +6,12 @@ import { SELF_CHECK_PARAMETER } from '#core/base/self-check.ts';
 import { sample } from '../../support/metrics.ts';
 import { quorateOutput, runQuorate } from '../../support/run-subcommand.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-async function startCluster(size: number): Promise<{ backup: BackupPlace; cluster: TestCluster }> {
-  const backup = await BackupPlace.make();
+async function startCluster(size: number): Promise<{ backup: BackupDestination; cluster: TestCluster }> {
+  const backup = await BackupDestination.make();
   const flags = [`--backup-to=${backup.url}`, '--backup-interval=100ms'];
   const cluster = await TestCluster.start(
     Array.from({ length: size }, () => 'quorate'),
@@ -25,7 +25,7 @@ async function startCluster(size: number): Promise<{ backup: BackupPlace; cluste
   return { backup, cluster };
 }
 
-async function putAndBackUp({ client }: ClusterMember, backup: BackupPlace): Promise<number> {
+async function putAndBackUp({ client }: ClusterMember, backup: BackupDestination): Promise<number> {
   const { header } = await vi.waitFor(() => client.put({ key: 'k', value: 'v' }), 30_000);
   await backup.untilHolds(header.revision);
   return Number(header.revision);
@@ -41,7 +41,7 @@ async function emptyDisk({ server }: ClusterMember): Promise<void> {
   await mkdir(server.dataDir);
 }
 
-test('inspect compares a survivor with the backup, and a member without data refuses to bootstrap', async () => {
+test('`inspect` compares a surviving member with the backup, and a member without data refuses to bootstrap', async () => {
   const { backup, cluster } = await startCluster(3);
   const [first, second, lagging] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   await putAndBackUp(first, backup);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';
 import { DATABASE_FILE } from '#adapters/storage/database-files.ts';
 
@@ -25,7 +25,7 @@ async function makeFiles(dir: string, ...paths: readonly string[]): Promise<void
   }
 }
 
-test('restores into a prepared directory, beside other files, and keeps them', async () => {
+test('--restore-from restores into an existing directory and keeps the other files in it', async () => {
   const member = await SoleMember.start(cleanups);
   const { dataDir, server } = member;
   expect(existsSync(join(dataDir, 'member/automatic-restore'))).toBe(false);
@@ -52,7 +52,7 @@ test('restores into a prepared directory, beside other files, and keeps them', a
   expect(await member.refusal()).toContain('is a symbolic link or a mount point');
 });
 
-test('with a separate WAL directory, never discards a WAL and never bootstraps over a blank database', async () => {
+test('--restore-from with a separate WAL directory never discards a WAL or bootstraps over a blank database', async () => {
   const member = await SoleMember.start(cleanups, { hasWalDir: true });
   const { dataDir, server } = member;
   const walDir = join(member.volume, 'wal');
@@ -80,7 +80,7 @@ test('with a separate WAL directory, never discards a WAL and never bootstraps o
   expect([await member.value(), server.logTail().includes('restoring them')]).toEqual(['two', false]);
 });
 
-test('cleans up after a restore that was killed before or after its final rename', async () => {
+test('--restore-from cleans up after a restore that was killed before or after its final rename', async () => {
   const member = await SoleMember.start(cleanups, { hasWalDir: true });
   const { dataDir, server, volume } = member;
   await member.putAndStop('precious');
@@ -97,7 +97,7 @@ test('cleans up after a restore that was killed before or after its final rename
   expect([await member.value(), await readdir(dataDir)]).toEqual(['precious', ['member']]);
 });
 
-test('refuses an incomplete backup, unless a flag accepts the older state', async () => {
+test('--restore-from refuses an incomplete backup, unless a flag accepts the older state', async () => {
   const member = await SoleMember.start(cleanups);
   const { server } = member;
   await member.putAndStop('first generation');
@@ -110,19 +110,19 @@ test('refuses an incomplete backup, unless a flag accepts the older state', asyn
 
   await rm(newer);
   expect(await member.refusal()).toMatch(/incomplete: generation g00000002\S+ has log .* no snapshot/);
-  await rename(older, join(member.place.dir, 'hidden'));
+  await rename(older, join(member.destination.dir, 'hidden'));
   expect(await member.refusal('--restore-allow-incomplete')).toContain('lists objects but no snapshot');
   expect(existsSync(member.dataDir)).toBe(false);
 
-  await rename(join(member.place.dir, 'hidden'), older);
+  await rename(join(member.destination.dir, 'hidden'), older);
   await server.restart(['--restore-allow-incomplete']);
   expect(await member.value()).toBe('first generation');
   expect(server.logTail()).toContain('the restored state ends at revision 2');
 });
 
-test('refuses a damaged log object instead of stopping before it', async () => {
+test('--restore-from refuses a damaged log object instead of stopping before it', async () => {
   const member = await SoleMember.start(cleanups);
-  await member.place.untilHolds(await member.put('old'));
+  await member.destination.untilHolds(await member.put('old'));
   await member.putAndStop('new');
   await member.loseVolume();
   await flipBit((await member.objects('log')).at(-1) ?? '');
@@ -131,9 +131,9 @@ test('refuses a damaged log object instead of stopping before it', async () => {
   expect(await member.value()).toBe('old');
 });
 
-test('encryption can be turned on and the key rotated', async () => {
+test('--restore-from works after backup encryption is enabled and after its key is rotated', async () => {
   const member = await SoleMember.start(cleanups);
-  const [first, second] = [join(member.place.dir, 'key1'), join(member.place.dir, 'key2')];
+  const [first, second] = [join(member.destination.dir, 'key1'), join(member.destination.dir, 'key2')];
   for (const file of [first, second]) await writeFile(file, randomBytes(32).toString('hex'));
   const restoreWith = async (expected: string, next: string, ...flags: readonly string[]): Promise<void> => {
     await member.server.restart(flags);
@@ -151,7 +151,7 @@ test('encryption can be turned on and the key rotated', async () => {
   await restoreWith('plain again', 'done', `--backup-key-file=${second}`, '--restore-key-files=none');
 });
 
-test('refuses the backup of a cluster with other voters, unless a flag confirms that they are gone', async () => {
+test('--restore-from refuses the backup of a cluster with other voters, unless a flag confirms that they are gone', async () => {
   const member = await SoleMember.start(cleanups);
   await member.put('with a learner');
   const learner = { peerURLs: [`http://127.0.0.1:${await freePort()}`], isLearner: true };
@@ -163,14 +163,14 @@ test('refuses the backup of a cluster with other voters, unless a flag confirms 
   await member.stop();
   await member.loseVolume();
 
-  const place = await BackupPlace.make();
-  cleanups.push(() => place.remove());
-  const flags = [`--backup-to=${place.url}`, '--backup-interval=100ms'];
+  const destination = await BackupDestination.make();
+  cleanups.push(() => destination.remove());
+  const flags = [`--backup-to=${destination.url}`, '--backup-interval=100ms'];
   const cluster = await TestCluster.start(['quorate', 'quorate'], flags);
   cleanups.push(() => cluster.stop());
   const { header } = await (await cluster.leader()).client.put({ key: 'k', value: 'of two' });
-  await place.untilHolds(header.revision);
-  const from = `--restore-from=${place.url}`;
+  await destination.untilHolds(header.revision);
+  const from = `--restore-from=${destination.url}`;
   expect(await member.refusal(from)).toMatch(/2 voters \(m1, m2\).*--restore-other-voters-gone/);
   expect(existsSync(member.dataDir)).toBe(false);
   await member.server.restart([from, '--restore-other-voters-gone']);

@@ -9,7 +9,7 @@ import type { Target } from '#adapters/backup/target.ts';
 import { restoreBackup, type Restored } from '#member/restore/restore-backup.ts';
 import { directoryAccess } from '#member/offline/offline-member.ts';
 import { until } from '../../support/until.ts';
-import { hashOfDirectory } from './backup-place.ts';
+import { hashOfDirectory } from './backup-destination.ts';
 import { SoleMember, flipBit, type Cleanups } from './sole-member.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -26,10 +26,10 @@ let restores = 0;
 beforeAll(async () => {
   member = await SoleMember.start(cleanups);
   await member.untilLogged('wrote a snapshot');
-  for (const value of ['a', 'b']) await member.place.untilHolds(await member.put(value));
+  for (const value of ['a', 'b']) await member.destination.untilHolds(await member.put(value));
   for (let i = 0; i < FILLER.puts; i++) await member.put(noise(FILLER.bytes));
   await until('a second snapshot', async () => (await member.objects('snapshot')).length === 2, 60_000);
-  await member.place.untilHolds(await member.put('c'));
+  await member.destination.untilHolds(await member.put('c'));
   lastRevision = await member.put('d');
   await member.stop();
 });
@@ -43,9 +43,9 @@ function noise(bytes: number): string {
 }
 
 async function restore(target: Target): Promise<Restored & { hash: number }> {
-  const dataDir = join(member.place.dir, `result${++restores}`);
+  const dataDir = join(member.destination.dir, `result${++restores}`);
   const restored = await restoreBackup({
-    store: await openObjectStore(member.place.url),
+    store: await openObjectStore(member.destination.url),
     key: undefined,
     target,
     exact: true,
@@ -75,7 +75,7 @@ async function whileAltered(
   }
 }
 
-test('falls back to the older snapshot and the log, and says so', async () => {
+test('if the newest snapshot is damaged, restore falls back to the older snapshot and the log, and reports it', async () => {
   const intact = await restore({});
   expect(intact).toMatchObject({ revision: lastRevision, warnings: [] });
   await whileAltered([(await member.objects('snapshot'))[1]], flipBit, async () => {
@@ -85,7 +85,7 @@ test('falls back to the older snapshot and the log, and says so', async () => {
   });
 });
 
-test('refuses if the fallback would end early, and names the state that remains', async () => {
+test('restore refuses a fallback that would lose recent writes, and names the state that is still restorable', async () => {
   const [snapshots, logs] = [await member.objects('snapshot'), await member.objects('log')];
   await whileAltered([snapshots[1], logs[1]], flipBit, async () => {
     await expect(restore({})).rejects.toThrow(/no other objects reach revision \d+: .* --at-revision=2$/);
@@ -93,7 +93,7 @@ test('refuses if the fallback would end early, and names the state that remains'
   });
 });
 
-test('warns of a gap before the newest log object', async () => {
+test('restore warns of a gap before the newest log object', async () => {
   await whileAltered([(await member.objects('log')).at(-2)], rm, async () => {
     const { revision, warnings } = await restore({});
     expect(revision).toBeLessThan(lastRevision);
@@ -101,7 +101,7 @@ test('warns of a gap before the newest log object', async () => {
   });
 });
 
-test('warns of a gap that the requested time lies in', async () => {
+test('restore warns if the requested time lies in a gap', async () => {
   const { timeMs } = await restore({});
   await whileAltered([(await member.objects('log')).at(-2)], rm, async () => {
     const { warnings } = await restore({ timeMs: timeMs - 1 });
@@ -109,8 +109,8 @@ test('warns of a gap that the requested time lies in', async () => {
   });
 });
 
-test('reports the time of the state that it reached, not the requested one', async () => {
-  const store = await openObjectStore(member.place.url);
+test('restore reports the time of the state that it reached, not the requested time', async () => {
+  const store = await openObjectStore(member.destination.url);
   const [generation] = await listBackup({ store, signal: new AbortController().signal });
   const [a = 0, b = 0] = [2, 3].map(
     (revision) => generation?.logs.find(({ end }) => end.revision === revision)?.end.timeMs,

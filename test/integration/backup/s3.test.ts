@@ -1,4 +1,4 @@
-/** A backup in a bucket: through an outage, and back from it when all else is lost. */
+/** A backup in an S3 bucket: across an outage, and as the only surviving copy. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -16,17 +16,17 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-test('a member writes its backup into a bucket, and comes back from it', async () => {
-  const { proxy, place } = await startBucket(ends);
-  const dataDir = join(place.dir, 'data');
-  const flags = [`--backup-to=${place.url}`, '--backup-interval=100ms', `--restore-from=${place.url}`];
+test('a member writes its backup to an S3 bucket and is restored from it', async () => {
+  const { proxy, destination } = await startBucket(ends);
+  const dataDir = join(destination.dir, 'data');
+  const flags = [`--backup-to=${destination.url}`, '--backup-interval=100ms', `--restore-from=${destination.url}`];
   const server = await startQuorate({ flags, dataDir });
   ends.push(() => server.stop());
   const client = new RawClient(server.endpoint);
   ends.push(() => Promise.resolve(client.close()));
 
   const first = await client.put({ key: 'a', value: 'before' });
-  await place.untilHolds(first.header.revision);
+  await destination.untilHolds(first.header.revision);
 
   const silence = Promise.withResolvers<void>();
   proxy.handler = async () => {
@@ -44,8 +44,8 @@ test('a member writes its backup into a bucket, and comes back from it', async (
 
   proxy.handler = undefined;
   const last = await client.put({ key: 'b', value: 'after' });
-  await place.untilHolds(last.header.revision);
-  expect((await place.lines('--check')).map(({ state }) => state)).toEqual(['ok']);
+  await destination.untilHolds(last.header.revision);
+  expect((await destination.lines('--check')).map(({ state }) => state)).toEqual(['ok']);
 
   await server.kill();
   await rm(dataDir, { recursive: true });
@@ -56,15 +56,15 @@ test('a member writes its backup into a bucket, and comes back from it', async (
 });
 
 test('doctor reports a bucket that damages objects, and one that omits them from its listing', async () => {
-  const { proxy, place } = await startBucket(ends);
+  const { proxy, destination } = await startBucket(ends);
   // The writer checks the listing after each snapshot, and reads the snapshot back before it removes an older one.
   const flags = ['--backup-interval=100ms', '--backup-snapshot-interval=1m', '--backup-keep-snapshots=1'];
-  const clock = new WallClock(join(place.dir, 'clock'));
-  const server = await startQuorate({ flags: [`--backup-to=${place.url}`, ...flags], env: clock.env });
+  const clock = new WallClock(join(destination.dir, 'clock'));
+  const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, ...flags], env: clock.env });
   ends.push(() => server.stop());
   const client = new RawClient(server.endpoint);
   ends.push(() => Promise.resolve(client.close()));
-  await place.untilHolds(1);
+  await destination.untilHolds(1);
 
   proxy.handler = async ({ method, url, forward }) => {
     const response = await forward();
@@ -86,7 +86,7 @@ test('doctor reports a bucket that damages objects, and one that omits them from
   await expectSoon(server, 'backup', /^failure .*listing omits objects/);
 });
 
-test('a place that no bucket can have is refused at once', async () => {
+test('an invalid S3 URL is refused at startup', async () => {
   const flags = ['--backup-to=s3://minio:9000/backups'];
   await expect(startQuorate({ flags })).rejects.toThrow('a bucket URL is written as s3://bucket/prefix');
   const { exitCode, error } = await runQuorate('backups', 's3://bucket/x?endpoint=minio');

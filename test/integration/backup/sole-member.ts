@@ -1,44 +1,44 @@
-/** A single member that writes a backup and restores from it, and what tests do to its disk. */
+/** A single member that writes a backup and restores from it, with helpers that alter its disk. */
 import { cp, mkdir, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startQuorate } from '../../support/quorate-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 
 export type Cleanups = (() => Promise<unknown>)[];
 
 export interface SoleMemberOptions {
-  readonly place?: BackupPlace;
+  readonly destination?: BackupDestination;
   /** The WAL is outside the data directory. */
   readonly hasWalDir?: boolean;
 }
 
 export class SoleMember {
-  readonly place: BackupPlace;
+  readonly destination: BackupDestination;
   readonly server: ServerProcess;
   /** Holds the data directory and a separate WAL directory. */
   readonly volume: string;
   readonly dataDir: string;
 
-  private constructor(place: BackupPlace, server: ServerProcess, volume: string) {
-    this.place = place;
+  private constructor(destination: BackupDestination, server: ServerProcess, volume: string) {
+    this.destination = destination;
     this.server = server;
     this.volume = volume;
     this.dataDir = server.dataDir;
   }
 
   static async start(cleanups: Cleanups, options: SoleMemberOptions = {}): Promise<SoleMember> {
-    const place = options.place ?? (await BackupPlace.make());
-    const volume = join(place.dir, 'volume');
+    const destination = options.destination ?? (await BackupDestination.make());
+    const volume = join(destination.dir, 'volume');
     await mkdir(volume);
-    const flags = [`--backup-to=${place.url}`, `--restore-from=${place.url}`, '--backup-interval=100ms'];
+    const flags = [`--backup-to=${destination.url}`, `--restore-from=${destination.url}`, '--backup-interval=100ms'];
     if (options.hasWalDir === true) flags.push(`--wal-dir=${join(volume, 'wal')}`);
-    cleanups.push(() => place.remove());
+    cleanups.push(() => destination.remove());
     const server = await startQuorate({ flags, dataDir: join(volume, 'data'), readyTimeoutMs: 60_000 });
     cleanups.push(() => server.stop());
-    return new SoleMember(place, server, volume);
+    return new SoleMember(destination, server, volume);
   }
 
   /** The flags with which a restore tool makes a data directory for this member. */
@@ -71,7 +71,7 @@ export class SoleMember {
     await this.stop();
   }
 
-  /** A member that is stopped in order finishes its backup. */
+  /** A graceful stop completes the backup. */
   async stop(): Promise<void> {
     this.server.signal('SIGTERM');
     await this.server.exited();
@@ -95,7 +95,7 @@ export class SoleMember {
 
   /** Copies the volume of the stopped member. The returned function rolls the volume back to the copy. */
   async copyVolume(name = 'copy'): Promise<() => Promise<void>> {
-    const copy = join(this.place.dir, name);
+    const copy = join(this.destination.dir, name);
     await cp(this.volume, copy, { recursive: true });
     return async () => {
       await rm(this.volume, { recursive: true });
@@ -105,7 +105,7 @@ export class SoleMember {
 
   /** The paths of a folder backup's objects of one kind, oldest first. */
   async objects(kind: 'snapshot' | 'log'): Promise<string[]> {
-    const root = join(this.place.dir, 'backup');
+    const root = join(this.destination.dir, 'backup');
     const names = await readdir(root, { recursive: true }).catch(() => []);
     return names
       .filter((name) => name.includes(`/${kind}-`))

@@ -36,7 +36,7 @@ async function writeOldThenNew(member: SoleMember, isRestoredBetween: boolean): 
 test.each([
   { what: 'its own generation is ahead', isRestoredBetween: false, hasWalDir: true, expected: AHEAD },
   { what: 'a later generation continued from it', isRestoredBetween: true, hasWalDir: false, expected: CONTINUED },
-])('refuses a volume if $what, until a flag overrides once', async ({ isRestoredBetween, hasWalDir, expected }) => {
+])('a member refuses a volume that is older than the backup ($what), until a flag overrides that once', async ({ isRestoredBetween, hasWalDir, expected }) => {
   const member = await SoleMember.start(cleanups, { hasWalDir });
   const rollBack = await writeOldThenNew(member, isRestoredBetween);
   await rollBack();
@@ -59,9 +59,9 @@ test.each([
   expect(await member.refusal()).toContain('continued from it');
 });
 
-test('starts while its bucket is unreachable, and stops before stale data reaches the backup', async () => {
-  const { proxy, place } = await startBucket(cleanups);
-  const member = await SoleMember.start(cleanups, { place });
+test('a member with a stale volume starts while its bucket is unreachable, and stops before stale data reaches the backup', async () => {
+  const { proxy, destination } = await startBucket(cleanups);
+  const member = await SoleMember.start(cleanups, { destination });
   const { server } = member;
   const startDuringOutage = async (): Promise<void> => {
     proxy.handler = () => Promise.resolve({ status: 403, body: '' });
@@ -73,7 +73,7 @@ test('starts while its bucket is unreachable, and stops before stale data reache
   await startDuringOutage();
   const revision = await member.put('new');
   proxy.handler = undefined;
-  await place.untilHolds(revision);
+  await destination.untilHolds(revision);
   await member.stop();
 
   await rollBack();
@@ -89,7 +89,7 @@ test('starts while its bucket is unreachable, and stops before stale data reache
   expect(await member.value()).toBe('new');
 });
 
-test('honours --force-new-cluster across restarts, but not a flag that was left behind', async () => {
+test('the stale-volume check honours --force-new-cluster across restarts, but not a flag that was left behind', async () => {
   const member = await SoleMember.start(cleanups);
   const rollBack = await writeOldThenNew(member, true);
   await rollBack();
@@ -105,11 +105,11 @@ test('honours --force-new-cluster across restarts, but not a flag that was left 
   expect(await member.refusal('--force-new-cluster')).toMatch(AHEAD);
 });
 
-test.for(['quorate restore', 'etcdutl'])('honours an older state from %s across restarts', async (tool, { skip }) => {
+test.for(['quorate restore', 'etcdutl'])('a member keeps an older state that was deliberately restored by %s, across restarts', async (tool, { skip }) => {
   skip(tool === 'etcdutl' && etcdBinDir() === undefined, NO_ETCD);
   const member = await SoleMember.start(cleanups);
-  const { place, server } = member;
-  const file = join(place.dir, 'old.db');
+  const { destination, server } = member;
+  const file = join(destination.dir, 'old.db');
   await member.put('older');
   const revision = await member.put('old');
   await quorateOutput('snapshot', 'save', file, `--endpoints=${server.endpoint}`);
@@ -119,7 +119,7 @@ test.for(['quorate restore', 'etcdutl'])('honours an older state from %s across 
   if (tool === 'etcdutl') {
     await promisify(execFile)(etcdToolPath('etcdutl'), ['snapshot', 'restore', file, ...member.restoreFlags]);
   } else {
-    const flags = [`--from=${place.url}`, `--at-revision=${revision}`, '--exact', ...member.restoreFlags];
+    const flags = [`--from=${destination.url}`, `--at-revision=${revision}`, '--exact', ...member.restoreFlags];
     await quorateOutput('restore', ...flags);
   }
   await server.restart(NO_BACKUP);
@@ -133,16 +133,16 @@ test.for(['quorate restore', 'etcdutl'])('honours an older state from %s across 
   expect(await member.refusal()).toMatch(CONTINUED);
 });
 
-test('starts after a key rotation, and beside the generation of an unrelated cluster', async () => {
+test('the stale-volume check passes after a key rotation, and beside the generation of an unrelated cluster', async () => {
   const member = await SoleMember.start(cleanups);
-  const { place, server } = member;
+  const { destination, server } = member;
   await member.putAndStop('real');
   await member.loseVolume();
   await server.restart();
   await member.stop();
   // As left by a release that kept no records.
   for (const name of ['automatic-restore', 'supersedes-backup']) await rm(join(member.dataDir, 'member', name));
-  const keyFile = join(place.dir, 'key');
+  const keyFile = join(destination.dir, 'key');
   await writeFile(keyFile, randomBytes(32).toString('hex'));
   await server.restart([`--backup-key-file=${keyFile}`]);
   await member.stop();
@@ -158,9 +158,9 @@ test('starts after a key rotation, and beside the generation of an unrelated clu
   expect(await member.value()).toBe('real');
 });
 
-test('refuses a stale volume after encryption was turned on and off again', async () => {
+test('a member refuses a stale volume after backup encryption was turned on and off again', async () => {
   const member = await SoleMember.start(cleanups);
-  const keyFile = join(member.place.dir, 'key');
+  const keyFile = join(member.destination.dir, 'key');
   await writeFile(keyFile, randomBytes(32).toString('hex'));
   await member.putAndStop('plain');
   await member.server.restart([`--backup-key-file=${keyFile}`]);
@@ -171,7 +171,7 @@ test('refuses a stale volume after encryption was turned on and off again', asyn
   expect(await member.refusal()).toMatch(AHEAD);
 });
 
-test('refuses a volume that was bootstrapped empty without the flags', async () => {
+test('a member refuses a volume that was bootstrapped empty without the backup flags', async () => {
   const member = await SoleMember.start(cleanups);
   await member.putAndStop('real');
   await member.loseVolume();
@@ -180,12 +180,12 @@ test('refuses a volume that was bootstrapped empty without the flags', async () 
   expect(await member.refusal()).toContain('the directory never held a key');
 });
 
-test("takes over etcd's directory, and refuses it once the backup has moved on", async ({ skip }) => {
+test("a member migrates etcd's directory, and refuses that directory once the backup is ahead of it", async ({ skip }) => {
   skip(etcdBinDir() === undefined, NO_ETCD);
   const member = await SoleMember.start(cleanups);
   await member.server.kill();
   await member.loseVolume();
-  await rm(join(member.place.dir, 'backup'), { recursive: true, force: true });
+  await rm(join(member.destination.dir, 'backup'), { recursive: true, force: true });
   const etcd = await startEtcd({ dataDir: member.dataDir });
   cleanups.push(() => etcd.stop());
   const client = new RawClient(etcd.endpoint);
@@ -200,7 +200,7 @@ test("takes over etcd's directory, and refuses it once the backup has moved on",
   expect(await member.refusal()).toContain('older than the backup');
 });
 
-test('the backup stays restorable after an override if it was ahead by elections only', async () => {
+test('the backup stays restorable after a stale-volume override, if it was ahead only by election entries', async () => {
   const member = await SoleMember.start(cleanups);
   await member.putAndStop('old');
   const rollBack = await member.copyVolume();

@@ -5,7 +5,7 @@ import { TestCluster, Writer } from '../../support/test-cluster.ts';
 import { text, under } from '../../support/values.ts';
 import { startBucket } from './bucket.ts';
 
-/** Some dozens of undo's txns. */
+/** Enough for a few dozen of undo's txns. */
 const KEYS = 5000;
 const ends: (() => Promise<unknown>)[] = [];
 
@@ -13,13 +13,13 @@ afterAll(async () => {
   for (const end of ends.reverse()) await end();
 });
 
-test('every key is written exactly once, although the leader is killed midway', async () => {
-  const { place } = await startBucket(ends);
-  const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [`--backup-to=${place.url}`]);
+test('undo from a backup writes every key exactly once, although the leader is killed midway', async () => {
+  const { destination } = await startBucket(ends);
+  const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [`--backup-to=${destination.url}`]);
   ends.push(() => cluster.stop());
   const leader = await cluster.leader();
   const { client, server } = (await cluster.followers())[0]!;
-  await place.untilHolds(1);
+  await destination.untilHolds(1);
   for (let from = 0; from < KEYS; from += 100) {
     const keys = Array.from({ length: 100 }, (_, i) => `app/${from + i}`);
     await client.txn({ success: keys.map((key) => ({ request_put: { key, value: `value of ${key}` } })) });
@@ -31,7 +31,7 @@ test('every key is written exactly once, although the leader is killed midway', 
   watch.send({ create_request: under('app/') });
   await watch.next();
 
-  const args = [`--endpoints=${server.endpoint}`, `--from=${place.url}`, '--prefix=app/', '--apply'];
+  const args = [`--endpoints=${server.endpoint}`, `--from=${destination.url}`, '--prefix=app/', '--apply'];
   const undone = runQuorate('undo', ...args, `--to-revision=${revision - 1n}`);
   await watch.next(60_000);
   leader.server.signal('SIGKILL');

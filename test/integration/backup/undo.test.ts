@@ -9,7 +9,7 @@ import { storedObject } from '../../support/kubernetes-values.ts';
 import { runQuorate, type CommandResult } from '../../support/run-subcommand.ts';
 import { Target } from '../../support/target.ts';
 import { text, under } from '../../support/values.ts';
-import { BackupPlace } from './backup-place.ts';
+import { BackupDestination } from './backup-destination.ts';
 import { flipBit } from './sole-member.ts';
 
 /** More than a slice of the replayed history holds. */
@@ -23,8 +23,8 @@ const PEER = [
   '--initial-cluster-token=same',
 ];
 
-let keys: BackupPlace;
-let place: BackupPlace;
+let keys: BackupDestination;
+let destination: BackupDestination;
 let own: Target;
 let keyFlag: string;
 let generation: string;
@@ -36,7 +36,7 @@ function undo(target: Target, ...args: string[]): Promise<CommandResult> {
     'undo',
     `--endpoints=${target.server.endpoint}`,
     '--dial-timeout=30s',
-    `--from=${place.url}`,
+    `--from=${destination.url}`,
     keyFlag,
     ...args,
   );
@@ -52,14 +52,14 @@ async function countOf(target: Target): Promise<number> {
 }
 
 beforeAll(async () => {
-  keys = await BackupPlace.make();
+  keys = await BackupDestination.make();
   const keyFile = join(keys.dir, 'key');
   await writeFile(keyFile, randomBytes(32));
   await mkdir(join(keys.dir, 'tmp'));
   keyFlag = `--key-file=${keyFile}`;
-  place = await BackupPlace.make({ keyFlags: [keyFlag] });
-  own = await Target.start('quorate', { flags: [...PEER, `--backup-to=${place.url}`, `--backup-key-file=${keyFile}`] });
-  await place.untilHolds(1);
+  destination = await BackupDestination.make({ keyFlags: [keyFlag] });
+  own = await Target.start('quorate', { flags: [...PEER, `--backup-to=${destination.url}`, `--backup-key-file=${keyFile}`] });
+  await destination.untilHolds(1);
   await own.client.put({ key: 'witness', value: 'own' });
   for (let from = 0; from < KEYS; from += 100) {
     await own.client.txn({
@@ -71,37 +71,37 @@ beforeAll(async () => {
     success: [{ request_put: { key: 'app/0', value: 'never' } }],
   });
   before = Number((await own.client.put({ key: 'app/0', value: 'second' })).header.revision);
-  await place.untilHolds(before);
+  await destination.untilHolds(before);
   beforeTime = new Date().toISOString();
   await sleep(5);
   await deleteAndCompact();
-  await place.untilHolds(before + 2);
-  generation = `--generation=${(await place.lines())[0]!.generation}`;
+  await destination.untilHolds(before + 2);
+  generation = `--generation=${(await destination.lines())[0]!.generation}`;
 });
 
 afterAll(async () => {
   await own.stop();
-  await place.remove();
+  await destination.remove();
   await keys.remove();
 });
 
-test('lists the deletion with its time', async () => {
+test('`undo` lists a compacted deletion and its time from the backup', async () => {
   const { out } = await undo(own);
   expect(out).toMatch(new RegExp(`^20\\S+Z +${KEYS} .* --prefix=app/ --to-revision=${before}$`, 'm'));
 });
 
-test('history needs no server, and omits a txn that failed', async () => {
-  const { out } = await runQuorate('history', 'app/0', `--from=${place.url}`, keyFlag);
+test('`history` reads the backup without a server, and omits a txn that failed', async () => {
+  const { out } = await runQuorate('history', 'app/0', `--from=${destination.url}`, keyFlag);
   expect(out).toMatch(
     new RegExp(
       `DETAILS\\n3 +20\\S+ +created +1 +5 B\\n${before} +20\\S+ +modified +2 +6 B\\n${before + 1} +20\\S+ +deleted\\nSearched`,
     ),
   );
-  expect((await runQuorate('history', 'app/0', `--from=${place.url}`)).error).toContain('give its key file');
+  expect((await runQuorate('history', 'app/0', `--from=${destination.url}`)).error).toContain('give its key file');
 });
 
 test.each(['revision', 'time', 'row'])(
-  'restores to a %s, can be repeated, and leaves no temporary files',
+  '`undo` restores keys from the backup to a %s, can be repeated, and leaves no temporary files',
   async (kind) => {
     const args = ['--prefix=app/', kind === 'time' ? `--to-time=${beforeTime}` : `--to-revision=${before}`, '--apply'];
     if (kind === 'row') args.push(`--deletion=${before + 1}`);
@@ -119,7 +119,7 @@ test.each(['revision', 'time', 'row'])(
   },
 );
 
-test('restores a namespace whose termination spans several compactions', async () => {
+test('`undo` restores a Kubernetes namespace whose termination spans several compactions', async () => {
   const [namespace, claim] = ['/t/namespaces/shop', '/t/persistentvolumeclaims/shop/data'];
   const object = { apiVersion: 'v1', kind: 'Thing', name: 'a' };
   const [active, terminating] = [storedObject(object), storedObject({ ...object, deletionSeconds: 1 })];
@@ -135,10 +135,10 @@ test('restores a namespace whose termination spans several compactions', async (
   );
 });
 
-test('refuses a damaged or incomplete backup instead of restoring an older state', async () => {
+test('`undo` refuses a damaged or incomplete backup instead of restoring an older state', async () => {
   const copy = join(keys.dir, 'copy');
-  await place.untilHolds((await own.client.status()).header.revision);
-  await cp(join(place.dir, 'backup'), copy, { recursive: true });
+  await destination.untilHolds((await own.client.status()).header.revision);
+  await cp(join(destination.dir, 'backup'), copy, { recursive: true });
   const logs = (await readdir(copy, { recursive: true })).filter((name) => name.includes('/log-')).sort();
   const args = [`--from=file://${copy}`, generation, '--prefix=app/', `--to-revision=${before}`, '--apply'];
   await flipBit(join(copy, logs[0]!));
@@ -149,7 +149,7 @@ test('refuses a damaged or incomplete backup instead of restoring an older state
   expect(await countOf(own)).toBe(0);
 });
 
-test("refuses another cluster's backup, even with the same cluster ID, unless that is allowed", async () => {
+test("`undo` refuses another cluster's backup, even with the same cluster ID, unless a flag allows it", async () => {
   const other = await Target.start('quorate', { flags: PEER });
   try {
     expect(other.clusterId).toBe(own.clusterId);

@@ -1,4 +1,4 @@
-/** Three quorate processes as one cluster: replication, elections, restarts, reads, leases and changes of the members. */
+/** A cluster of three quorate processes: replication, elections, restarts, reads, leases and membership changes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -13,7 +13,7 @@ async function read(member: ClusterMember, key: string): Promise<string | undefi
   return kvs[0] === undefined ? undefined : text(kvs[0].value);
 }
 
-/** Linearizable reads may be told that the leader changed: then they are made again, as clients do. */
+/** Retries as clients do, because a linearizable read may fail with "leader changed". */
 async function eventually<T>(action: () => Promise<T>, timeoutMs = 15_000): Promise<T> {
   const deadline = Date.now() + timeoutMs;
   for (;;) {
@@ -26,7 +26,7 @@ async function eventually<T>(action: () => Promise<T>, timeoutMs = 15_000): Prom
   }
 }
 
-describe('three members', () => {
+describe('a cluster of three members', () => {
   let cluster: TestCluster;
 
   beforeAll(async () => {
@@ -37,7 +37,7 @@ describe('three members', () => {
     await cluster?.stop();
   });
 
-  test('have one leader, one cluster id and a cluster version', async () => {
+  test('agrees on one leader, one cluster ID and a cluster version', async () => {
     const leader = await cluster.leader();
     const lists = await Promise.all(cluster.members.map(({ client }) => client.memberList({ linearizable: true })));
     expect(new Set(lists.map(({ header }) => header.cluster_id)).size).toBe(1);
@@ -50,7 +50,7 @@ describe('three members', () => {
       .toMatchObject({ etcdcluster: '3.7.0' });
   });
 
-  test('a write through any member is read at once through every other', async () => {
+  test('a write through any member is immediately readable through every other', async () => {
     for (const [i, writer] of cluster.members.entries()) {
       await writer.client.put({ key: `from ${i}`, value: `value ${i}` });
       for (const reader of cluster.members) expect(await read(reader, `from ${i}`)).toBe(`value ${i}`);
@@ -58,7 +58,7 @@ describe('three members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('what a follower applied is served there without asking the leader', async () => {
+  test('a serializable read on a follower sees a write made through that follower', async () => {
     const [follower] = await cluster.followers();
     await follower?.client.put({ key: 'local', value: 'x' });
     const { kvs } = (await follower?.client.range({ key: 'local', serializable: true })) ?? { kvs: [] };
@@ -90,7 +90,7 @@ describe('three members', () => {
     }
   });
 
-  test('a lock is waited for through one member, and given up through another', async () => {
+  test('a lock that is released through one member is granted to a waiter on another', async () => {
     const [first, second, third] = cluster.members;
     const lock = (member: ClusterMember | undefined, timeoutMs = 20_000): Promise<{ key: Uint8Array }> => {
       if (member === undefined) throw new Error('a member is missing');
@@ -106,7 +106,7 @@ describe('three members', () => {
       .toBe(1n);
   });
 
-  test('only a voter can be given the leadership, and only by the leader', async () => {
+  test('MoveLeader works only on the leader, and only with a voter as the target', async () => {
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const target = follower as ClusterMember;
@@ -118,7 +118,7 @@ describe('three members', () => {
     expect(await cluster.leader()).toBe(target);
   });
 
-  test('the leader is killed under load: another takes over, nothing acknowledged is lost', async () => {
+  test('when the leader is killed under load, another is elected and no acknowledged write is lost', async () => {
     const leader = await cluster.leader();
     const survivors = await cluster.followers();
     const writer = new Writer('load/', () => survivors.map(({ client }) => client)).start();
@@ -135,7 +135,7 @@ describe('three members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('a lease outlives its leader, and ends in time under the next', async () => {
+  test('a lease survives the loss of the leader, and expires on time under the next one', async () => {
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const { client } = follower as ClusterMember;
@@ -147,13 +147,13 @@ describe('three members', () => {
     await sleep(Math.max(0, grantedMs + 3500 - Date.now()));
     expect(await eventually(() => read(follower as ClusterMember, 'leased'))).toBe('x');
     await leader.server.restart();
-    // The next leader starts the lease anew, and adds an election timeout.
+    // The next leader restarts the lease's TTL, and adds an election timeout.
     await expect
       .poll(() => read(follower as ClusterMember, 'leased'), { timeout: 12_000, interval: 200 })
       .toBeUndefined();
   });
 
-  test('all are killed at once and come back with everything', async () => {
+  test('all members are killed at once and restart with all data', async () => {
     const writer = new Writer('all/', () => cluster.members.map(({ client }) => client)).start();
     await expect.poll(() => writer.acknowledged.length, { timeout: 15_000 }).toBeGreaterThan(50);
     await Promise.all(cluster.members.map(({ server }) => server.kill()));
@@ -164,7 +164,7 @@ describe('three members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('without a majority nothing is written and nothing linearizable is read', async () => {
+  test('without a quorum, writes and linearizable reads fail', async () => {
     const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await Promise.all([one.server.kill(), two.server.kill()]);
     const options = { timeoutMs: 2500 };
@@ -178,8 +178,8 @@ describe('three members', () => {
     expect(await eventually(() => read(three, 'from 0'))).toBe('value 0');
   });
 
-  // A disk that stands still for a whole election timeout makes a hand-over fail, on a busy machine now and then.
-  test('the leader that is told to stop hands over first', { retry: 2 }, async () => {
+  // On a busy machine, a disk stall of one election timeout occasionally makes the leadership transfer fail.
+  test('a leader that is stopped gracefully transfers leadership first', { retry: 2 }, async () => {
     const leader = await cluster.leader();
     const survivors = await cluster.followers();
     const writer = new Writer('hand-over/', () => survivors.map(({ client }) => client)).start();

@@ -1,4 +1,4 @@
-/** Members that learn from name servers, or from another etcd, with whom they found their cluster. */
+/** Members that discover their initial cluster through DNS, or through an etcd discovery service. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -33,7 +33,7 @@ function commandOf(kind: ServerKind): Command {
   return kind === 'etcd' ? { kind, file: etcdToolPath('etcd'), args: [] } : quorateCommand();
 }
 
-/** What the process says until it has ended by itself. */
+/** The output of the process until it exits by itself. */
 async function outputOf({ file, args }: Command, flags: readonly string[]): Promise<{ code: unknown; out: string }> {
   const dir = await mkdtemp(join(tmpdir(), 'quorate-discovery-'));
   try {
@@ -47,7 +47,7 @@ async function outputOf({ file, args }: Command, flags: readonly string[]): Prom
   }
 }
 
-/** That the servers are one cluster with these peer URLs, and serve. */
+/** Checks that the servers form one working cluster with these peer URLs. */
 async function expectOneCluster(servers: readonly ServerProcess[], peerUrls: readonly string[]): Promise<void> {
   for (const [i, server] of servers.entries()) {
     const client = new RawClient(server.endpoint);
@@ -78,7 +78,7 @@ async function startAll(
 const noNames = await whyNoNameServer();
 if (noNames !== undefined) console.warn(`skipped: discovery by SRV records: ${noNames}`);
 
-describe.skipIf(noNames !== undefined)('by SRV records', () => {
+describe.skipIf(noNames !== undefined)('discovery by DNS SRV records', () => {
   let names: NameServer;
   const certificates = new CertificateFolder();
 
@@ -90,7 +90,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
     certificates.remove();
   });
 
-  /** Members m1, m2 … of which the name server knows. */
+  /** Members m1, m2, … with records on the name server. */
   async function members(kinds: readonly ServerKind[], scheme: 'http' | 'https', suffix: string) {
     const ports: number[] = [];
     for (const _ of kinds) ports.push(await freePort());
@@ -114,7 +114,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
     });
   }
 
-  test.skipIf(!hasEtcd)('one etcd and two quorate found a cluster', async () => {
+  test.skipIf(!hasEtcd)('one etcd member and two quorate members bootstrap a cluster', async () => {
     const found = await members(['etcd', 'quorate', 'quorate'], 'http', 'mixed');
     const servers = await startAll(found);
     await expectOneCluster(
@@ -123,7 +123,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
     );
   });
 
-  test('what a member advertises may be the address of its host', async () => {
+  test('a member may advertise the IP address of the host in its SRV record', async () => {
     const found = await members(['quorate'], 'http', 'address');
     const [port] = found.map(({ url }) => new URL(url).port);
     const servers = await startAll(
@@ -142,10 +142,10 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
     expect(servers[0]?.running).toBe(true);
   });
 
-  test.skipIf(!hasEtcd)('over TLS, without an authority of its own, members are asked for the domain', async () => {
+  test.skipIf(!hasEtcd)('with TLS and no peer CA file, peer certificates are verified against the discovery domain', async () => {
     const found = await members(['etcd', 'quorate', 'quorate'], 'https', 'tls');
     const authority = await certificates.authority('the system');
-    // Neither for m1.… nor for an address: what is verified can only be the domain.
+    // The certificate names neither m1.… nor an address, so only the domain can be verified.
     const issued = await authority.issue('peer', { hosts: [DOMAIN] });
     const tls = [`--peer-cert-file=${issued.certFile}`, `--peer-key-file=${issued.keyFile}`];
     const env = { SSL_CERT_FILE: authority.caFile };
@@ -159,7 +159,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
   test.each([
     ['no records', 'nobody', /error querying DNS SRV records for _etcd-server-ssl-nobody lookup \S+: no such host/],
     ['records of others only', 'others', /cannot find local etcd member "default" in SRV records/],
-  ])('%s: the same error as etcd, and the end', async (_what, suffix, error) => {
+  ])('with %s, the member exits with the same error as etcd', async (_what, suffix, error) => {
     names.hosts.set(`other.${DOMAIN}`, '127.0.0.2');
     names.services.set(`_etcd-server-others._tcp.${DOMAIN}`, [{ target: `other.${DOMAIN}`, port: 1 }]);
     const flags = [
@@ -172,7 +172,7 @@ describe.skipIf(noNames !== undefined)('by SRV records', () => {
     ];
     for (const kind of hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate'] as const)) {
       const { code, out } = await outputOf(names.wrap(commandOf(kind)), flags);
-      // Go's resolver names the server that said so.
+      // Go's resolver includes the DNS server's address in the error.
       expect(out.replaceAll('\\"', '"').replace(/ on [\d.]+:53/g, ''), kind).toMatch(error);
       expect(code, kind).toBe(1);
     }
@@ -191,7 +191,7 @@ const noMixed = await whyNoMixedDiscovery();
 if (noMixed !== undefined)
   console.warn(`skipped: etcd and quorate discovering each other through a registry: ${noMixed}`);
 
-describe('through another etcd', () => {
+describe('discovery through a v3 discovery service', () => {
   const TOKEN = 'a-token';
 
   async function registry(
@@ -211,7 +211,7 @@ describe('through another etcd', () => {
     readonly url: string;
   }
 
-  async function founders(kinds: readonly ServerKind[], discovery: readonly string[]): Promise<MemberIdentity[]> {
+  async function initialMembers(kinds: readonly ServerKind[], discovery: readonly string[]): Promise<MemberIdentity[]> {
     const all: MemberIdentity[] = [];
     for (const [i, kind] of kinds.entries()) {
       const url = `http://127.0.0.1:${await freePort()}`;
@@ -230,13 +230,13 @@ describe('through another etcd', () => {
   const flagsFor = (endpoint: string): string[] => [`--discovery-endpoints=${endpoint}`, `--discovery-token=${TOKEN}`];
 
   test.each(['quorate', ...(hasEtcd ? (['etcd'] as const) : [])] as const)(
-    'three quorate find each other through a %s; who comes again or too late does not get in',
+    'three quorate members find each other through a registry on %s, which refuses a repeated or surplus member',
     async (kind) => {
       const { server, client } = await registry(kind);
       await client.put({ key: sizeKey, value: '3' });
-      // Nobody listens on the first endpoint.
+      // The first endpoint is not listening.
       const discovery = flagsFor(`http://127.0.0.1:1,${server.clientUrl}`);
-      const found = await founders(['quorate', 'quorate', 'quorate'], discovery);
+      const found = await initialMembers(['quorate', 'quorate', 'quorate'], discovery);
       const servers = await startAll(found);
       await expectOneCluster(
         servers,
@@ -259,27 +259,27 @@ describe('through another etcd', () => {
           `--listen-client-urls=http://127.0.0.1:${await freePort()}`,
           '--advertise-client-urls=http://127.0.0.1:1',
         ]);
-      // A founder that has lost its data.
+      // An initial member that has lost its data.
       await servers[1]?.kill();
       expect((await begin(found[1], 'm2')).out).toMatch(/member [0-9a-f]+ has already been bootstrapped/);
-      const [late] = await founders(['quorate'], discovery);
+      const [late] = await initialMembers(['quorate'], discovery);
       const { code, out } = await begin(late, 'm4');
       expect(out).toContain('failed to join discovery cluster (discovery: cluster is full)');
       expect(code).toBe(1);
     },
   );
 
-  test.skipIf(noMixed !== undefined)('two etcd and one quorate found a cluster by one token', async () => {
+  test.skipIf(noMixed !== undefined)('two etcd members and one quorate member bootstrap a cluster with one token', async () => {
     const { server, client } = await registry('quorate');
     await client.put({ key: sizeKey, value: '3' });
-    const found = await founders(['etcd', 'quorate', 'etcd'], flagsFor(server.clientUrl));
+    const found = await initialMembers(['etcd', 'quorate', 'etcd'], flagsFor(server.clientUrl));
     await expectOneCluster(
       await startAll(found),
       found.map(({ url }) => url),
     );
   });
 
-  test('over TLS, with a user and a password', async () => {
+  test('works over TLS, with a user and a password', async () => {
     const certificates = new CertificateFolder();
     started.push({ stop: () => certificates.remove() });
     const authority = await certificates.authority('registry');
@@ -297,7 +297,7 @@ describe('through another etcd', () => {
       `--key-file=${own.keyFile}`,
     ]);
     const discovery = [...flagsFor(server.endpoint), `--discovery-cacert=${authority.caFile}`, '--discovery-user=root'];
-    const [member] = await founders(['quorate'], discovery);
+    const [member] = await initialMembers(['quorate'], discovery);
     if (member === undefined) throw new Error('no member');
     const ports = [
       `--listen-client-urls=http://127.0.0.1:${await freePort()}`,

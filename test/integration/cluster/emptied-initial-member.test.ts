@@ -34,7 +34,7 @@ test(
   },
 );
 
-test('a member that is forced before it has seen a leader admits a new member', { timeout: 60_000 }, async () => {
+test('a member that gets --force-new-cluster before it has seen a leader admits a new member', { timeout: 60_000 }, async () => {
   const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--backend-batch-interval=10ms']);
   onTestFinished(() => cluster.stop());
   const [forced, ...lost] = cluster.members as [ClusterMember, ...ClusterMember[]];

@@ -1,4 +1,6 @@
-/** A member whose disk was replaced comes back under its old id: it helps nobody to forget what it had acknowledged. */
+/**
+ * A member whose disk was replaced returns under its old ID. It must not help to lose writes that it had acknowledged.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -31,19 +33,19 @@ async function valueOn({ client }: ClusterMember, serializable: boolean): Promis
   return kvs[0] && text(kvs[0].value);
 }
 
-describe('an emptied member', () => {
+describe('a member that lost its disk', () => {
   test.each([
     ['of three', ['quorate', 'quorate', 'quorate']],
     ['of two', ['quorate', 'quorate']],
     ...(HAS_ETCD ? ([['beside etcd members', ['quorate', 'etcd', 'etcd']]] as const) : []),
-  ] as const)('%s gets everything again, and votes then', async (_, kinds) => {
+  ] as const)('%s recovers all data, and then votes again', async (_, kinds) => {
     cluster = await TestCluster.start(kinds);
     const [member, other] = cluster.members as [ClusterMember, ClusterMember];
     await other.client.put({ key: 'k', value: 'first' });
     await empty(member);
     await member.server.restart(EXISTING);
     await until('the value on the emptied member', async () => (await valueOn(member, true)) === 'first');
-    // Its vote is needed again when another one is missing.
+    // Its vote is needed again when another member is down.
     const others = cluster.members.filter((one) => one !== member && one !== other);
     for (const { server } of others.slice(0, 1)) await server.kill();
     await until('a write with its help', async () => {
@@ -53,7 +55,7 @@ describe('an emptied member', () => {
     expect(await valueOn(other, false)).toBe('second');
   });
 
-  test('does not elect one that lacks what both it and a third one had acknowledged', async () => {
+  test('does not help to elect a candidate that lacks an acknowledged write', async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate']);
     const [behind, ahead, lost] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await behind.client.put({ key: 'k', value: 'first' });
@@ -69,7 +71,7 @@ describe('an emptied member', () => {
     await expect(valueOn(behind, false)).rejects.toThrow();
     await ahead.server.restart();
     await Promise.all(starts);
-    // Clients that found nobody wait a little before they try again.
+    // A client whose connection was refused backs off before it retries.
     for (const member of cluster.members) {
       await expect.poll(() => valueOn(member, false).catch(String), { timeout: 20_000 }).toBe('second');
     }

@@ -1,4 +1,7 @@
-/** etcdctl on three members: the same commands, through leader and followers, to quorate and to a real etcd print the same. */
+/**
+ * Runs the same etcdctl commands on three-member clusters of quorate and of etcd, through the leader and the followers.
+ * The output must be the same.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -10,9 +13,9 @@ import { until } from '../../support/until.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-/** As long as a member must have been connected to count as healthy. */
+/** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
-/** Elections only where the test wants one, also on a busy machine. */
+/** Long timeouts prevent unplanned elections on a busy machine. */
 const FLAGS = ['--heartbeat-interval=150', '--election-timeout=3000'];
 const ALL = 'm1,m2,m3';
 
@@ -26,7 +29,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
   beforeAll(async () => {
     const started = await Promise.all((['etcd', 'quorate'] as const).map((kind) => ClusterSession.start(kind, FLAGS)));
     sessions.push(...started);
-    await Promise.all(sessions.map((session) => session.handTo('m1')));
+    await Promise.all(sessions.map((session) => session.moveLeaderTo('m1')));
     await Promise.all(sessions.map(versionIsKnown));
   });
 
@@ -34,9 +37,12 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await Promise.all(sessions.map(({ cluster }) => cluster.stop()));
   });
 
-  /** Runs the scenario on both and compares; `expected` are lines that must be there, so that equal nonsense does not pass. */
+  /**
+   * Runs the scenario on both clusters and compares the output. `expected` lines must occur, so that two identical
+   * failures do not pass.
+   */
   function same(name: string, expected: readonly (string | RegExp)[], scenario: Scenario): void {
-    it(`prints the same: ${name}`, { timeout: 120_000 }, async () => {
+    it(`prints the same output for quorate as for etcd: ${name}`, { timeout: 120_000 }, async () => {
       await Promise.all(sessions.map(scenario));
       const [etcd, quorate] = sessions.map((session) => session.take());
       for (const line of expected) expect(etcd).toMatch(line);
@@ -72,14 +78,14 @@ describe.skipIf(!available)('etcdctl on three members', () => {
 
   same('watch through followers', ['PUT', 'DELETE', 'from m3'], async (session) => {
     const tools = ['m1', 'm2', 'm3'].map((name) => session.running(name, ['watch', 'w/', '--prefix', '--prev-kv']));
-    // etcdctl does not tell when its watch is there: a key of its own does, written until all have seen it.
+    // etcdctl does not report when its watch is established, so write a probe key until every watch has seen it.
     await Promise.all(tools.map((tool) => untilWatching(session, tool)));
     const before = tools.map(({ stdout }) => stdout.length);
     for (const name of ['m1', 'm2', 'm3']) await session.run(name, ['put', 'w/key', `from ${name}`]);
     await session.run('m2', ['del', 'w/key']);
     for (const [i, tool] of tools.entries()) {
       await expect.poll(() => tool.stdout.slice(before[i]), { timeout: 15_000 }).toContain('DELETE');
-      // Signs of life of the other tools may come in between.
+      // Ignore the probe events of the other tools.
       const after = tool.stdout.slice(before[i]).replaceAll(/PUT\n(w\/alive\n.*\n)?w\/alive\n.*\n/g, '');
       session.note(`watch through m${i + 1}:\n${after.slice(after.indexOf('PUT'))}\n`);
       await tool.stop();
@@ -124,7 +130,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await expect.poll(() => waitersOf(session, 'resource/'), { timeout: 15_000 }).toBe(0);
   });
 
-  same('elect, through all', [/^first elected/m, /^second elected/m], async (session) => {
+  same('elect through all members', [/^first elected/m, /^second elected/m], async (session) => {
     const first = session.running('m2', ['elect', 'office', 'first']);
     await first.untilLines(2);
     const second = session.running('m3', ['elect', 'office', 'second']);
@@ -143,7 +149,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(0);
   });
 
-  same('members that are refused', [/Peer URLs already exists/, /member not found/, /URLs/], async (session) => {
+  same('membership changes that are refused', [/Peer URLs already exists/, /member not found/, /URLs/], async (session) => {
     await sleep(HEALTHY_MS);
     const used = session.member('m2').peerUrl;
     await session.run('m2', ['member', 'add', 'm4', `--peer-urls=${used}`]);
@@ -162,7 +168,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await session.run(ALL, ['member', 'list'], { sorted: true });
   });
 
-  same('a learner', ['in sync with leader', 'too many learner', 'rpc not supported', 'promoted'], async (session) => {
+  same('a learner is added and promoted', ['in sync with leader', 'too many learner', 'rpc not supported', 'promoted'], async (session) => {
     const url = await announce(session, 'm2', 'm4', '--learner');
     const other = await peerAddress(session, 'OTHER');
     await session.run('m3', ['member', 'add', 'm5', '--learner', `--peer-urls=${other}`]);
@@ -212,7 +218,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await session.run('m3', ['put', 'a', 'after the removal']);
   });
 
-  same('a dead member', ['unhealthy cluster', 'removed from cluster'], async (session) => {
+  same('commands while a member is down', ['unhealthy cluster', 'removed from cluster'], async (session) => {
     const dead = session.member('m3');
     await dead.server.kill();
     const health = await session.run('m1', ['endpoint', 'health', '--cluster'], { quiet: true });
@@ -235,7 +241,7 @@ describe.skipIf(!available)('etcdctl on three members', () => {
   });
 });
 
-/** The cluster version decides what is served; it is agreed on a moment after the start. */
+/** The cluster version determines which features are served. It is decided shortly after the start. */
 async function versionIsKnown({ cluster }: ClusterSession): Promise<void> {
   for (const { server } of cluster.members) {
     await until('the cluster version is agreed on', async () => {
@@ -285,7 +291,7 @@ async function peerAddress(session: ClusterSession, name: string): Promise<strin
   return url;
 }
 
-/** `member add`; the peer URL to start it with. */
+/** Runs `member add`, and returns the new member's peer URL. */
 async function announce(session: ClusterSession, through: string, name: string, ...flags: string[]): Promise<string> {
   const url = await peerAddress(session, name.toUpperCase());
   const added = await session.run(through, ['member', 'add', name, ...flags, `--peer-urls=${url}`], { quiet: true });
@@ -294,7 +300,7 @@ async function announce(session: ClusterSession, through: string, name: string, 
   return url;
 }
 
-/** `lease grant`; its id. */
+/** Runs `lease grant`, and returns the lease ID. */
 async function grant(session: ClusterSession, through: string, seconds: string, name: string): Promise<string> {
   const granted = await session.run(through, ['lease', 'grant', seconds], { quiet: true });
   const id = /lease ([0-9a-f]+) granted/.exec(granted)?.[1] ?? '0';

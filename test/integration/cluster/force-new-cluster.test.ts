@@ -1,4 +1,4 @@
-/** Two of three members are lost: the third one goes on as a cluster of its own, and grows again. */
+/** Two of three members are lost. The third continues as a single-member cluster, and grows again. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ describe('--force-new-cluster', () => {
   const valueOf = async (key: string, { client } = survivor): Promise<string[]> =>
     (await client.range({ key })).kvs.map(({ value }) => text(value));
 
-  test('is refused while another member answers', async () => {
+  test('is refused while another member is still running', async () => {
     const { client, server } = survivor;
     for (let i = 0; i < 50; i++) await client.put({ key: 'kept', value: `${i}` });
     await lost[0]?.server.kill();
@@ -38,7 +38,7 @@ describe('--force-new-cluster', () => {
     await lost[1]?.server.kill();
   });
 
-  test('keeps what this member has', async () => {
+  test("keeps all of the surviving member's data", async () => {
     const { client, server, id } = survivor;
     await server.restart(['--force-new-cluster']);
     expect(await valueOf('kept')).toEqual(['49']);
@@ -47,13 +47,13 @@ describe('--force-new-cluster', () => {
     await client.put({ key: 'kept', value: 'and changed' });
   });
 
-  test('the lost ones cannot come back as they were', async () => {
+  test('the removed members cannot rejoin with their old data', async () => {
     const [first] = lost as [ClusterMember, ClusterMember];
-    // The others would elect one of them, should both come back at once: an operator must not let them.
+    // If both returned at once, they would elect a leader of their own. An operator must prevent that.
     await expect(first.server.restart()).rejects.toThrow('permanently removed from the cluster');
   });
 
-  test('new members join', async () => {
+  test('new members can join the forced cluster', async () => {
     for (const member of lost) {
       await rm(join(member.server.dataDir, 'member'), { recursive: true });
       await cluster.drop(member);
@@ -66,7 +66,7 @@ describe('--force-new-cluster', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('the flag does nothing when it is left for the next starts, until there was one without it', async () => {
+  test('has no effect on later starts, until the member has started once without it', async () => {
     const { server, client } = survivor;
     const memberCount = async (): Promise<number> => (await client.memberList({ linearizable: true })).members.length;
     await server.kill();

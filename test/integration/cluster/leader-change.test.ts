@@ -12,7 +12,7 @@ const LEASE_SECONDS = 10;
 /** How long a request may outlast the election. A request that waits for its timeout takes seconds longer. */
 const AFTER_ELECTION_MS = 2000;
 
-describe('a leader change fails no request', () => {
+describe('no client request through a follower fails when', () => {
   withBundleForFile();
 
   it.for([
@@ -21,7 +21,7 @@ describe('a leader change fails no request', () => {
     ['quorate', 'SIGTERM'],
     ['etcd', 'SIGSTOP'],
     ['etcd', 'SIGTERM'],
-  ] as const)('the %s leader gets %s', { timeout: 60_000 }, async ([kind, signal], { skip }) => {
+  ] as const)('the %s leader receives %s', { timeout: 60_000 }, async ([kind, signal], { skip }) => {
     if (kind === 'etcd' && etcdBinDir() === undefined) skip(NO_ETCD);
     const cluster = await TestCluster.start([kind, 'quorate', 'quorate']);
     onTestFinished(() => cluster.stop());

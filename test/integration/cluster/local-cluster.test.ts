@@ -1,4 +1,4 @@
-/** What `npm run cluster` runs, without the setting up: three members for people who try it. */
+/** Tests the local three-member cluster of `npm run cluster`, without its setup step. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 
 afterEach(() => {
-  // It stops its members however it ends, but by SIGKILL.
+  // The script stops its members on any exit except SIGKILL.
   for (const child of running) child.kill('SIGTERM');
 });
 
@@ -86,8 +86,8 @@ function isAlive(pid: number): boolean {
   }
 }
 
-test('three members serve, one that is killed comes back, Ctrl-C ends all, a restart has the data', async () => {
-  // Below the ports that other tests pick from: members come back to theirs after seconds.
+test('`npm run cluster` starts three members, restarts a killed one, stops all on Ctrl-C, and keeps the data', async () => {
+  // Below the port range of other tests, because a restarted member needs its port again seconds later.
   const args = [`--base-port=${randomInt(11_000, 19_900)}`, `--data-dir=${join(dir, 'three')}`];
   const first = new LocalCluster(...args);
   const endpoints = await first.endpoints();
@@ -101,7 +101,7 @@ test('three members serve, one that is killed comes back, Ctrl-C ends all, a res
   process.kill(pids[0] as number, 'SIGKILL');
   await expect.poll(() => first.stderr, { timeout: 60_000 }).toContain('m1 is back');
   first.interrupt();
-  // As a terminal and npm do, both for one Ctrl-C.
+  // One Ctrl-C causes two signals: from the terminal and from npm.
   first.interrupt();
   expect(await first.ended).toBe(0);
   expect(pids.filter(isAlive)).toEqual([]);
@@ -120,7 +120,7 @@ test('three members serve, one that is killed comes back, Ctrl-C ends all, a res
   expect(await again.ended).toBe(0);
 }, 180_000);
 
-test('a flag that it does not understand is refused before anything is written', async () => {
+test('`npm run cluster` refuses an unknown flag before it writes anything', async () => {
   const data = join(dir, 'never');
   for (const flag of ['--members=0', '--base-port=x', '--member=3', '--base-port=65535']) {
     const refused = new LocalCluster(flag, `--data-dir=${data}`);

@@ -98,8 +98,8 @@ function joiningFlags(): string[] {
   return ['--initial-cluster-state=existing', `--initial-cluster=${members.join()}`];
 }
 
-describe('the first member of a cluster bootstraps again', () => {
-  test.each(PEER_KINDS)('it stops when %s members reach it, stays stopped, and rejoins as told', async (kind) => {
+describe('the first member loses its disk and bootstraps a second cluster', () => {
+  test.each(PEER_KINDS)('it stops when the old %s members reach it, stays stopped, and rejoins by following the error message', async (kind) => {
     const first = await grownFromOne(kind, 2);
     const others = cluster.members.slice(1);
     await bootstrapAgain(first);
@@ -117,7 +117,7 @@ describe('the first member of a cluster bootstraps again', () => {
     await expectValue(first, 'old');
   });
 
-  test('it stops when only a learner is left of the cluster', async () => {
+  test('it stops even if only a learner of the old cluster remains', async () => {
     const first = await grownFromOne('quorate', 1, true);
     await bootstrapAgain(first);
     startInBackground(cluster.members.slice(1));
@@ -138,7 +138,7 @@ describe('the first member of a cluster bootstraps again', () => {
   });
 
   test.each(PEER_KINDS)(
-    'having grown again and lost its quorum, it does not follow the old %s leader',
+    'after it has grown again and lost its quorum, it does not follow the old %s leader',
     async (kind) => {
       const first = await grownFromOne(kind, 2);
       const old = cluster.members.slice(1);
@@ -153,8 +153,8 @@ describe('the first member of a cluster bootstraps again', () => {
   );
 });
 
-describe("an operator's decision stands against members of the old cluster", () => {
-  test('a restore under the old IDs', async () => {
+describe('members of the old cluster are rejected after an operator runs', () => {
+  test('a snapshot restore with the old member IDs', async () => {
     const first = await grownFromOne('quorate', 2);
     const { server, name, peerUrl } = first;
     await killAll();
@@ -174,7 +174,7 @@ describe("an operator's decision stands against members of the old cluster", () 
     await expectValue(first, 'restored');
   });
 
-  test('--force-new-cluster on a member that never heard of the later ones', async () => {
+  test('--force-new-cluster on a member that never learned of the members added later', async () => {
     const forced = await start(['quorate', 'quorate', 'quorate']);
     const other = cluster.members[1] as ClusterMember;
     await forced.server.kill();
@@ -196,7 +196,7 @@ describe("an operator's decision stands against members of the old cluster", () 
   });
 });
 
-test('a copy of one member that is forced and grown elsewhere does not stop the cluster that it came from', async () => {
+test('a copy of one member that is started elsewhere with --force-new-cluster and grown does not stop the original cluster', async () => {
   const first = await grownFromOne('quorate', 2);
   const production = cluster;
   await killAll();
@@ -235,7 +235,7 @@ test.each(PEER_KINDS)('a lagging member follows a new %s leader that replaced a 
   expect(existsSync(join(lagging.server.dataDir, 'member', 'diverged'))).toBe(false);
 });
 
-test('an emptied member that was added later does not elect a member that missed its first run', async () => {
+test('an added member that lost its disk does not vote for a member that missed its first run', async () => {
   const behind = await start(['quorate', 'quorate']);
   const ahead = cluster.members[1] as ClusterMember;
   const peerUrl = await add(behind);
@@ -282,7 +282,7 @@ describe('a follower whose disk was rolled back catches up, and votes again', ()
     await expect.poll(() => existsSync(join(server.dataDir, 'member', 'rejoining')), SOON).toBe(false);
   }
 
-  test.each(PEER_KINDS)('one of three, beside %s members', async (kind) => {
+  test.each(PEER_KINDS)('in a cluster of three with %s members', async (kind) => {
     const member = await start(['quorate', kind, kind]);
     const [, leader, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     const first = await cluster.leader();
@@ -292,13 +292,13 @@ describe('a follower whose disk was rolled back catches up, and votes again', ()
     await put(member, 'with its vote');
   });
 
-  test('one of two', async () => {
+  test('in a cluster of two', async () => {
     await start(['quorate', 'quorate']);
     const [follower] = await cluster.followers();
     await expectRecoveryFromRollback(follower as ClusterMember, await cluster.leader());
   });
 
-  test('a learner', async () => {
+  test('as a learner', async () => {
     const leader = await grownFromOne('quorate', 1, true);
     await expectRecoveryFromRollback(cluster.members[1] as ClusterMember, leader);
   });

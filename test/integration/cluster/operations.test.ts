@@ -1,4 +1,4 @@
-/** The procedures of docs/operations.md, as they stand there. */
+/** Runs the procedures of docs/operations.md verbatim. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -47,20 +47,20 @@ const keysOf = (at: GuideMember): Promise<string[]> =>
     return kvs.map(({ key }) => Buffer.from(key).toString());
   });
 
-/** The page's example is for n1; the others differ in the first line. */
+/** The page's example is for n1. The other members differ only in the first line. */
 async function onEach(step: string, start: string, kind: GuideMember['kind']): Promise<void> {
   const starts: Promise<void>[] = [];
   for (const { name, host } of ALL) {
     await guide.run(step, (code) => code.replace('NEW=n1 HOST=10.0.0.1\n', `NEW=${name} HOST=10.0.0.${host}\n`));
     const again = `${name} again`;
     starts.push(guide.start(start, { name: again, host, kind }));
-    // When it begins it reads what the step has set.
+    // Wait until the process has read the variables that the step set.
     await until(`${again} has begun`, async () => guide.isRunning(again) && guide.log(again) !== '');
   }
   await Promise.all(starts);
 }
 
-/** Two members with all writes, one of them lost, and one that is behind. */
+/** Leaves two members with all writes, one of which is lost, and one lagging member. */
 async function lose(): Promise<string[]> {
   const before = Array.from({ length: 20 }, (_, i) => `k${i + 10}`);
   const after = Array.from({ length: 10 }, (_, i) => `k${i + 40}`);
@@ -69,13 +69,13 @@ async function lose(): Promise<string[]> {
   // If n2 was the leader, a put that n1 still forwards to it times out.
   await until('n1 serves without n2', async () => (await keysOf(n1)).length === before.length);
   await put(n1, after);
-  // At once: the last write is acknowledged, and no log says yet that it is committed.
+  // Kill both at once: the last write is acknowledged, but no WAL records it as committed yet.
   await Promise.all([guide.kill('n1'), guide.kill('n3')]);
   rmSync(join(guide.dir, 'n3'), { recursive: true });
   return [...before, ...after];
 }
 
-test('quorum loss, by snapshot and restore: no acknowledged write is lost', async () => {
+test('the runbook for quorum loss by snapshot and restore loses no acknowledged write', async () => {
   const keys = await lose();
   expect(await guide.run('newest')).toContain(`newest: ${guide.dir}/n1\n`);
   await guide.run('save');
@@ -85,7 +85,7 @@ test('quorum loss, by snapshot and restore: no acknowledged write is lost', asyn
   expect(await keysOf(n3)).toEqual([...keys, 'k99']);
 });
 
-test('quorum loss, by --force-new-cluster: no acknowledged write is lost', async () => {
+test('the runbook for quorum loss by --force-new-cluster loses no acknowledged write', async () => {
   const keys = await lose();
   await guide.run('newest');
   await guide.start('force', { ...n1, name: 'n1 again' });
@@ -93,11 +93,11 @@ test('quorum loss, by --force-new-cluster: no acknowledged write is lost', async
   expect(await keysOf(n1)).toEqual([...keys, 'k99']);
 });
 
-describe.skipIf(!available)('with etcd and its tools', () => {
+describe.skipIf(!available)('runbooks that use etcd and its tools', () => {
   const isOf36 = available && etcdSeries() === '3.6';
   if (isOf36) console.info('skipped: back to etcd: 3.6 starts only on what a cluster of 3.6 has saved');
 
-  test.skipIf(isOf36)('back to etcd', async () => {
+  test.skipIf(isOf36)('a cluster moves back to etcd through a snapshot', async () => {
     const keys = await lose();
     await guide.run('newest');
     await guide.run('save');
@@ -105,7 +105,7 @@ describe.skipIf(!available)('with etcd and its tools', () => {
     for (const each of ALL) expect(await keysOf(each)).toEqual(keys);
   });
 
-  test('back to etcd, by converting a directory', async () => {
+  test('a cluster moves back to etcd by converting a data directory', async () => {
     await put(n1, ['k1']);
     const urls = ALL.map((each) => `http://${guide.endpoint(each)}`);
     await withClient(n1, (client) => downgradeTo(etcdSeries(), client, urls));
@@ -116,7 +116,7 @@ describe.skipIf(!available)('with etcd and its tools', () => {
     expect(await keysOf(n1)).toEqual(['k1', 'k2']);
   });
 
-  test('one member is lost', async () => {
+  test('a lost member is replaced', async () => {
     await put(n1, ['k1', 'k2']);
     await guide.kill('n3');
     await guide.run('replace');
@@ -125,7 +125,7 @@ describe.skipIf(!available)('with etcd and its tools', () => {
   });
 });
 
-test('every step of the page is known to this test', () => {
+test('every step of docs/operations.md is covered by these tests', () => {
   expect(guide.stepNames.sort()).toEqual(
     'force newest replace restore restore-etcd save start start-converted start-etcd start-replaced to-etcd'.split(' '),
   );

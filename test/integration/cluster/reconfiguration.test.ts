@@ -1,4 +1,4 @@
-/** Members come, change and go while the cluster runs, as etcdctl asks for it. */
+/** Adds, updates and removes the members of a running cluster with etcdctl. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,10 +11,10 @@ import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-/** As long as a member must have been connected to count as healthy. */
+/** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
 
-describe.skipIf(!available)('members', () => {
+describe.skipIf(!available)('membership changes', () => {
   let cluster: TestCluster;
 
   withBundleForFile();
@@ -27,7 +27,7 @@ describe.skipIf(!available)('members', () => {
     await cluster?.stop();
   });
 
-  /** Through a follower. */
+  /** Runs `etcdctl member` through a follower. */
   async function member(...args: string[]): Promise<string> {
     const [follower] = await cluster.followers();
     const { stdout, stderr } = await etcdctl((follower as ClusterMember).server.endpoint, ['member', ...args]);
@@ -35,12 +35,12 @@ describe.skipIf(!available)('members', () => {
     return stdout + errors.join('\n');
   }
 
-  test('none is added before all are known to be healthy', async () => {
+  test('no member can be added until all current members are known to be healthy', async () => {
     const url = await cluster.newPeerUrl();
     expect(await member('add', 'early', `--peer-urls=${url}`)).toBe('Error: etcdserver: unhealthy cluster');
   });
 
-  test('a learner is added, serves little, catches up and is promoted', async () => {
+  test('a learner is added, serves only a few RPCs, catches up and is promoted', async () => {
     await sleep(HEALTHY_MS);
     const url = await cluster.newPeerUrl();
     expect(await member('add', 'm4', '--learner', `--peer-urls=${url}`)).toMatch(
@@ -63,7 +63,7 @@ describe.skipIf(!available)('members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('peer URLs change', async () => {
+  test("a member's peer URLs can be updated", async () => {
     const [changed] = await cluster.followers();
     const { id, peerUrl } = changed as ClusterMember;
     const other = peerUrl.replace('127.0.0.1', 'localhost');
@@ -73,11 +73,11 @@ describe.skipIf(!available)('members', () => {
     await expect.poll(() => member('update', id.toString(16), `--peer-urls=${peerUrl}`)).toMatch(/updated in cluster/);
   });
 
-  test('the leader is removed: its process ends, and the others go on without it', async () => {
+  test('a removed leader exits, and the other members continue without it', async () => {
     await sleep(HEALTHY_MS);
     const leader = await cluster.leader();
     expect(await member('remove', leader.id.toString(16))).toMatch(/^Member +[0-9a-f]+ removed from cluster/);
-    // Not a failure, so that no service manager starts it again.
+    // Exit code 0, so that a service manager does not restart it.
     expect(await leader.server.exited()).toBe(0);
     expect(leader.server.logTail()).toContain('the member has been permanently removed from the cluster');
     expect(await member('remove', leader.id.toString(16))).toMatch(/^Error: etcdserver: member not found/);
@@ -87,9 +87,9 @@ describe.skipIf(!available)('members', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('a founder that lost its data is refused', async () => {
-    const [founder] = (await cluster.followers()).filter(({ name }) => name !== 'm4');
-    const { server } = founder as ClusterMember;
+  test('an initial member that lost its data cannot bootstrap again', async () => {
+    const [initialMember] = (await cluster.followers()).filter(({ name }) => name !== 'm4');
+    const { server } = initialMember as ClusterMember;
     await server.kill();
     await rm(join(server.dataDir, 'member'), { recursive: true });
     await expect(server.restart()).rejects.toThrow('has already been bootstrapped');

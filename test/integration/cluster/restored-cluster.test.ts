@@ -1,4 +1,7 @@
-/** Clusters that begin with a restored snapshot: whoever joins or comes back has all of its keys, or does not start. */
+/**
+ * Clusters that start from a restored snapshot. A member that joins or returns either has all restored keys or does not
+ * start.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,7 +38,7 @@ beforeAll(async () => {
   snapshot = await savedBy(() => startQuorate());
 });
 
-/** A snapshot of the server that `start` starts, with the keys in it. */
+/** Writes the keys to the server that `start` starts, and saves a snapshot of it. */
 async function savedBy(start: () => Promise<ServerProcess>): Promise<string> {
   const path = join(dir, `snapshot-${++directories}.db`);
   const server = await start();
@@ -73,12 +76,12 @@ async function restore(
 
 async function restored(tool: Tool, kinds: readonly ServerKind[], file?: string): Promise<TestCluster> {
   cluster = await TestCluster.start(kinds, [TOKEN], {
-    prepare: (founder, initial) => restore(tool, founder, initial, file),
+    prepare: (initialMember, initial) => restore(tool, initialMember, initial, file),
   });
   return cluster;
 }
 
-/** As this member has it, without asking the others. */
+/** Counts the keys with a serializable read. */
 async function keysOf({ client }: ClusterMember): Promise<number> {
   const { kvs } = await client.range({ key: 'k', range_end: 'l', serializable: true });
   return kvs.length;
@@ -95,7 +98,7 @@ async function add(to: TestCluster, kind: ServerKind, isLearner = false): Promis
   return to.join(kind, peerUrl);
 }
 
-/** How many it has once it has them all; fewer if that takes too long. */
+/** Waits until the member has all keys, and returns their number, which is lower after a timeout. */
 async function keysInTime(member: ClusterMember): Promise<number> {
   await until('all keys', async () => (await keysOf(member)) === KEYS).catch(() => {});
   return keysOf(member);
@@ -105,7 +108,7 @@ describe.each(TOOLS)('a cluster restored with %s', (tool) => {
   test.each([
     ['a voter', false],
     ['a learner', true],
-  ] as const)('gives all to %s that is added', async (_, isLearner) => {
+  ] as const)('replicates all restored keys to %s that is added later', async (_, isLearner) => {
     const one = await restored(tool, ['quorate']);
     const added = await add(one, 'quorate', isLearner);
     expect(await keysInTime(added)).toBe(KEYS);
@@ -114,8 +117,9 @@ describe.each(TOOLS)('a cluster restored with %s', (tool) => {
     expect(await keysInTime(added)).toBe(KEYS);
   });
 
-  test.runIf(HAS_ETCD)('gives all to an etcd that is added', async () => {
-    // An etcd older than the cluster would refuse to join. The snapshot gives the cluster its version, and the founder keeps it there.
+  test.runIf(HAS_ETCD)('replicates all restored keys to an etcd member that is added later', async () => {
+    // An etcd member older than the cluster version would refuse to join. The snapshot sets that version, and the
+    // initial member keeps it.
     const ofEtcd = await savedBy(() => startEtcd());
     const kinds: ServerKind[] = etcdIsAtLeast('3.7') ? ['quorate'] : ['quorate', 'quorate', 'etcd'];
     const mixed = await restored(tool, kinds, ofEtcd);
@@ -130,7 +134,7 @@ describe.each(TOOLS)('a cluster restored with %s', (tool) => {
     for (const member of mixed.members) expect(await keysInTime(member)).toBe(KEYS);
   });
 
-  test('gives all to who replaces one of its three members', async () => {
+  test('replicates all restored keys to the replacement of one of its three members', async () => {
     const three = await restored(tool, ['quorate', 'quorate', 'quorate']);
     for (const member of three.members) expect(await keysInTime(member)).toBe(KEYS);
     const [gone] = await three.followers();
@@ -147,14 +151,14 @@ describe.each(TOOLS)('a cluster restored with %s', (tool) => {
 });
 
 describe('a member started empty beside two that were restored', () => {
-  /** The founder of this number is empty; it starts `leadMs` before the others, or so much after them. */
+  /** One initial member is empty. It starts `leadMs` before the others, or after them if that is negative. */
   const withOneEmpty = async (leadMs: number): Promise<TestCluster> => {
     let at = 0;
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [TOKEN], {
       readyTimeoutMs: 60_000,
-      prepare: async (founder, initial) => {
+      prepare: async (initialMember, initial) => {
         const isEmpty = at++ === 0;
-        const dataDir = isEmpty ? undefined : await restore('quorate', founder, initial);
+        const dataDir = isEmpty ? undefined : await restore('quorate', initialMember, initial);
         await sleep(isEmpty ? Math.max(0, -leadMs) : Math.max(0, leadMs));
         return dataDir;
       },
@@ -166,7 +170,7 @@ describe('a member started empty beside two that were restored', () => {
     ['first', 3000],
     ['last', -4000],
     ['together with them', 0],
-  ])('has everything: %s', async (_, leadMs) => {
+  ])('gets all restored keys when it starts %s', async (_, leadMs) => {
     const three = await withOneEmpty(leadMs);
     for (const member of three.members) expect(await keysInTime(member)).toBe(KEYS);
     const { client } = await three.leader();
@@ -175,14 +179,14 @@ describe('a member started empty beside two that were restored', () => {
   });
 });
 
-describe('a member that the release before left without the restored data', () => {
-  test('does not lead, and is whole again with an empty directory', async (context) => {
+describe('a member that release 0.1.0 left without the restored data', () => {
+  test('does not become leader, and recovers all keys when restarted with an empty directory', async (context) => {
     const missing = await releaseMissing();
     if (missing !== undefined) return context.skip(missing);
     const released = await releasedQuorate();
     const file = await savedBy(() => startQuorate({}, released));
     cluster = await TestCluster.start(['quorate'], [TOKEN], {
-      prepare: (founder, initial) => restore('quorate', founder, initial, file),
+      prepare: (initialMember, initial) => restore('quorate', initialMember, initial, file),
       quorate: released,
     });
     const [whole] = cluster.members as [ClusterMember];
@@ -208,7 +212,7 @@ describe('a member whose database is gone', () => {
     rmSync(join(server.dataDir, 'member/snap'), { recursive: true });
   };
 
-  test('gets it from a peer if its log begins with a restored snapshot', async () => {
+  test('gets a database from a peer if its WAL begins with a restored snapshot', async () => {
     const three = await restored('quorate', ['quorate', 'quorate', 'quorate']);
     const [one] = await three.followers();
     if (one === undefined) throw new Error('no follower');
@@ -217,7 +221,7 @@ describe('a member whose database is gone', () => {
     expect(await keysInTime(one)).toBe(KEYS);
   });
 
-  test('has everything again from a log that goes back to the first entry', async () => {
+  test('rebuilds it from a WAL that goes back to the first entry', async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate']);
     const [one] = await cluster.followers();
     if (one === undefined) throw new Error('no follower');

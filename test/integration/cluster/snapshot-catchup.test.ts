@@ -1,4 +1,6 @@
-/** Members that lack more than the log holds are brought up with a snapshot: between quorate, from etcd and to etcd. */
+/**
+ * Members that lag behind the compacted log catch up from a snapshot: between quorate members, from etcd and to etcd.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -11,9 +13,9 @@ import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-/** Logs that forget soon. */
+/** Compact the Raft log early. */
 const FLAGS = ['--snapshot-count=20', '--experimental-snapshot-catchup-entries=5'];
-/** As long as a member must have been connected to count as healthy. */
+/** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
 
 const folder = new CertificateFolder();
@@ -21,7 +23,7 @@ const authority = await folder.authority('peers');
 const certificateFlags = authority.peerFlags(await authority.issue('member'));
 afterAll(() => folder.remove());
 
-describe.skipIf(!available)('a snapshot', () => {
+describe.skipIf(!available)('a Raft snapshot', () => {
   let cluster: TestCluster;
 
   withBundleForFile();
@@ -62,11 +64,11 @@ describe.skipIf(!available)('a snapshot', () => {
   }
 
   test.each([
-    ['in the form of etcd', [], 'http', false],
-    // Only from who has shown a certificate: LMDB trusts its files.
-    ['as the database of the leader is', certificateFlags, 'https', true],
+    ["in etcd's format", [], 'http', false],
+    // Accepted only from a peer with a certificate, because LMDB trusts its files.
+    ["as an image of the leader's database", certificateFlags, 'https', true],
   ] as const)(
-    '%s brings a quorate up that joins late, and it goes on from there',
+    'sent %s brings a late joiner up to date, which then follows the log',
     async (_, flags, peerScheme, isImage) => {
       cluster = await TestCluster.start(['quorate'], [...FLAGS, ...flags], { peerScheme });
       const [first] = cluster.members as [ClusterMember];
@@ -85,7 +87,7 @@ describe.skipIf(!available)('a snapshot', () => {
     },
   );
 
-  test('comes from etcd to quorate, and from quorate to etcd', { timeout: 120_000 }, async () => {
+  test('is installed from etcd to quorate, and from quorate to etcd', { timeout: 120_000 }, async () => {
     cluster = await TestCluster.start(['etcd'], FLAGS);
     await fill(cluster.members[0] as ClusterMember, 'a/');
     const ours = await add('quorate');
@@ -100,7 +102,7 @@ describe.skipIf(!available)('a snapshot', () => {
     await expectEqual(3);
   });
 
-  test('brings a member up that stood still for too long while it served, in the same process', async () => {
+  test('brings a serving member up to date after a long pause, without a restart', async () => {
     cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], FLAGS);
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();

@@ -1,6 +1,7 @@
 /**
- * The commands on the pages of docs. A block of them is carried out as it stands, by the test that knows its step
- * (migration.test.ts, operations.test.ts), or says what it needs that is not to be had here. All of them have flags that there are.
+ * Checks the command blocks in docs. Each block is either run verbatim by the test that knows its step
+ * (migration.test.ts, operations.test.ts), or states a prerequisite that tests lack. All blocks must use existing
+ * flags.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +26,7 @@ const blocks = readdirSync(DOCS)
     }),
   );
 
-test('every block is carried out, or says what it needs', () => {
+test('every command block in the docs is run by a test, or states why it cannot be', () => {
   expect(blocks.length).toBeGreaterThan(20);
   expect(blocks.filter(({ mark }) => mark === undefined)).toEqual([]);
 });
@@ -37,7 +38,7 @@ const calls = blocks.flatMap(({ page, commands }) =>
   }),
 );
 
-test('quorate has the commands and flags that they give it', async () => {
+test('every quorate subcommand and flag in the docs exists', async () => {
   expect(calls.length).toBeGreaterThan(5);
   const server = [...optionNames()].map(([name]) => `--${name}`);
   for (const { page, words } of calls) {

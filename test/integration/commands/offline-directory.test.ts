@@ -1,4 +1,4 @@
-/** `snapshot save --data-dir` and `inspect`: all that a directory holds, of whoever wrote it, and the directory stays as it was. */
+/** `snapshot save --data-dir` and `inspect` read all data in a directory of quorate or etcd, and leave it unchanged. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -41,7 +41,7 @@ function contentsOf(dataDir: string): string[] {
 }
 
 test.each([['quorate', startQuorate], ...(available ? [['etcd', startEtcd] as const] : [])] as const)(
-  'of a killed %s',
+  '`snapshot save --data-dir` and `inspect` read all data of a killed %s member and change nothing',
   async (kind, start) => {
     const dataDir = join(dir, kind);
     const server = await start({ dataDir });
@@ -84,14 +84,14 @@ test.each([['quorate', startQuorate], ...(available ? [['etcd', startEtcd] as co
     await quorateOutput('snapshot', 'restore', file, '--data-dir', restored, '--initial-cluster-token', kind);
     const again = await startQuorate({ dataDir: restored, readyTimeoutMs: 60_000 });
     const { alarms, ...found } = await everythingOf(again);
-    // An alarm is one of a member, and the members are new.
+    // Alarms belong to members, and the restored cluster has new members.
     expect(alarms).toHaveLength(before.alarms.length);
     expect({ ...found, alarms: before.alarms }).toEqual(before);
     await again.stop();
   },
 );
 
-test('what is no data directory, or a damaged one, is named in one line', async () => {
+test('a path that is not a data directory, or a damaged directory, gives a one-line error', async () => {
   const { exitCode, error } = await runQuorate(
     'snapshot',
     'save',

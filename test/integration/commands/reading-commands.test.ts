@@ -1,4 +1,4 @@
-/** The commands that only read a data directory: how they take it, without write access, and when interrupted. */
+/** The commands that only read a data directory: their path arguments, read-only volumes and interruption. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, renameSync, rmSync, watch } from 'node:fs';
@@ -33,7 +33,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-test.each(['verify', 'usage', 'hashkv', 'inspect'])('%s takes the directory in every way', async (command) => {
+test.each(['verify', 'usage', 'hashkv', 'inspect'])('`%s` accepts the data directory as an argument, or through --data-dir and --wal-dir', async (command) => {
   const expected = await quorateOutput(command, dataDir);
   const [inside, outside] = [join(dataDir, 'member/wal'), join(dir, 'wal')];
   renameSync(inside, outside);
@@ -42,12 +42,12 @@ test.each(['verify', 'usage', 'hashkv', 'inspect'])('%s takes the directory in e
   if (command === 'hashkv') expect(await quorateOutput(command, snapshot)).toBe(expected);
 });
 
-test('options without an effect get a warning', async () => {
+test('options that have no effect cause a warning', async () => {
   const { exitCode, error } = await runQuorate('usage', snapshot, '--interval=1s', '--user=a', '--wal-dir=x');
   expect([exitCode, error.match(/--\S+(?= has no effect)/g)]).toEqual([0, ['--interval', '--user', '--wal-dir']]);
 });
 
-test('a reader admits other readers, and keeps writers out', async () => {
+test('a reading command shares the data directory with other readers, and locks out writers', async () => {
   onTestFinished(lockIdle({ dataDir, walDir: '' }, '').release);
   await quorateOutput('verify', dataDir);
   expect((await runQuorate('to-etcd', dataDir)).error).toContain('is in use by another process');
@@ -71,7 +71,7 @@ test.each([
   ['SIGINT', ['usage', dataDir]],
   ['SIGTERM', ['hashkv', snapshot]],
   ['SIGHUP', ['snapshot', 'save', 'c.db', '--data-dir', dataDir]],
-] as const)('%s leaves no copy behind', async (signal, command) => {
+] as const)('a command that is interrupted by %s leaves no temporary copy behind', async (signal, command) => {
   const cwd = mkdtempSync(join(dir, 'tmp-'));
   const { file, args } = quorateCommand();
   const child = spawn(file, [...args, ...command], { cwd, env: { ...process.env, TMPDIR: cwd }, stdio: 'ignore' });

@@ -1,4 +1,4 @@
-/** `quorate snapshot` and `quorate hashkv` beside etcd's tools: the same files, the same output. */
+/** Compares `quorate snapshot` and `quorate hashkv` with etcd's tools: the files and the output must be the same. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,15 +27,15 @@ function etcdOutput(tool: 'etcdctl' | 'etcdutl', ...args: string[]): string {
   return stdout.trimEnd();
 }
 
-/** What every etcdutl says alike. */
+/** The fields on which all versions of etcdutl agree. */
 function comparable(status: string): unknown {
   const { hash, revision, totalSize } = JSON.parse(status) as Record<string, number>;
   return { hash, revision, totalSize };
 }
 
-describe.skipIf(!available)('commands for snapshots', () => {
+describe.skipIf(!available)('snapshot commands', () => {
   let dir: string;
-  /** Of an etcd and of a quorate: saved by quorate's command, and by etcdctl. */
+  /** Snapshots of etcd and of quorate, each saved by quorate's command and by etcdctl. */
   const snapshots: Record<string, string> = {};
   let source: ServerProcess;
   let client: RawClient;
@@ -92,13 +92,13 @@ describe.skipIf(!available)('commands for snapshots', () => {
         const expected = etcdOutput('etcdutl', 'snapshot', 'status', file, '-w', format);
         const found = await quorateOutput('snapshot', 'status', file, '-w', format);
         if (isAlike) expect(found).toBe(expected);
-        // Later ones count other keys, and tell a version.
+        // Later versions count keys differently, and print a version.
         else if (format === 'json') expect(comparable(found)).toEqual(comparable(expected));
       }
     }
   });
 
-  test('hashkv is the hash that the server answers with, at any revision', async () => {
+  test("hashkv prints the same hash as the server's HashKV, at any revision", async () => {
     const file = snapshotOf('etcd, saved by quorate');
     await loginAsRoot(client);
     for (const revision of [0, 25, 40]) {
@@ -123,12 +123,12 @@ describe.skipIf(!available)('commands for snapshots', () => {
         '--initial-cluster-token=token',
       ],
     ],
-  ])('restore makes the directory that etcdutl makes: %s', async (name, flags) => {
+  ])('restore creates the same directory as etcdutl: %s', async (name, flags) => {
     for (const kind of ['etcd', 'quorate']) {
       const file = snapshotOf(`${kind}, saved by quorate`);
       const [theirs, ours] = ['etcdutl', 'quorate'].map((tool) => join(dir, `${name} of ${kind} by ${tool}`));
       if (theirs === undefined || ours === undefined) throw new Error('no directories');
-      // It looks the host names up.
+      // etcdutl resolves the host names.
       const isLocal = name !== 'one of three members';
       if (isLocal) etcdOutput('etcdutl', 'snapshot', 'restore', file, '--data-dir', theirs, ...flags);
       const text = await quorateOutput('snapshot', 'restore', file, '--data-dir', ours, ...flags);
@@ -151,7 +151,7 @@ describe.skipIf(!available)('commands for snapshots', () => {
     }
   });
 
-  test.each(['etcd', 'quorate'] as const)('%s starts on a restored directory, with everything in it', async (kind) => {
+  test.each(['etcd', 'quorate'] as const)('%s starts on a restored directory and serves all data', async (kind) => {
     const dataDir = join(dir, `started by ${kind}`);
     const walDir = join(dir, `log of ${kind}`);
     const file = snapshotOf('etcd, saved by quorate');
@@ -162,7 +162,7 @@ describe.skipIf(!available)('commands for snapshots', () => {
     await server.stop();
   });
 
-  test('three members restored of one file are one cluster, an etcd among them', async () => {
+  test('three members restored from one file, including an etcd member, form one cluster', async () => {
     const file = snapshotOf('quorate, saved by etcdctl');
     const kinds = { a: startQuorate, b: startEtcd, c: startQuorate };
     const urls: Record<string, string> = {};
@@ -187,7 +187,7 @@ describe.skipIf(!available)('commands for snapshots', () => {
     }
   });
 
-  test('a copy of a database is restored where its missing checksum is said not to matter', async () => {
+  test('a database copy without a checksum is restored only with --skip-hash-check', async () => {
     const copy = join(dir, 'copy.db');
     cpSync(join(source.dataDir, 'member/snap/db'), copy);
     const args = ['snapshot', 'restore', copy, '--data-dir', join(dir, 'of a copy')];
@@ -198,7 +198,7 @@ describe.skipIf(!available)('commands for snapshots', () => {
     expect(key).toEqual(bucketsOf(snapshotOf('etcd, saved by quorate'))['key']);
   });
 
-  test('what cannot be done is said in one line, and leaves nothing behind', async () => {
+  test('a failing command prints a one-line error and leaves no files behind', async () => {
     const file = snapshotOf('etcd, saved by quorate');
     const [made, empty, taken] = ['made', 'empty', 'taken'].map((name) => join(dir, name));
     if (made === undefined || empty === undefined || taken === undefined) throw new Error('no directories');

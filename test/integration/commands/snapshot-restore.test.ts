@@ -1,4 +1,4 @@
-/** The way back: what quorate holds, by its snapshot, in a real etcd. */
+/** Moves quorate's data back to etcd through a snapshot. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,7 +27,7 @@ function run(tool: EtcdTool, ...args: string[]): string {
   return stdout;
 }
 
-it('a snapshot restored by etcdutl starts a real etcd with everything in it', async (context) => {
+it("a snapshot restored by etcdutl starts a real etcd with all of quorate's data", async (context) => {
   if (etcdBinDir() === undefined) {
     console.info(`skipped: ${NO_ETCD}`);
     context.skip(NO_ETCD);
@@ -57,7 +57,7 @@ it('a snapshot restored by etcdutl starts a real etcd with everything in it', as
   const restored = new RawClient(etcd.endpoint);
   try {
     expect(await readEverything(restored)).toEqual(before);
-    // The members are those that the restore was told of: here, as before.
+    // The members are those given to the restore, which here are the same as before.
     expect((await restored.memberList()).members).toMatchObject([{ name: 'n1', peerURLs: [peerUrl], ID: self?.ID }]);
     await until('a write, once the alarm is off', async () => {
       const { alarms } = await restored.alarm({ action: 'GET' });
@@ -71,7 +71,7 @@ it('a snapshot restored by etcdutl starts a real etcd with everything in it', as
   }
 });
 
-/** As an etcd 3.6 does with what an etcd 3.7 has saved. */
+/** Expects the refusal of etcd 3.6 to open what etcd 3.7 has saved. */
 async function expectRefused(endpoint: string, client: RawClient): Promise<void> {
   await storageIs(client, '3.7.0');
   const file = join(dir, 'newer.db');

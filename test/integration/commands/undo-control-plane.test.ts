@@ -110,7 +110,7 @@ async function expectRecordedState(afterMs: number): Promise<void> {
   for (const [command, printed] of recorded) expect.soft(await plane.kubectl(command), command).toBe(printed);
 }
 
-describe.skipIf(NO_CONTROL_PLANE)('a readable store', OPTIONS, () => {
+describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane without encryption at rest', OPTIONS, () => {
   useControlPlane(false);
 
   beforeAll(async () => {
@@ -140,7 +140,7 @@ describe.skipIf(NO_CONTROL_PLANE)('a readable store', OPTIONS, () => {
     await plane.restartControllers();
   }, OPTIONS.timeout);
 
-  test('26 namespaces, and a definition with its objects and their Secret', async () => {
+  test('restores 26 namespaces, and a CRD with its objects and their Secret', async () => {
     const list = await rows();
     expect(list).toHaveLength(27);
     expect(await follow(list)).toEqual([]);
@@ -150,18 +150,18 @@ describe.skipIf(NO_CONTROL_PLANE)('a readable store', OPTIONS, () => {
     ['a StatefulSet and its claims', '--namespace=emptied'],
     ['all Deployments, Services and Secrets of a namespace', '--namespace=web'],
     ['a Node', `--prefix=${ROOT}/minions/`],
-  ])('%s', async (_, scope) => {
+  ])('restores %s', async (_, scope) => {
     expect(await follow(await rows(scope))).toEqual([]);
   });
 
-  test('a bound volume that only its finalizer holds', async () => {
+  test('takes back the deletion of a bound volume that its finalizer still holds, only with --revert-modified', async () => {
     await plane.kubectl('delete pv running-0 --wait=false');
     const list = await rows(`--prefix=${ROOT}/persistentvolumes/`);
     expect(await follow(list)).toEqual([expect.stringContaining('--revert-modified takes the deletion back')]);
     expect(await follow(list, '--revert-modified')).toEqual([]);
   });
 
-  test('claims that their StatefulSet has replaced with empty ones', async () => {
+  test('restores claims that their StatefulSet has replaced with empty ones', async () => {
     const scaleDownAndDelete = async (): Promise<void> => {
       await plane.kubectl('scale statefulset/db -n running --replicas=0');
       await plane.kubectl('delete pvc --all -n running');
@@ -176,13 +176,13 @@ describe.skipIf(NO_CONTROL_PLANE)('a readable store', OPTIONS, () => {
     await plane.kubectl('scale statefulset/db -n running --replicas=2');
   });
 
-  test('two minutes later, everything is as before the accidents', () => expectRecordedState(SURVIVAL_MS));
+  test('leaves all objects as they were before the accidents, even two minutes later', () => expectRecordedState(SURVIVAL_MS));
 });
 
-describe.skipIf(NO_CONTROL_PLANE)('an encrypted store', OPTIONS, () => {
+describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane with encryption at rest', OPTIONS, () => {
   useControlPlane(true);
 
-  test('a namespace with a StatefulSet, and a definition with its objects', async () => {
+  test('restores a namespace with a StatefulSet, and a CRD with its objects', async () => {
     await createDatabase('gone');
     await record('crd,widgets,namespaces');
     await plane.kubectl('delete crd/widgets.example.com namespace/gone');

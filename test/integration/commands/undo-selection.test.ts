@@ -32,7 +32,7 @@ describeTargets('undo', (target) => {
     for (const key of keys) await target().client.deleteRange({ key });
   };
 
-  test('restores one request whose keys have no common prefix', async () => {
+  test('restores a deletion by one request whose keys have no common prefix', async () => {
     const keys = Array.from({ length: 12 }, (_, i) => `${i}x`);
     await putAll(target(), keys);
     await target().client.deleteRange({ key: '0', range_end: ':' });
@@ -40,7 +40,7 @@ describeTargets('undo', (target) => {
     expect(await json(...row!.options, '--apply')).toMatchObject({ applied: { done: 12 } });
   });
 
-  test("writes under one of a cluster's prefixes, and prints the command for the other", async () => {
+  test("writes under only one of a Kubernetes cluster's prefixes, and prints the command for the other", async () => {
     const [namespace, route] = ['/kubernetes.io/namespaces/shop', '/openshift.io/routes/shop/web'];
     const own = ['/kubernetes.io/acme.io/widgets/shop/w', '/kubernetes.io/serviceaccounts/shop/default', namespace];
     const revision = await putAll(target(), [...own, route]);
@@ -57,7 +57,7 @@ describeTargets('undo', (target) => {
     expect(await stored('/openshift.io/')).toEqual([route]);
   });
 
-  test('asks which cluster is meant, takes several namespaces, and omits excluded keys', async () => {
+  test('asks which Kubernetes cluster is meant, accepts several namespaces, and omits excluded keys', async () => {
     const paths = ['namespaces/a', 'namespaces/b', 'secrets/a/s', 'secrets/b/s', 'namespaces/c'];
     const keys = ['/hosted/one/', '/hosted/two/'].flatMap((root) => paths.map((path) => root + path));
     const args = ['-n', 'a', '-n', 'b', `--to-revision=${await putAll(target(), keys)}`, '--apply'];
@@ -69,7 +69,7 @@ describeTargets('undo', (target) => {
     expect(await stored('/hosted/')).toEqual(keys.slice(0, 3));
   });
 
-  test('finds a prefix that lies behind many other keys', async () => {
+  test('finds a Kubernetes prefix that sorts after many other keys', async () => {
     const keys = [...Array.from({ length: 20 }, (_, i) => `/mixed/${i}`), '/mixed/z/namespaces/a'];
     const revision = await putAll(target(), keys);
     await deleteEach(keys.slice(-1));
@@ -79,7 +79,7 @@ describeTargets('undo', (target) => {
     });
   });
 
-  test('says that the list is cut off, and takes a range of revisions for several rows', async () => {
+  test('reports that its list of deletions is truncated, and accepts a revision range that covers several rows', async () => {
     const keys = ['/calico/ipam/host/n1/block', '/calico/ipam/handle/n1', '/calico/nodes/n1'];
     const revision = await putAll(target(), [...keys, '/calico/nodes/n2']);
     await deleteEach([...keys, '/calico/nodes/n2']);
@@ -94,7 +94,7 @@ describeTargets('undo', (target) => {
     [['undo', '--prefix=1', '--to-revision=2', '--planned-at=2'], '--planned-at has no effect without'],
     [['undo', '--prefix=1', '--prefix=2'], 'only the last --prefix'],
     [['history', '1x', '--key-file=none'], '--key-file has no effect without --from'],
-  ])('%j warns', async (args, warning) => {
+  ])('warns that an option in %j has no effect', async (args, warning) => {
     expect(await run(target(), ...args)).toMatchObject({ exitCode: 0, error: expect.stringContaining(warning) });
   });
 

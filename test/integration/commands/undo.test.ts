@@ -31,7 +31,7 @@ function numbered(prefix: string, count: number, value: string): Record<string, 
 describeTargets('undo', (target) => {
   const quorate = (...args: string[]): Promise<CommandResult> => runQuorate(...args, ...connecting(target()));
 
-  test('plans, applies, and leaves modified and newer keys unless told otherwise', async () => {
+  test('plans and applies a restore, and by default keeps keys that were modified or created since', async () => {
     const to = `--to-revision=${await putAll(target(), { 'a/deleted': '1', 'a/modified': '1', 'a/same': '1', a0: '1' })}`;
     await target().client.deleteRange({ key: 'a/deleted' });
     await target().client.deleteRange({ key: 'a0' });
@@ -62,7 +62,7 @@ describeTargets('undo', (target) => {
     expect(await valuesUnder(target(), 'a')).toEqual({ 'a/deleted': '1', 'a/modified': '3', 'a/same': '1' });
   });
 
-  test('lists a deletion with options that a shell passes on intact, and prints keys as text', async () => {
+  test('lists a deletion with shell-safe options, and prints keys as escaped text', async () => {
     const prefix = "b/it's \x1b[2J$(false)\\/";
     const values = numbered(prefix, 12, 'v');
     const revision = await putAll(target(), values);
@@ -75,7 +75,7 @@ describeTargets('undo', (target) => {
     expect(await valuesUnder(target(), 'b/')).toEqual(values);
   });
 
-  test('restores a namespace from before it began terminating, and prints no Secret', async () => {
+  test('restores a namespace to its state before it began terminating, and prints no Secret', async () => {
     const [namespace, secret] = ['/registry/namespaces/shop', '/registry/secrets/shop/token'];
     const shop = { apiVersion: 'v1', kind: 'Namespace', name: 'shop', uid: 'n' };
     const owners = [{ kind: 'Namespace', name: 'shop', uid: 'n' }];
@@ -99,7 +99,7 @@ describeTargets('undo', (target) => {
     expect(await valuesUnder(target(), '/registry/')).toEqual(stored);
   });
 
-  test('a long plan reaches a slow pipe completely', async () => {
+  test('prints a long plan completely into a slow pipe', async () => {
     const { client } = target();
     for (let i = 0; i < 3; i++) {
       const success = Object.keys(numbered(`c/${'x'.repeat(1000)}${i}/`, 100, '')).map((key) => ({
@@ -119,7 +119,7 @@ describeTargets('undo', (target) => {
     expect(stdout).toContain('add --apply');
   });
 
-  test('after a compaction, history shows what is left and undo points to the backup', async () => {
+  test('after a compaction, `history` shows the remaining versions and `undo` points to the backup', async () => {
     const first = await putAll(target(), { d: 'one' });
     const kept = await putAll(target(), { d: 'three' });
     await target().client.compact({ revision: await putAll(target(), { e: '' }) });
@@ -144,9 +144,9 @@ describeTargets('undo', (target) => {
 });
 
 describeTargets(
-  'undo with small limits and authentication',
+  'undo with small txn limits and authentication',
   (target) => {
-    test("splits its txns, and needs only the prefix's permissions", async () => {
+    test('splits its writes into several txns, and needs permissions only on the prefix', async () => {
       const values = { ...numbered('own/', 30, 'v'.repeat(3000)), 'other/a': '' };
       const to = `--to-revision=${await putAll(target(), values)}`;
       await target().client.deleteRange(under('o'));

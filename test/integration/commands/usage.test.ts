@@ -33,7 +33,7 @@ async function usage(...args: string[]): Promise<UsageReport> {
   return JSON.parse(await quorateOutput('usage', '-w', 'json', '--dial-timeout=30s', ...args)) as UsageReport;
 }
 
-/** Everything of a report that does not depend on time. */
+/** The parts of a report that do not depend on time. */
 function sizesOf({ prefixes, complete }: UsageReport): unknown {
   const rows = prefixes.flatMap((row) => [row, ...row.children]);
   return [complete, rows.map(({ prefix, keys, liveBytes, historyBytes }) => [prefix, keys, liveBytes, historyBytes])];
@@ -85,7 +85,7 @@ describe('quorate usage', () => {
     await Promise.all(keys.map((key) => client.txn(guardedPut(key, 0, widget))));
   }
 
-  test('names prefixes, keys and managers as text, in the terminal and in metrics', async () => {
+  test('escapes prefixes, keys and field managers, in the terminal and in metrics', async () => {
     const { server, client, at } = await started([]);
     await fill(client);
     const report = await usage(at);
@@ -128,7 +128,7 @@ describe('quorate usage', () => {
     );
   });
 
-  test('agrees after lease expiry, compaction and a restart, with a snapshot and with the stopped directory', async () => {
+  test('reports the same sizes live, from a snapshot and from the stopped directory, after lease expiry, compaction and a restart', async () => {
     const { server, client, at } = await started([]);
     await fill(client);
     const { ID: lease } = await client.leaseGrant({ TTL: 600 });
@@ -184,7 +184,7 @@ describe('quorate usage', () => {
     }
   });
 
-  test('names alarms, full quotas and quotas that cover no key first', async () => {
+  test('lists alarms, full quotas and quotas that cover no key at the top of its report', async () => {
     const { server, client, at } = await started([
       '--prefix-quota=/a/=1keys,/typo/=1MB',
       '--resource-type-quota=5%',
@@ -202,7 +202,7 @@ describe('quorate usage', () => {
     await expect.poll(() => server.logTail().match(/"a quota covers no key"/g), SOON).toHaveLength(2);
   });
 
-  test('--watch prints one report per interval, and ends with its reader', async () => {
+  test('--watch prints one report per interval, and exits when its output is closed', async () => {
     const { client, at } = await started([]);
     const { file, args } = quorateCommand();
     const flags = ['--watch', '--interval=50ms', '--dial-timeout=30s', '-w', 'json'];
@@ -223,7 +223,7 @@ describe('quorate usage', () => {
     [['--keys=51'], '--keys: it must be a whole number from 0 to 50'],
     [['--watch', 'file'], '--watch needs a running member'],
     [['/no/such/file'], 'no such file'],
-  ] as const)('rejects %j', async ([args, message]) => {
+  ] as const)('rejects the arguments %j', async ([args, message]) => {
     const { exitCode, error } = await runQuorate('usage', ...args);
     expect(error).toContain(message);
     expect(exitCode).not.toBe(0);
@@ -240,12 +240,12 @@ describe('quorate usage', () => {
   test('shows a user only what the user may read', async () => {
     const { server, client, at } = await started(['--bcrypt-cost=4', '--prefix-quota=/theirs/=1keys']);
     for (const key of ['/mine/a', '/theirs/a', '/tenant-7/a', '/registry/pods/a/b']) await client.put({ key });
-    const nobody = new AuthClient(client);
-    await nobody.addUser('root', 'rootpw');
-    await nobody.call('UserGrantRole', { user: 'root', role: 'root' });
-    await nobody.addUser('ann', 'annpw');
-    await nobody.give('ann', 'mine', { permType: 'READ', key: '/mine/', range_end: '/mine0' });
-    await nobody.call('AuthEnable');
+    const anonymous = new AuthClient(client);
+    await anonymous.addUser('root', 'rootpw');
+    await anonymous.call('UserGrantRole', { user: 'root', role: 'root' });
+    await anonymous.addUser('ann', 'annpw');
+    await anonymous.give('ann', 'mine', { permType: 'READ', key: '/mine/', range_end: '/mine0' });
+    await anonymous.call('AuthEnable');
     expect((await runQuorate('usage', at)).error).toContain('user name is empty');
     for (const prefix of ['', '/', '/mine', '/theirs/']) {
       expect((await runQuorate('usage', at, '--user=ann:annpw', `--prefix=${prefix}`)).error).toContain(
@@ -260,7 +260,7 @@ describe('quorate usage', () => {
     expect(body).toContain('quorate_prefix_keys{prefix="/registry/pods/"} 1\nquorate_prefix_keys{prefix="other"} 3\n');
     expect(body).not.toContain('tenant');
     // A quota's verdict would show which keys exist.
-    const { options } = await nobody.login('ann', 'annpw');
+    const { options } = await anonymous.login('ann', 'annpw');
     await expectError(client.txn(guardedPut('/theirs/b', 0), options), 'PermissionDenied');
   });
 });
@@ -322,7 +322,7 @@ describe('prefix quotas', () => {
     for (const name of ['1', '2']) await client.put({ key: `/registry/pods/ns/${name}`, value });
   });
 
-  test("a full tenant accepts its API server's own keys, in bounded number and size", async () => {
+  test("a tenant at its quota still accepts kube-apiserver's internal keys, up to a bounded number and size", async () => {
     const { client } = await started(['--prefix-quota=/tenant/=1keys']);
     await client.put({ key: '/tenant/full' });
     const success = ['a', 'b'].map((name) => ({ request_put: { key: `/tenant/masterleases/${name}` } }));
@@ -338,7 +338,7 @@ describe('prefix quotas', () => {
     }
   });
 
-  test('one resource type cannot fill the store', async () => {
+  test('a quota stops one resource type from filling the store', async () => {
     const { client } = await started([`--quota-backend-bytes=${8 * 1024 ** 2}`, '--resource-type-quota=25%']);
     const value = 'x'.repeat(100_000);
     const create = (n: number): Promise<unknown> => client.txn(guardedPut(`${WIDGETS}ns-${n}/w`, 0, value));
@@ -350,7 +350,7 @@ describe('prefix quotas', () => {
   });
 });
 
-describe('a cluster', () => {
+describe('prefix quotas in a cluster', () => {
   let cluster: TestCluster;
   beforeAll(async () => {
     const flags = ['--snapshot-count=20', '--experimental-snapshot-catchup-entries=5', '--prefix-quota=/full/=50keys'];
@@ -358,7 +358,7 @@ describe('a cluster', () => {
   });
   afterAll(async () => cluster?.stop());
 
-  test('a member that installs a snapshot counts again, and enforces the quota', async () => {
+  test('a member that installs a snapshot recounts its usage and enforces the quota', async () => {
     const [follower] = await cluster.followers();
     const leader = await cluster.leader();
     if (follower === undefined) throw new Error('no follower');

@@ -13,7 +13,7 @@ import { quorateCommand } from '../../support/quorate-process.ts';
 import { etcdBinDir, etcdIsAtLeast, etcdToolPath, FETCHED_ETCD_DIR, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
-import { BackupPlace } from '../backup/backup-place.ts';
+import { BackupDestination } from '../backup/backup-destination.ts';
 import { examine, expectSoon, SHORT_TIMEOUTS } from './support.ts';
 
 vi.setConfig({ testTimeout: 90_000, maxConcurrency: 3 });
@@ -29,7 +29,7 @@ function isTooOld(version: string): boolean {
 /** The first member leads. */
 async function start({ skip, onTestFinished }: TestContext, kinds: ServerKind[]) {
   if (kinds.includes('etcd') && etcdBinDir() === undefined) skip(NO_ETCD);
-  const backup = await BackupPlace.make();
+  const backup = await BackupDestination.make();
   onTestFinished(() => backup.remove());
   const cluster = await TestCluster.start(kinds, ['--strict-reconfig-check=false'], {
     flagsOf: (kind) => (kind === 'quorate' ? [`--backup-to=${backup.url}`, '--backup-interval=100ms'] : []),
@@ -43,7 +43,7 @@ async function start({ skip, onTestFinished }: TestContext, kinds: ServerKind[])
 }
 
 describe('doctor', { concurrent: true }, () => {
-  test('passes healthy quorate members, and then reports a hanging one and the lost quorum', async (context) => {
+  test('passes a healthy quorate cluster, and then reports a hung member and quorum loss', async (context) => {
     const {
       members: [m1, m2, m3],
     } = await start(context, THREE);
@@ -87,7 +87,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(lost.lag).toMatch(/^unknown \[\w+\] the cluster's commit index is not known/m);
   });
 
-  test('passes healthy etcd members, and then finds differing data', async (context) => {
+  test('passes a healthy etcd cluster, and then reports members whose data differ', async (context) => {
     const { members } = await start(context, ['etcd', 'etcd', 'etcd']);
     const [m1, , m3] = members;
     await m1.client.compact({ revision: 2, physical: true });
@@ -142,7 +142,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(hidden['fault-tolerance']).toBe('unknown [] 2 of 3 voters are known to serve, and the quorum is 2');
   });
 
-  test('reports two voters, four voters, a member without the backup, and a hash without a peer', async (context) => {
+  test('reports clusters of two or four voters, a member without a backup, and a hash that no peer can confirm', async (context) => {
     const { cluster, members } = await start(context, ['quorate', 'quorate']);
     expect((await examine(members[0].server)).problems).toEqual([
       'fault-tolerance: warning [] 2 of 2 voters serve, and the quorum is 2: none may fail',
@@ -190,7 +190,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(alone).toMatchObject({ exitCode: 3, quorum: 'unknown [] no voter was reached' });
     expect(alone.backup).toMatch(/^unknown \[\] only the leader writes the backup, and none was reached/m);
 
-    // Neither member listens where the other looks for it.
+    // Give both members peer URLs on which they do not listen.
     await m1.client.unary('etcdserverpb.Cluster', 'MemberUpdate', {
       ID: learner.id,
       peerURLs: [await cluster.newPeerUrl()],

@@ -16,7 +16,7 @@ import { runQuorate } from '../../support/run-subcommand.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { Writer } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
-import { BackupPlace } from '../backup/backup-place.ts';
+import { BackupDestination } from '../backup/backup-destination.ts';
 import { flipBit } from '../backup/sole-member.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -24,14 +24,14 @@ withBundleForFile();
 
 const dir = mkdtempSync(join(tmpdir(), 'drill-test-'));
 const [workDir, keyFile] = [join(dir, 'work'), join(dir, 'key')];
-let backup: BackupPlace;
+let backup: BackupDestination;
 let server: ServerProcess;
 let client: RawClient;
 
 beforeAll(async () => {
   mkdirSync(workDir);
   writeFileSync(keyFile, randomBytes(32).toString('hex'));
-  backup = await BackupPlace.make();
+  backup = await BackupDestination.make();
   server = await startQuorate({
     flags: [`--backup-to=${backup.url}`, '--backup-interval=100ms', `--backup-key-file=${keyFile}`],
   });
@@ -77,7 +77,7 @@ function copyBackup(): { url: string; snapshot: string; logs: string[] } {
   return { url: `file://${copy}`, snapshot, logs: paths.filter((path) => path.includes('/log-')) };
 }
 
-test('passes, and changes neither the backup nor the cluster', async () => {
+test('a restore drill passes on a good backup, and changes neither the backup nor the cluster', async () => {
   const { url } = copyBackup();
   const state = async (): Promise<unknown> => [contentsOf(new URL(url).pathname), (await client.status()).raftIndex];
   const before = await state();
@@ -86,7 +86,7 @@ test('passes, and changes neither the backup nor the cluster', async () => {
   expect([exitCode, await state()]).toEqual([0, before]);
 });
 
-test('fails on a damaged snapshot, a damaged log, a gap and a fallback to an older snapshot', async () => {
+test('a restore drill fails on a damaged snapshot, a damaged log, a gap and a fallback to an older snapshot', async () => {
   const [snapshot, log, gap, fallback] = [copyBackup(), copyBackup(), copyBackup(), copyBackup()];
   await flipBit(snapshot.snapshot);
   expect(await drill(snapshot)).toMatch(/^1 failure: cannot restore: .*snapshot-/);
@@ -98,7 +98,7 @@ test('fails on a damaged snapshot, a damaged log, a gap and a fallback to an old
   expect(await drill(fallback)).toMatch(/^1 failure: .*restored from .* instead/);
 });
 
-test('fails with a wrong key, without a backup and without space', async () => {
+test('a restore drill fails with a wrong key, without a backup and without disk space', async () => {
   const key = join(dir, 'other-key');
   writeFileSync(key, 'x'.repeat(32));
   expect(await drill({ key })).toMatch(/^1 failure: .*another key/);
@@ -110,7 +110,7 @@ test('fails with a wrong key, without a backup and without space', async () => {
   rmSync(huge.snapshot);
 });
 
-test("fails on another cluster's backup, even if both have the same IDs", async () => {
+test("a restore drill fails on another cluster's backup, even if both have the same IDs", async () => {
   const member = {
     peerUrl: `http://127.0.0.1:${server.peerPort}`,
     listenPeerUrl: `http://127.0.0.1:${await freePort()}`,
@@ -127,7 +127,7 @@ test("fails on another cluster's backup, even if both have the same IDs", async 
   expect(await drill(twin)).toMatch(/^1 failure: the data differs/);
 });
 
-test('compares across compactions and under writes, and tells a lagging backup from one that it cannot compare', async () => {
+test('a restore drill compares data across compactions and under writes, and distinguishes a lagging backup from an incomparable one', async () => {
   const revision = await put();
   const stale = copyBackup();
   await client.compact({ revision, physical: true });
@@ -144,7 +144,7 @@ test('compares across compactions and under writes, and tells a lagging backup f
   expect(await drill().finally(() => void writer.stop())).toMatch(/^0 ok/);
 });
 
-test('removes its copy when it is interrupted', async () => {
+test('an interrupted restore drill removes its restored copy', async () => {
   const { file, args } = quorateCommand();
   const child = spawn(file, [...args, ...wordsFor()], { stdio: 'ignore' });
   const exit = once(child, 'exit');
@@ -153,7 +153,7 @@ test('removes its copy when it is interrupted', async () => {
   expect(await exit).toEqual([null, 'SIGINT']);
 });
 
-test('cannot compare without the role root', async () => {
+test('a restore drill cannot compare with the cluster without the root role', async () => {
   for (const name of ['root', 'app']) await client.unary('etcdserverpb.Auth', 'UserAdd', { name, password: 'secret' });
   await client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
   await client.unary('etcdserverpb.Auth', 'AuthEnable', {});

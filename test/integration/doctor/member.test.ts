@@ -132,7 +132,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(named.authentication).toMatch(/^warning .*without any credentials/);
   });
 
-  test.for(KINDS)('changes nothing on %s, and reports the quota, its alarm and logins', async (kind, context) => {
+  test.for(KINDS)('changes nothing on %s, and reports quota usage, the NOSPACE alarm and logins without TLS', async (kind, context) => {
     const { server, client } = await start(context, kind, { flags: ['--quota-backend-bytes=4000000'] });
     // A new member appends entries of its own.
     await vi.waitFor(async () => {
@@ -207,7 +207,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(code).toBe(2);
   });
 
-  test('reports a backup that fails, a full prefix and scrubs that are off', async (context) => {
+  test('reports a failing backup, a full prefix quota and disabled scrubs', async (context) => {
     const dir = join(folder.dir, 'backup');
     const flags = [
       `--backup-to=file://${dir}`,
@@ -228,7 +228,7 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(server, 'scrub', /^warning .*off/);
   });
 
-  test('reports a backup that starts, that trails, and that cannot start', async (context) => {
+  test('reports a backup that is starting, one that lags, and one that cannot start', async (context) => {
     const ends: (() => Promise<unknown>)[] = [];
     context.onTestFinished(async () => {
       for (const end of ends.reverse()) await end();
@@ -262,7 +262,7 @@ describe('doctor', { concurrent: true }, () => {
     await expectSoon(server, 'backup', /^failure .*has no current snapshot; failed attempts/);
   });
 
-  test('grades the use of the quota, and reports a missing quota and a retention', async (context) => {
+  test('grades quota usage, and reports a missing quota and the auto-compaction retention', async (context) => {
     const { server, client } = await start(context, 'quorate', {
       flags: ['--quota-backend-bytes=-1', '--auto-compaction-retention=1h'],
     });
@@ -294,14 +294,14 @@ describe('doctor', { concurrent: true }, () => {
     expect(out).toMatch(/^WARNING +quota .*% of .* used\n +next: `etcdctl defrag` frees/m);
   });
 
-  test('does not know the quota of etcd 3.5 without its metrics', async (context) => {
+  test('reports the quota of etcd 3.5 as unknown without its metrics', async (context) => {
     if (etcdBinDir() === undefined || etcdIsAtLeast('3.6')) context.skip('needs etcd 3.5: later ones report the quota');
     const flags = [`--listen-client-http-urls=http://127.0.0.1:${await freePort()}`];
     const { server } = await start(context, 'etcd', { flags });
     expect((await examine(server, '--command-timeout=1s')).quota).toMatch(/^unknown \[n1\] cannot read the metrics/);
   });
 
-  test('reports CORRUPT, and an unknown authentication if its probe gets no connection', async (context) => {
+  test('reports a CORRUPT alarm, and reports authentication as unknown if its probe cannot connect', async (context) => {
     const { server, client } = await start(context, 'quorate');
     const port = await freePort();
     const memberID = (await client.status()).header.member_id;
@@ -317,7 +317,7 @@ describe('doctor', { concurrent: true }, () => {
     expect(authentication).toMatch(new RegExp(`^unknown .*:${port}: `, 'm'));
   });
 
-  test('reports an open port, missing metrics, endpoints of two clusters, and no cluster', async (context) => {
+  test('reports an unauthenticated port, missing metrics, endpoints of two clusters, and an unreachable cluster', async (context) => {
     const member = { peerUrl: `http://127.0.0.1:${await freePort()}` };
     const http = `http://127.0.0.1:${await freePort()}`;
     const [{ server }, twin, other] = await Promise.all([

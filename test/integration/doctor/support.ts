@@ -27,7 +27,7 @@ export async function examine(server: Pick<ServerProcess, 'clientUrl'>, ...flags
   return { ...(texts as Record<CheckName, string>), exitCode, problems };
 }
 
-/** For a finding that takes a moment to appear. */
+/** Polls for a finding that takes a while to appear. */
 export async function expectSoon(
   server: ServerProcess,
   check: CheckName,

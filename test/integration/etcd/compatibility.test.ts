@@ -1,4 +1,4 @@
-/** The tables that docs/compatibility.md is made from say what a running quorate and a real etcd do. */
+/** Checks the tables behind docs/compatibility.md against running quorate and etcd servers. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,7 +31,7 @@ import type { ServerProcess } from '../../support/server-process.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.info(`skipped: compatibility: ${NO_ETCD}`);
 
-describe.skipIf(!available)('on both servers', () => {
+describe.skipIf(!available)('the compatibility tables match quorate and etcd', () => {
   const servers: { server: ServerProcess; metricsPort: number }[] = [];
 
   beforeAll(async () => {
@@ -45,7 +45,7 @@ describe.skipIf(!available)('on both servers', () => {
   afterAll(() => Promise.all(servers.map(({ server }) => server.stop())));
 
   it.for(['client', 'metrics', 'peer'] as const)(
-    'paths on %s URLs answer as listed',
+    'HTTP paths on %s URLs respond as listed',
     { timeout: 60_000 },
     async (on) => {
       const probes = HTTP_PATHS.filter(({ listener }) => listener === on);
@@ -72,7 +72,7 @@ describe.skipIf(!available)('on both servers', () => {
     },
   );
 
-  it('quorate serves the RPCs that are listed, and etcd has no others', async () => {
+  it('quorate serves the listed RPCs, and etcd has no others', async () => {
     const [etcd, quorate] = await Promise.all(servers.map(({ server }) => methods(server)));
     const served = RPCS.filter(({ status }) => status !== 'not offered').map(({ name }) => name);
     expect(quorate).toEqual(served.sort());
@@ -96,7 +96,10 @@ async function statusOf(
   return status;
 }
 
-/** Every method has its series from the start; those of etcd's lock and election once they are called. */
+/**
+ * Every method has a metric series from the start, except that etcd's lock and election methods get one when first
+ * called.
+ */
 async function methods(server: ServerProcess): Promise<string[]> {
   const keys = [...samplesOf(await scrape(server.endpoint)).keys()];
   return keys
@@ -109,32 +112,32 @@ async function methods(server: ServerProcess): Promise<string[]> {
 
 const TESTS = join(import.meta.dirname, '..');
 
-describe('commands of the tools', () => {
+describe("the table of etcd's tool commands", () => {
   const all = [...ETCDCTL_COMMANDS, ...ETCDUTL_COMMANDS];
 
   it.for([...all, ...ETCD_SUBCOMMANDS].filter(({ test }) => test !== undefined))(
-    '$command is run by the test that is named',
+    'names a test that runs $command',
     ({ command, test }) => {
       const words = command.split(' ').map((word) => `'${word}'`);
       expect(sectionOf(test?.file ?? '', test?.title ?? '')).toMatch(new RegExp(words.join(',\\s*')));
     },
   );
 
-  it.skipIf(!available)("are all that etcd's tools have", () => {
+  it.skipIf(!available)('lists every command of etcdctl and etcdutl', () => {
     const ofThisEtcd = ({ since, until }: ToolCommand): boolean =>
       (since === undefined || etcdIsAtLeast(since)) && (until === undefined || etcdSeries() <= until);
     expect(names(ETCDCTL_COMMANDS.filter(ofThisEtcd))).toEqual(etcdctlCommands());
     expect(names(ETCDUTL_COMMANDS.filter(ofThisEtcd))).toEqual(commandsOf('etcdutl'));
   });
 
-  it('what works here has a test, unless no server is asked', () => {
+  it('names a test for every supported command that contacts a server', () => {
     const untested = all.filter(
       ({ status, test, note }) => status === 'works' && test === undefined && note !== 'Contacts no server.',
     );
     expect(untested).toEqual([]);
   });
 
-  it.for(ETCD_SUBCOMMANDS.map(({ command }) => command))('quorate %s says that it is not offered', async (command) => {
+  it.for(ETCD_SUBCOMMANDS.map(({ command }) => command))('matches quorate, which reports that `%s` is not offered', async (command) => {
     const lines: string[] = [];
     const output = { out: (text: string) => lines.push(text), error: (line: string) => lines.push(line) };
     expect(await runSubcommand([command], output, () => Promise.reject(new Error('not asked for')))).toBe(1);
@@ -142,8 +145,8 @@ describe('commands of the tools', () => {
   });
 });
 
-describe('RPCs', () => {
-  it('each is called by tests', () => {
+describe('the table of RPCs', () => {
+  it('lists only RPCs that some test calls', () => {
     const folders = ['../conformance/api', '../conformance/rpc-transport', '../support', '.'];
     const sources = folders.flatMap((folder) => {
       const files = readdirSync(join(TESTS, folder), { recursive: true, encoding: 'utf8' }).filter((file) =>
@@ -165,12 +168,12 @@ function names(commands: readonly ToolCommand[]): string[] {
   return commands.map(({ command }) => command).sort();
 }
 
-/** A client is sent to another path with 301 by an etcd that Debian has built, with an older release of Go. */
+/** Debian builds etcd with an older release of Go, which redirects with status 301. */
 function etcdStatus(status: number): number {
   return status === 307 && !etcdIsAtLeast('3.6') ? 301 : status;
 }
 
-/** The text of a test: up to the next one. */
+/** The source of a test, up to the next test. */
 function sectionOf(file: string, title: string): string {
   const text = readFileSync(join(TESTS, file), 'utf8');
   const starts = [...text.matchAll(/^ *(?:same|it)\(/gm)].map(({ index }) => index);
@@ -182,7 +185,7 @@ function sectionOf(file: string, title: string): string {
   return found[0] ?? '';
 }
 
-/** Up to 3.6 its help lists the commands of all levels. */
+/** Up to 3.6, etcdctl's help lists the commands of all levels. */
 function etcdctlCommands(): string[] {
   const help = execFileSync(etcdToolPath('etcdctl'), ['help'], { encoding: 'utf8', env: {} });
   const list = /\nCOMMANDS:\n([\s\S]*?)\n\n/.exec(help)?.[1];
@@ -193,7 +196,7 @@ function etcdctlCommands(): string[] {
     .sort();
 }
 
-/** Level by level: each shows its own, in one list or under several headings. */
+/** Recurses through the help of each level, which lists its commands under one or several headings. */
 function commandsOf(tool: EtcdTool, ...group: string[]): string[] {
   const help = execFileSync(etcdToolPath(tool), [...group, '--help'], { encoding: 'utf8', env: {} });
   const lists = [...help.matchAll(/^(?:Available Commands:|[A-Z][a-z-]+(?: [a-z]+)* commands)\n((?: {2}\S.*\n)+)/gm)];

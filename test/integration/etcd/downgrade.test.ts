@@ -1,4 +1,4 @@
-/** A cluster goes back to 3.6 and 3.5, and a real etcd of that version takes over from it. */
+/** Downgrades a cluster to 3.6 and 3.5, and replaces it with an etcd member of that version. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -11,15 +11,15 @@ import { text } from '../../support/values.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-/** As long as a member must have been connected to count as healthy. */
+/** How long a member must have been connected to count as healthy. */
 const HEALTHY_MS = 5500;
-/** The leader looks every four seconds. */
+/** The leader checks every four seconds. */
 const DECIDED = { timeout: 20_000 };
-/** From 3.7 on, one after the other. */
+/** The downgrade steps from 3.7, in order. */
 const STEPS = available && etcdSeries() === '3.6' ? ['3.6'] : ['3.6', '3.5'];
 const LAST = STEPS.at(-1) ?? '';
 
-describe.skipIf(!available)('downgrade', () => {
+describe.skipIf(!available)('a cluster downgrade', () => {
   let cluster: TestCluster;
   let ours: ClusterMember;
 
@@ -36,7 +36,7 @@ describe.skipIf(!available)('downgrade', () => {
     return (await fetch(`${url}/version`)).json();
   }
 
-  test('is cancelled: the cluster is where it was', async () => {
+  test('can be cancelled, which leaves the cluster version unchanged', async () => {
     const { client } = ours;
     await expect.poll(() => versions(), DECIDED).toMatchObject({ etcdcluster: '3.7.0', storage: '3.7.0' });
     expect(await client.downgrade('CANCEL', '')).toMatchObject({ version: '3.7' });
@@ -49,7 +49,7 @@ describe.skipIf(!available)('downgrade', () => {
     await expect.poll(() => versions(), DECIDED).toMatchObject({ etcdcluster: '3.7.0' });
   });
 
-  test('lowers the version of the cluster and of the storage, step by step, and survives a restart', async () => {
+  test('lowers the cluster and storage versions one step at a time, and survives a restart', async () => {
     const { client, server } = ours;
     for (const step of STEPS) {
       await client.downgrade('ENABLE', step);
@@ -69,7 +69,7 @@ describe.skipIf(!available)('downgrade', () => {
     expect(await versions()).toMatchObject({ etcdcluster: `${LAST}.0` });
   });
 
-  test('an etcd of that version joins, which ends it, and takes over', async (context) => {
+  test('completes when an etcd member of the target version joins, which then takes over', async (context) => {
     if (etcdIsAtLeast('3.7')) {
       const reason = `the real etcd is ${etcdSeries()}, which a cluster at ${LAST} does not go on to`;
       console.info(`skipped: ${context.task.name}: ${reason}`);
@@ -83,7 +83,7 @@ describe.skipIf(!available)('downgrade', () => {
     const etcd = await cluster.join('etcd', peerUrl);
     await (await cluster.leader()).client.put({ key: 'common', value: 'x' });
     expect(new Set(await cluster.hashes()).size).toBe(1);
-    // Every member stands for that version now, and this one cannot leave it.
+    // Every member now reports that version, and the etcd member cannot go higher.
     const enabled = async (): Promise<string> => (await fetch(`${peerUrl}/downgrade/enabled`)).text();
     await expect.poll(enabled, DECIDED).toBe('false');
     expect(await versions()).toMatchObject({ etcdcluster: `${LAST}.0` });

@@ -115,7 +115,7 @@ for (const isReal of [false, true]) {
   });
 }
 
-test.skipIf(!hasEtcd38)('a mixed cluster at 3.8: join, leadership, conversion both ways, downgrade', async () => {
+test.skipIf(!hasEtcd38)('a mixed cluster at version 3.8 supports joins, leadership transfers, conversion in both directions and a downgrade', async () => {
   const flags = ['--snapshot-count=20', '--snapshot-catchup-entries=5', '--strict-reconfig-check=false'];
   const cluster = await TestCluster.start(['etcd'], flags, { ...READY, quorate: quorateCommand() });
   cleanups.push(() => cluster.stop());

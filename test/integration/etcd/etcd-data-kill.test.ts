@@ -1,4 +1,4 @@
-/** kill -9 while quorate takes over a data directory of etcd's: the next start finishes it, or begins again. */
+/** kill -9 while quorate migrates an etcd data directory: the next start finishes or repeats the migration. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, watch } from 'node:fs';
@@ -56,11 +56,14 @@ function writeDatabase(path: string): void {
   file.close();
 }
 
-/** Starts on the directory and kills the process when the file appears in member/snap. Throws if it ends before. */
-async function killedWhenThereIs(name: string, dataDir: string): Promise<void> {
+/**
+ * Starts on the directory and kills the process when the file appears in member/snap. Throws if the process exits
+ * first.
+ */
+async function killWhenFileAppears(name: string, dataDir: string): Promise<void> {
   const { file, args } = quorateCommand();
   const urls = ['client', 'peer'].map((kind) => `--listen-${kind}-urls=unix://${join(dataDir, kind)}`);
-  // The file may be there for less than a millisecond: who only looks now and then misses it.
+  // The file may exist for less than a millisecond, so polling would miss it.
   const watcher = watch(join(dataDir, 'member/snap'), (_, appeared) => {
     if (appeared === name) child.kill('SIGKILL');
   });
@@ -73,14 +76,14 @@ async function killedWhenThereIs(name: string, dataDir: string): Promise<void> {
 }
 
 test.each(['import.mdb.tmp', 'import.mdb', 'import.v2.aside', FORMAT_1_FILE, DATABASE_FILE, 'db.tmp'])(
-  'when %s appears',
+  "a migration of etcd's data that is killed when %s appears completes at the next start",
   async (name) => {
     const dataDir = join(dir, name);
     cpSync(original, dataDir, { recursive: true });
     const snap = join(dataDir, 'member/snap');
-    await killedWhenThereIs(name, dataDir);
+    await killWhenFileAppears(name, dataDir);
     const isTaken = existsSync(join(snap, DATABASE_FILE));
-    // An etcd that starts now finds its own database, or the guard.
+    // If etcd started now, it would find its own database or the guard file.
     const isGuarded = readFileSync(join(snap, 'db')).equals(guardBytes());
     if (!isTaken || !isGuarded) expect(readFileSync(join(snap, 'db')).equals(originalDatabase())).toBe(true);
     const quorate = await startQuorate({ dataDir, readyTimeoutMs: 90_000 });

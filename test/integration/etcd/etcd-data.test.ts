@@ -1,4 +1,4 @@
-/** quorate started on the data directory of an etcd: everything is there, and the member goes on as the same one. */
+/** quorate starts on an etcd data directory, keeps all data, and continues as the same member. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ vi.setConfig({ testTimeout: 120_000 });
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-describe.skipIf(!available)('a data directory of etcd', () => {
+describe.skipIf(!available)('quorate migrates an etcd data directory', () => {
   let dir: string;
 
   withBundleForFile();
@@ -44,8 +44,8 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     await server.exited();
   }
 
-  // The first way etcd's database is at the end of the log; the second way, somewhere before it.
-  test.each(['SIGTERM', 'SIGKILL'] as const)('of an etcd ended by %s', async (signal) => {
+  // After SIGTERM, etcd's database is at the end of its WAL. After SIGKILL, it is behind.
+  test.each(['SIGTERM', 'SIGKILL'] as const)('after etcd was stopped by %s', async (signal) => {
     const dataDir = join(dir, signal);
     const etcd = await startEtcd({ dataDir, flags: ['--snapshot-count=50'] });
     const [before, members] = await withClient(etcd, async (client) => {
@@ -72,7 +72,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     ]);
     await quorate.kill();
 
-    // From then on it is an ordinary directory of quorate's.
+    // From then on it is an ordinary quorate directory.
     await quorate.restart();
     await withClient(quorate, async (client) => {
       const after = await readEverything(client);
@@ -81,9 +81,9 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     expect(quorate.logTail(1000)).not.toContain('converting bbolt database to LMDB');
     await quorate.stop();
 
-    // No etcd starts on what quorate goes on with.
+    // etcd refuses to start on the migrated directory.
     await expect(startEtcd({ dataDir })).rejects.toThrow('version mismatch');
-    // The original is as etcd left it, and etcd goes on with it.
+    // The preserved original is unchanged, and etcd starts on it.
     const again = await startEtcd({ dataDir: join(dataDir, 'etcd-original') });
     expect(await withClient(again, readEverything)).toEqual(before);
     await again.stop();
@@ -92,7 +92,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
   test.each([
     ['as it is', []],
     ['with a raised revision', ['--bump-revision', '1000', '--mark-compacted']],
-  ])('restored by etcdutl %s', async (name, flags) => {
+  ])('that etcdutl restored %s', async (name, flags) => {
     const file = join(dir, `${name}.db`);
     const source = await startEtcd();
     await withClient(source, async (client) => writeRichData(client, { auth: false, alarm: false }));
@@ -109,7 +109,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     await quorate.stop();
   });
 
-  test('while that etcd runs: it waits with one line, and takes over when the etcd has ended', async () => {
+  test('only after the etcd process that uses it has exited, and logs one line while it waits', async () => {
     const dataDir = join(dir, 'running');
     const etcd = await startEtcd({ dataDir, readyTimeoutMs: 60_000 });
     const starting = startQuorate({ dataDir, readyTimeoutMs: 60_000 });
@@ -126,7 +126,7 @@ describe.skipIf(!available)('a data directory of etcd', () => {
     await quorate.stop();
   });
 
-  test('of one of three members: it goes on among them', async () => {
+  test('of one of three members, and rejoins that cluster', async () => {
     const cluster = await TestCluster.start(['etcd', 'etcd', 'etcd'], ['--snapshot-count=50']);
     try {
       const member = (await cluster.followers())[0];

@@ -1,4 +1,7 @@
-/** The data directory of a control plane that kubeadm made, TLS and all: quorate goes on with it, and etcd with its original. */
+/**
+ * The data directory of a kubeadm control plane with TLS. quorate migrates it, and etcd still starts on the preserved
+ * original.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,7 +24,7 @@ if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
 const NODE = 'control-plane-1';
 
-describe.skipIf(!available)('a control plane of kubeadm', () => {
+describe.skipIf(!available)('the etcd member of a kubeadm control plane', () => {
   const folder = new CertificateFolder();
   const dataDir = mkdtempSync(join(tmpdir(), 'kubeadm-etcd-'));
   let authority: Authority;
@@ -76,7 +79,7 @@ describe.skipIf(!available)('a control plane of kubeadm', () => {
     }
   }
 
-  /** What an API server leaves: objects that came, changed and went, events that end with their lease, compactions. */
+  /** Writes what kube-apiserver would: created, updated and deleted objects, leased events, and compactions. */
   async function live(client: RawClient): Promise<void> {
     const store = new KubeStore(client);
     const object = Buffer.concat([Buffer.from('k8s\0'), Buffer.alloc(900, 0x0a)]);
@@ -95,7 +98,7 @@ describe.skipIf(!available)('a control plane of kubeadm', () => {
 
   const everything = (client: RawClient): Promise<unknown> => readEverything(client, { auth: false });
 
-  test('is taken over by a change of the image, and its original starts etcd again', { timeout: 180_000 }, async () => {
+  test('is migrated by changing the image, and etcd still starts on the preserved original', { timeout: 180_000 }, async () => {
     const options = { name: NODE, dataDir, isSecure: true, readyTimeoutMs: 60_000 };
     const etcd = await startEtcd({ ...options, flags });
     const [before, id] = await asApiServer(etcd, async (client) => {

@@ -1,6 +1,6 @@
 /**
- * The procedure of docs/migrate-from-etcd.md, as it stands there, while clients write, read and watch. MIGRATION=long does it
- * there, back and there again, in place, and with members that need snapshots.
+ * Runs the procedure of docs/migrate-from-etcd.md verbatim while clients write, read and watch. MIGRATION=long adds
+ * round trips, in-place replacement, and members that need snapshots.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -22,7 +22,7 @@ const [e1, e2, e3] = [etcd('e1', 1), etcd('e2', 2), etcd('e3', 3)];
 const [q1, q2, q3] = [quorate('q1', 11), quorate('q2', 12), quorate('q3', 13)];
 const TIMEOUT_MS = 600_000;
 
-describe.skipIf(!available)('from etcd to quorate', () => {
+describe.skipIf(!available)('the guide for migrating from etcd to quorate', () => {
   let guide: MigrationGuide;
   let load: ContinuousLoad | undefined;
 
@@ -61,7 +61,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     await check(votersAfter);
   }
 
-  /** The guide's check, with its outcome: all healthy, one leader, one hash. */
+  /** Runs the guide's check, and expects healthy members, one leader and one hash. */
   async function check(voters: number): Promise<void> {
     const output = await guide.runUntil('check', (text) => {
       const hashes = [...text.matchAll(/^http\S+, (\d+)(?:, \d+)?$/gm)].map(([, hash]) => hash);
@@ -69,18 +69,18 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     });
     expect(output.match(/is healthy/g) ?? []).toHaveLength(voters);
     expect(output).not.toContain('is unhealthy');
-    // Of the status table; the learner column has the same word.
+    // Matches the leader column of the status table. The learner column also contains "true".
     expect(output.match(/(│|\|) +true (│|\|) +false (│|\|)/g) ?? []).toHaveLength(1);
   }
 
   async function versionIs(member: GuideMember, version: string): Promise<void> {
     await until(`the cluster's version is ${version}`, async () => {
-      const answer = await fetch(`http://${guide.endpoint(member)}/version`);
-      return ((await answer.json()) as { etcdcluster: string }).etcdcluster === version;
+      const response = await fetch(`http://${guide.endpoint(member)}/version`);
+      return ((await response.json()) as { etcdcluster: string }).etcdcluster === version;
     });
   }
 
-  /** A cluster of quorate alone has risen to 3.7: the real etcd may need it to go down first. */
+  /** A cluster of only quorate members has upgraded to 3.7, so it may need a downgrade before etcd can join. */
   async function letEtcdIn(member: GuideMember): Promise<void> {
     await versionIs(member, '3.7.0');
     for (const version of ['3.6', '3.5'].filter((step) => !etcdIsAtLeast(nextMinor(step)))) {
@@ -97,7 +97,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     expect(report.writes).toBeGreaterThan(100 * exchanges);
     expect(report.reads).toBeGreaterThan(100 * exchanges);
     expect(report.events).toBeGreaterThanOrEqual(2 * report.writes);
-    // No downtime: a change of the leader is the longest that a write ever waited for. Generous for a busy machine.
+    // No write may wait longer than a leader change takes. The limit is generous for a busy machine.
     expect(report.longestGapMs).toBeLessThan(15_000);
     return report;
   }
@@ -113,7 +113,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     expect(await hashOf(guide.endpoint(e9))).toEqual(before);
   }
 
-  test('three members, one after the other', { timeout: TIMEOUT_MS }, async () => {
+  test('replaces three members one at a time under load', { timeout: TIMEOUT_MS }, async () => {
     const running = await begin({}, [e1, e2, e3, q1, q2, q3]);
     await exchange(e1, q1, 3);
     await exchange(e2, q2, 3);
@@ -122,14 +122,14 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     await backFromSnapshot();
   });
 
-  test('every step of the guide is known to this test', async () => {
+  test('has no step that these tests do not cover', async () => {
     guide = await MigrationGuide.create();
     expect(guide.stepNames.sort()).toEqual(
       'add backup check helpers lead promote remove snapshot-back start start-etcd who'.split(' '),
     );
   });
 
-  test.runIf(isLong)('three members, and all of them back', { timeout: TIMEOUT_MS }, async () => {
+  test.runIf(isLong)('replaces three members, and then moves all of them back to etcd', { timeout: TIMEOUT_MS }, async () => {
     const [e4, e5, e6] = [etcd('e4', 4), etcd('e5', 5), etcd('e6', 6)];
     const running = await begin({}, [e1, e2, e3, q1, q2, q3, e4, e5, e6]);
     await exchange(e1, q1, 3);
@@ -143,7 +143,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
   });
 
   test.runIf(isLong)(
-    'there, back before the last, there again, and back after the last',
+    'can be reversed both before and after the last etcd member is replaced',
     { timeout: TIMEOUT_MS },
     async () => {
       const [e4, e5, e6] = [etcd('e4', 4), etcd('e5', 5), etcd('e6', 6)];
@@ -162,7 +162,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     },
   );
 
-  test.runIf(isLong)('with members that need a snapshot, both ways', { timeout: TIMEOUT_MS }, async () => {
+  test.runIf(isLong)('works in both directions with members that need a Raft snapshot', { timeout: TIMEOUT_MS }, async () => {
     const e4 = etcd('e4', 4);
     const catchup = etcdIsAtLeast('3.6')
       ? 'ETCD_SNAPSHOT_CATCHUP_ENTRIES'
@@ -179,7 +179,7 @@ describe.skipIf(!available)('from etcd to quorate', () => {
     await expectUnharmed(running, 4);
   });
 
-  test.runIf(isLong)('in place: first out, then in', { timeout: TIMEOUT_MS }, async () => {
+  test.runIf(isLong)('replaces a member in place, by removing it before its successor is added', { timeout: TIMEOUT_MS }, async () => {
     const inPlace = quorate('q1', 1);
     const running = await begin({}, [e1, e2, e3]);
     await guide.who('e1', inPlace);

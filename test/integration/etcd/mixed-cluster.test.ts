@@ -1,4 +1,4 @@
-/** A real etcd 3.5 and quorate as members of one cluster: each kind leads in turn, and all hold the same. */
+/** A cluster of etcd 3.5 and quorate members. Each kind leads in turn, and all hold the same data. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -11,7 +11,7 @@ import { text } from '../../support/values.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-describe.skipIf(!available)('one etcd and two quorate', () => {
+describe.skipIf(!available)('one etcd member and two quorate members', () => {
   let cluster: TestCluster;
 
   withBundleForFile();
@@ -24,13 +24,13 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     await cluster?.stop();
   });
 
-  async function handTo(member: ClusterMember): Promise<void> {
+  async function moveLeaderTo(member: ClusterMember): Promise<void> {
     const leader = await cluster.leader();
     if (leader !== member) await leader.client.moveLeader(member.id);
     expect(await cluster.leader()).toBe(member);
   }
 
-  test('agree on the members and on the version', async () => {
+  test('agree on the member list and the cluster version', async () => {
     await cluster.leader();
     for (const { server, client } of cluster.members) {
       const { members } = await client.memberList({ linearizable: true });
@@ -41,8 +41,8 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     }
   });
 
-  test.each([0, 1, 2])('serve through all while member %i leads', async (index) => {
-    await handTo(cluster.members[index] as ClusterMember);
+  test.each([0, 1, 2])('all serve reads and writes while member %i leads', async (index) => {
+    await moveLeaderTo(cluster.members[index] as ClusterMember);
     for (const [i, writer] of cluster.members.entries()) {
       const key = `led by ${index}, written through ${i}`;
       await writer.client.put({ key, value: 'x' });
@@ -58,8 +58,8 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test.each([0, 1])('leases work through all while member %i leads', async (index) => {
-    await handTo(cluster.members[index] as ClusterMember);
+  test.each([0, 1])('all serve lease calls while member %i leads', async (index) => {
+    await moveLeaderTo(cluster.members[index] as ClusterMember);
     const first = cluster.members[2] as ClusterMember;
     const { ID } = await first.client.leaseGrant({ TTL: 20 });
     await first.client.put({ key: `leased ${index}`, value: 'x', lease: ID });
@@ -76,10 +76,10 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     expect((await first.client.range({ key: `leased ${index}` })).kvs).toEqual([]);
   });
 
-  test('leaders of each kind are killed in turn and nothing acknowledged is lost', async () => {
+  test('lose no acknowledged write when a leader of each kind is killed', async () => {
     const writer = new Writer('load/', () => cluster.running.map(({ client }) => client)).start();
     for (const member of [cluster.members[0], cluster.members[1]] as ClusterMember[]) {
-      await handTo(member);
+      await moveLeaderTo(member);
       await sleep(300);
       await member.server.kill();
       expect(await cluster.leader()).not.toBe(member);
@@ -93,7 +93,7 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('compaction through one kind is compaction on the other', async () => {
+  test('apply a compaction that was requested through a member of the other kind', async () => {
     const [etcd, ours] = cluster.members as [ClusterMember, ClusterMember];
     const { header } = await ours.client.put({ key: 'compact', value: 'x' });
     await etcd.client.compact({ revision: header.revision, physical: true });
@@ -103,17 +103,17 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     expect(new Set(await cluster.hashes()).size).toBe(1);
   });
 
-  test('a quorate joins as a learner, is promoted, and a voter is removed', async () => {
+  test('accept a quorate member as a learner, promote it, and remove a voter', async () => {
     const [etcd, ours] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     // A member counts as healthy once it has been connected for five seconds.
     await sleep(5500);
-    await handTo(etcd);
+    await moveLeaderTo(etcd);
     const peerUrl = await cluster.newPeerUrl();
     const added = await etcdctl(ours.server.endpoint, ['member', 'add', 'm4', '--learner', `--peer-urls=${peerUrl}`]);
     expect(added).toMatchObject({ code: 0 });
     const learner = await cluster.join('quorate', peerUrl);
     const hex = learner.id.toString(16);
-    // An update leaves it a learner, for an etcd that takes over more than the URLs, too.
+    // It must remain a learner after the update, even on etcd versions that copy more than the URLs.
     const updated = await etcdctl(ours.server.endpoint, ['member', 'update', hex, `--peer-urls=${peerUrl}`]);
     expect(updated).toMatchObject({ code: 0 });
     for (const { client } of [etcd, ours]) {
@@ -123,7 +123,7 @@ describe.skipIf(!available)('one etcd and two quorate', () => {
     await expect
       .poll(async () => (await etcdctl(ours.server.endpoint, ['member', 'promote', hex])).code, { timeout: 10_000 })
       .toBe(0);
-    // It has to hear of its promotion first.
+    // The member has to apply its promotion first.
     await until('a put through the newcomer', async () => {
       await learner.client.put({ key: 'by the newcomer', value: 'x' });
       return true;

@@ -134,7 +134,7 @@ function convertWith(dataDir: string, deps: Partial<ConversionDeps>): Promise<un
 
 const ETCD_FILES = [expect.stringMatching(/^[0-9a-f-]{33}\.snap$/), 'db'];
 
-describe('a converted directory', () => {
+describe('a directory converted by `quorate to-etcd`', () => {
   test("holds only etcd's files, and the command says which versions start on it", async () => {
     const dataDir = copyOf(original);
     expect(await quorateOutput('to-etcd', '--data-dir', dataDir)).toContain(`etcd ${series} or newer`);
@@ -185,7 +185,7 @@ describe('a converted directory', () => {
   });
 });
 
-describe('after a crash', () => {
+describe('`quorate to-etcd` after a crash', () => {
   /** Converts a directory, and returns a copy of it from before each rename and each removal that matters. */
   async function crashedDirectories(): Promise<string[]> {
     const dataDir = copyOf(original);
@@ -213,7 +213,7 @@ describe('after a crash', () => {
     await server.kill();
   }
 
-  test('at any step, no server has a part of the data, and a second run finishes', { timeout: 240_000 }, async () => {
+  test('at any step, no server starts with partial data, and a second run completes the conversion', { timeout: 240_000 }, async () => {
     const crashed = await crashedDirectories();
     expect(crashed.length).toBeGreaterThanOrEqual(8);
     const released = missing === undefined ? await releasedQuorate('0.2.0') : undefined;
@@ -229,7 +229,7 @@ describe('after a crash', () => {
   });
 });
 
-describe('the command refuses, and changes nothing,', () => {
+describe('`quorate to-etcd` refuses to run and changes nothing', () => {
   async function expectRefused(dataDir: string, message: string): Promise<void> {
     const before = contentsOf(dataDir);
     expect(await runQuorate('to-etcd', '--data-dir', dataDir)).toEqual({
@@ -254,7 +254,7 @@ describe('the command refuses, and changes nothing,', () => {
     await expectRefused(dataDir, message);
   });
 
-  test('without a database of format 2', async () => {
+  test('without a database in storage format 2', async () => {
     const dataDir = copyOf(original);
     rmSync(join(dataDir, 'member/snap', DATABASE_FILE));
     await expectRefused(dataDir, 'there is no database in');
@@ -282,7 +282,7 @@ describe('the command refuses, and changes nothing,', () => {
     expect(await served(server)).toEqual(expected);
   });
 
-  test('without enough space, whether it knows in advance or not', async () => {
+  test('without enough disk space, whether or not it can detect that in advance', async () => {
     const dataDir = copyOf(original);
     const before = contentsOf(dataDir);
     const volume = (): { freeBytes: number; totalBytes: number } => ({ freeBytes: 100_000, totalBytes: 1e9 });
@@ -301,7 +301,7 @@ describe('the command refuses, and changes nothing,', () => {
   });
 });
 
-test('warns about the safeguards that etcd lacks', async () => {
+test('`quorate to-etcd` warns about the safeguards that etcd lacks', async () => {
   const dataDir = copyOf(original);
   for (const name of ['forced-new-cluster', 'authoritative']) writeFileSync(join(dataDir, 'member', name), '');
   const { exitCode, error } = await runQuorate('to-etcd', '--data-dir', dataDir);

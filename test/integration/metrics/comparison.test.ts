@@ -1,6 +1,6 @@
 /**
- * The metrics of quorate beside those of a real etcd in the same state: names, types, label names and buckets are the same but
- * for what scripts/compatibility/metric-differences.ts lists.
+ * Compares the metrics of quorate and etcd in the same state. Names, types, label names and buckets must be equal,
+ * except as listed in scripts/compatibility/metric-differences.ts.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -26,10 +26,10 @@ const available = etcdBinDir() !== undefined;
 if (!available) console.info(`skipped: metrics beside etcd's: ${NO_ETCD}`);
 
 const LIST = fileURLToPath(new URL('../../../scripts/compatibility/etcd-metrics.json', import.meta.url));
-/** Elections only where the test wants one, also on a busy machine. */
+/** Long timeouts prevent unplanned elections on a busy machine. */
 const FLAGS = ['--heartbeat-interval=150', '--election-timeout=3000', '--metrics=extensive'];
 
-describe.skipIf(!available)("metrics beside etcd's", () => {
+describe.skipIf(!available)("metrics compared with etcd's", () => {
   const families: Record<ServerKind, { one: Families; three: Families }> = {
     etcd: { one: new Map(), three: new Map() },
     quorate: { one: new Map(), three: new Map() },
@@ -52,15 +52,15 @@ describe.skipIf(!available)("metrics beside etcd's", () => {
   for (const size of ['one', 'three'] as const) {
     const name = size === 'one' ? '1 member' : '3 members';
 
-    it(`${name}: every metric of etcd's is there, with its type, labels and buckets`, () => {
+    it(`${name}: every etcd metric exists, with the same type, labels and buckets`, () => {
       const { etcd, quorate } = { etcd: families.etcd[size], quorate: families.quorate[size] };
       expect(etcd.size).toBeGreaterThan(80);
       const expected = [...etcd.values()].filter((family) => isExpected(family.name, quorate));
       expect(expected.map(({ name }) => shapeOf(quorate.get(name)))).toEqual(expected.map(shapeOf));
     });
 
-    it(`${name}: what etcd does not have is listed`, () => {
-      // Older builds of etcd have fewer: those of the list are etcd's too.
+    it(`${name}: every metric that etcd lacks is listed as a difference`, () => {
+      // Older builds of etcd have fewer metrics, so include the recorded list.
       const known = new Set([...families.etcd[size].keys(), ...etcdMetrics().metrics.map((metric) => metric.name)]);
       const additional = [...families.quorate[size].keys()].filter((metric) => !known.has(metric));
       expect(
@@ -68,7 +68,7 @@ describe.skipIf(!available)("metrics beside etcd's", () => {
       ).toEqual([]);
     });
 
-    it(`${name}: what is listed as always 0 is`, () => {
+    it(`${name}: metrics that are documented as always 0 are 0`, () => {
       const constant = [...families.quorate[size].values()].filter(({ name }) => metricDifference(name, ['constant']));
       const sums = constant.flatMap(({ samples }) => [...samples].filter(([key]) => /_sum\b/.test(key)));
       expect(sums.length).toBeGreaterThan(3);
@@ -76,7 +76,7 @@ describe.skipIf(!available)("metrics beside etcd's", () => {
     });
   }
 
-  it('every series of gRPC that etcd has from the start is there', () => {
+  it('every gRPC series that etcd exports at startup exists', () => {
     const keys = (kind: ServerKind): string[] =>
       [...families[kind].one.values()]
         .filter(({ name }) => name.startsWith('grpc_server_'))
@@ -86,7 +86,7 @@ describe.skipIf(!available)("metrics beside etcd's", () => {
     expect(keys('etcd').filter((key) => !own.has(key))).toEqual([]);
   });
 
-  it('every listed difference is one', () => {
+  it('every listed difference really exists', () => {
     const { one, three } = families.quorate;
     const etcd = [...families.etcd.one.keys(), ...families.etcd.three.keys()];
     const own = [...one.keys(), ...three.keys()];
@@ -103,7 +103,7 @@ describe.skipIf(!available)("metrics beside etcd's", () => {
     }
   });
 
-  it("the list of etcd's metrics that the documentation is made from is right", (context) => {
+  it("the recorded list of etcd's metrics, from which the docs are generated, matches etcd", (context) => {
     const all = mergeFamilies([families.etcd.one, families.etcd.three]);
     const [version = ''] = [...(all.get('etcd_server_version')?.samples.keys() ?? [])].map(
       (key) => key.split('"')[1] ?? '',
@@ -128,12 +128,12 @@ function isInThisEtcd({ kind, since, until }: MetricDifference): boolean {
   return (since === undefined || etcdIsAtLeast(since)) && (until === undefined || etcdSeries() <= until);
 }
 
-/** As recorded: UPDATE_ETCD_METRICS=1 records anew. */
+/** The recorded list. UPDATE_ETCD_METRICS=1 records it again. */
 function etcdMetrics(): { version: string; metrics: { name: string; type: string; labels: string }[] } {
   return JSON.parse(readFileSync(LIST, 'utf8')) as ReturnType<typeof etcdMetrics>;
 }
 
-/** What happened on one of the clusters need not have happened on the other. */
+/** An event that creates a series may have occurred on only one of the clusters. */
 function isExpected(name: string, own: Families): boolean {
   if (metricDifference(name, ['not offered']) !== undefined) return false;
   return metricDifference(name, ['on occasion']) === undefined || own.has(name);
@@ -145,7 +145,7 @@ function shapeOf(family: MetricFamily | undefined): unknown {
   return { name, type, labels: [...labelNames].sort(), buckets };
 }
 
-/** What a new cluster of these members shows after the workload, all members together. */
+/** The merged metrics of a new cluster of these members after the workload. */
 async function measured(clusters: TestCluster[], kinds: readonly ServerKind[]): Promise<Families> {
   const cluster = await TestCluster.start(kinds, FLAGS);
   clusters.push(cluster);

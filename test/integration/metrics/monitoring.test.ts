@@ -1,6 +1,6 @@
 /**
- * What the alerts and the dashboard of etcd's monitoring look at: it is there on one member and on three, and it moves when what
- * it is watched for happens.
+ * The metrics that etcd's alerts and dashboard use must exist on one and on three members, and must change when their
+ * cause occurs.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -17,7 +17,7 @@ const GROWS_MS = 30_000;
 const EVERYTHING = [...ALERTS, ...PANELS];
 /** Prometheus adds these to what it scrapes. */
 const TARGET_LABELS = new Set(['instance', 'endpoint', 'job', 'cluster', 'namespace', 'pod']);
-/** Of the histograms, what tells that they moved. */
+/** A histogram's count shows whether it changed. */
 const COUNT = /_bucket$/;
 
 const QUOTA_BYTES = 4 * 1024 ** 2;
@@ -25,11 +25,11 @@ const FLAGS = ['--metrics=extensive', '--heartbeat-interval=100', '--election-ti
 
 type Families = ReadonlyMap<string, MetricFamily>;
 
-/** Of all metrics that anything looks at: those that changed, and the test that made them. */
+/** The monitored metrics that changed, each with the test that changed it. */
 const moved = new Map<string, string>();
 
-describe('the parser', () => {
-  it('takes what is PromQL, and nothing else', () => {
+describe('the PromQL parser of the tests', () => {
+  it('accepts valid PromQL and rejects anything else', () => {
     expect(EVERYTHING.length).toBe(34);
     for (const { expression } of EVERYTHING) expect(promqlUse(expression).selectors.length).toBeGreaterThan(0);
     expect(promqlUse('sum by (a, b) (x{c=~"d", e!="f"}) / y')).toEqual({
@@ -49,7 +49,7 @@ describe('the parser', () => {
   });
 });
 
-describe('monitoring', () => {
+describe("etcd's alerts and dashboard", () => {
   withBundleForFile();
 
   describe('one member', () => {
@@ -62,12 +62,12 @@ describe('monitoring', () => {
     });
     afterAll(() => cluster.stop());
 
-    it.for(EVERYTHING)('$name is there', async ({ expression }) => {
-      // Of other members, one that is alone shows nothing, in etcd too.
+    it.for(EVERYTHING)('exports the metrics that $name uses', async ({ expression }) => {
+      // A single member exports no peer metrics, as in etcd.
       expect(absent(expression, await scrape(member.server.endpoint), /^etcd_network_peer_/)).toEqual([]);
     });
 
-    it('moves with requests, watches and leases', async () => {
+    it('the metrics change with requests, watches and leases', async () => {
       const { client, server } = member;
       const streams = (service: string): Promise<number> => openStreams(server.endpoint, service);
       await track('requests', [member], async () => {
@@ -84,12 +84,12 @@ describe('monitoring', () => {
         await expect
           .poll(async () => [await streams('Watch'), await streams('Lease')], { timeout: 10_000 })
           .toEqual([0, 0]);
-        // About a second after the first put; on a slow machine it has been.
+        // The commit happens about a second after the first put, so on a slow machine it may be done already.
         await grows(server.endpoint, COMMITS, commits);
       });
     });
 
-    it('the size nears the quota, the part in use shrinks, and requests fail when there is no space', async () => {
+    it('the metrics show a size near the quota, a shrinking size in use, and requests that fail with NOSPACE', async () => {
       const { client, server } = member;
       const value = Buffer.alloc(256 * 1024, 1);
       await track('the quota', [member], async () => {
@@ -130,16 +130,16 @@ describe('monitoring', () => {
     }, 90_000);
     afterAll(() => cluster.stop());
 
-    it.for(EVERYTHING)('$name is there', async ({ expression }) => {
+    it.for(EVERYTHING)('exports the metrics that $name uses', async ({ expression }) => {
       for (const { server } of cluster.members) {
-        // What was never provoked is not there on a real etcd either.
+        // etcd also omits the series of events that never occurred.
         expect(absent(expression, await scrape(server.endpoint), /^etcd_network_peer_sent_failures_total$/)).toEqual(
           [],
         );
       }
     });
 
-    it('moves as members measure the way to each other', { timeout: 60_000 }, async () => {
+    it('the peer round-trip metrics change as members probe each other', { timeout: 60_000 }, async () => {
       const [member] = cluster.members;
       if (member === undefined) throw new Error('no member');
       await track('probes', [member], () =>
@@ -149,7 +149,7 @@ describe('monitoring', () => {
     });
 
     it(
-      'moves when the leader is lost, when all others are, and when a proposal fails',
+      'the metrics change when the leader is lost, when all peers are lost, and when a proposal fails',
       { timeout: 90_000 },
       async () => {
         const first = await cluster.leader();
@@ -168,7 +168,7 @@ describe('monitoring', () => {
           const [other] = await cluster.followers();
           const { endpoint } = survivor.server;
           await survivor.client.put({ key: 'with', value: 'two' });
-          // A leader goes on sending to whom it has lost.
+          // A leader keeps sending to a peer that is down.
           const lost = { To: first.id.toString(16) };
           const unsent = (): Promise<number> => sample(endpoint, 'etcd_network_peer_sent_failures_total', lost);
           await expect.poll(unsent, { timeout: 20_000 }).toBeGreaterThan(3);
@@ -190,12 +190,12 @@ describe('monitoring', () => {
     );
   });
 
-  it('all that is looked at has moved', () => {
+  it('every metric that the alerts and the dashboard use has changed in some test', () => {
     const metrics = new Set(
       EVERYTHING.flatMap(({ expression }) => promqlUse(expression).selectors.map((s) => s.metric)),
     );
     metrics.delete('up');
-    // It is what the flag says: above.
+    // The quota is constant, and was checked against its flag above.
     metrics.delete('etcd_server_quota_backend_bytes');
     expect([...metrics].filter((metric) => !moved.has(metric))).toEqual([]);
   });
@@ -205,7 +205,9 @@ function alert(name: string): string {
   return ALERTS.find((rule) => rule.name === name)?.expression ?? '';
 }
 
-/** What the expression looks at and is not there, but for metrics that `optional` matches. */
+/**
+ * Returns the metrics and labels that the expression uses and that are missing, except metrics that `optional` matches.
+ */
 function absent(expression: string, families: Families, optional: RegExp): string[] {
   const { selectors, groupingLabels } = promqlUse(expression);
   const present = selectors.filter(({ metric }) => metric !== 'up' && !optional.test(metric));
@@ -232,7 +234,7 @@ function labelsOf(metric: string, families: Families): string[] {
   return family?.type === 'histogram' ? [...names, 'le'] : names;
 }
 
-/** Runs `work` and remembers what it moved on those of the members that it left running. */
+/** Runs `work`, and records which metrics it changed on the members that are still running. */
 async function track(what: string, members: readonly ClusterMember[], work: () => Promise<void>): Promise<void> {
   const before = await Promise.all(members.map(async ({ server }) => samplesOf(await scrape(server.endpoint))));
   await work();
@@ -244,7 +246,7 @@ async function track(what: string, members: readonly ClusterMember[], work: () =
   }
 }
 
-/** Waits until the value, a count since the start, has grown: from what it is now, or was before. */
+/** Waits until the counter exceeds `since`, or its current value. */
 async function grows(endpoint: string, metric: string, since?: number): Promise<void> {
   const first = since ?? (await sampleSum(endpoint, metric));
   await until(`${metric} grows`, async () => (await sampleSum(endpoint, metric)) > first, GROWS_MS);

@@ -1,18 +1,18 @@
 /**
- * What people watch etcd by: the conditions of the alerts, and the panels of the dashboard, of its monitoring mixin. The names are the
- * mixin's (etcd-io/etcd, contrib/mixin, Apache-2.0); the expressions are written anew from what each looks at, without the
- * selectors that only pick a cluster.
+ * The alert conditions and dashboard panels of etcd's monitoring mixin. The names are the mixin's (etcd-io/etcd,
+ * contrib/mixin, Apache-2.0). The expressions are written anew from the metrics that each uses, without the selectors
+ * that only pick a cluster.
  */
 
 export interface Monitored {
-  /** Of the alert or the panel. */
+  /** The name of the alert or panel. */
   readonly name: string;
   readonly expression: string;
 }
 
 const FAILED = 'Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded';
 
-/** 100 times the failed part of all requests, per method. */
+/** The percentage of failed requests, per method. */
 const FAILED_PER_CENT = `100 * sum without (grpc_type, grpc_code) (rate(grpc_server_handled_total{grpc_code=~"${FAILED}"}[5m]))
   / sum without (grpc_type, grpc_code) (rate(grpc_server_handled_total[5m]))`;
 
@@ -20,7 +20,7 @@ function p99(histogram: string): string {
   return `histogram_quantile(0.99, rate(${histogram}_bucket[5m]))`;
 }
 
-/** Two alerts of one name differ in how much it takes. */
+/** Alerts with the same name differ in their threshold. */
 export const ALERTS: readonly Monitored[] = [
   {
     name: 'etcdMembersDown',
@@ -72,7 +72,7 @@ export const ALERTS: readonly Monitored[] = [
   },
 ];
 
-/** Streams that were begun and have not ended. */
+/** The number of streams that have started and not ended. */
 function openStreams(service: string): string {
   const labels = `{grpc_service="etcdserverpb.${service}", grpc_type="bidi_stream"}`;
   return `sum(grpc_server_started_total${labels}) - sum(grpc_server_handled_total${labels})`;

@@ -1,4 +1,4 @@
-/** What single operations add to the counters: on a real etcd and on quorate the same. */
+/** Each operation must change the counters by the same amount on etcd and on quorate. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http } from '../../support/http.ts';
 import type { RawClient } from '../../support/raw-client.ts';
@@ -11,7 +11,7 @@ import { openWatch, takeEvents } from '../../support/watch-helpers.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.info(`skipped: values of metrics: ${NO_ETCD}`);
 
-/** What an operation changes for certain, and by so much. Times and bytes on disk are not of that kind. */
+/** The counters that an operation changes by a fixed amount, unlike durations and bytes on disk. */
 const COUNTED = [
   /^etcd_mvcc_(range|put|delete|txn)_total$/,
   /^etcd_debugging_mvcc_(range_total|keys_total|total_put_size_in_bytes|events_total|current_revision|compact_revision)$/,
@@ -30,7 +30,7 @@ const COUNTED = [
   /^grpc_server_(started|handled|msg_received|msg_sent)_total/,
 ];
 
-/** What later releases of etcd do not have any more, or count otherwise (scripts/compatibility/metric-differences.ts). */
+/** The metrics that later etcd releases removed or count differently (scripts/compatibility/metric-differences.ts). */
 const CHANGED: readonly RegExp[] =
   available && etcdIsAtLeast('3.6') ? [/^etcd_debugging_mvcc_range_total$/, /^grpc_server_msg_/] : [];
 if (CHANGED.length > 0)
@@ -39,9 +39,9 @@ if (CHANGED.length > 0)
 interface Operation {
   readonly name: string;
   readonly run: (client: RawClient, endpoint: string) => Promise<unknown>;
-  /** What must be among the changes, so that equal nonsense does not pass. */
+  /** Changes that must occur, so that two identical failures do not pass. */
   readonly expected: Readonly<Record<string, number>>;
-  /** What differs for a reason given where the operation is. */
+  /** The metrics that may differ. Each operation states why. */
   readonly except?: RegExp;
 }
 
@@ -145,7 +145,7 @@ const OPERATIONS: readonly Operation[] = [
     expected: { etcd_debugging_lease_revoked_total: 1, etcd_mvcc_delete_total: 2, etcd_mvcc_txn_total: 1 },
   },
   {
-    name: 'lease revoke of none',
+    name: 'revoke of an unknown lease',
     run: (client) => client.leaseRevoke(4711).catch(() => {}),
     expected: { 'etcd_server_apply_duration_seconds_count{op="LeaseRevoke",success="false",version="v3"}': 1 },
   },
@@ -157,11 +157,11 @@ const OPERATIONS: readonly Operation[] = [
       etcd_debugging_mvcc_db_compaction_keys_total: 4,
       etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count: 1,
     },
-    // For the revision in its answer, etcd does a range.
+    // etcd runs a range to get the revision for its response.
     except: /range_total/,
   },
   {
-    name: 'compaction that comes too late',
+    name: 'compaction of an already compacted revision',
     run: (client) => client.compact({ revision: 2 }).catch(() => {}),
     expected: { 'etcd_server_apply_duration_seconds_count{op="Compaction",success="true",version="v3"}': 1 },
     except: /range_total/,
@@ -178,7 +178,7 @@ const OPERATIONS: readonly Operation[] = [
       etcd_disk_backend_defrag_duration_seconds_count: 1,
       etcd_disk_backend_snapshot_duration_seconds_count: 1,
     },
-    // As many messages as the file has pieces.
+    // The number of messages depends on the file's size.
     except: /msg_sent_total\{grpc_method="Snapshot"/,
   },
   {
@@ -194,7 +194,7 @@ const OPERATIONS: readonly Operation[] = [
     },
   },
   {
-    name: 'health checks, well and with an alarm',
+    name: 'health checks, with and without an alarm',
     run: async (client, endpoint) => {
       const alarm = { memberID: 1, alarm: 'NOSPACE' } as const;
       for (const path of ['health', 'livez', 'readyz']) await http(`http://${endpoint}/${path}`);
@@ -210,7 +210,7 @@ const OPERATIONS: readonly Operation[] = [
   },
 ];
 
-describe.skipIf(!available)("values of metrics, etcd's and quorate's", () => {
+describe.skipIf(!available)('counters change by the same amount on quorate as on etcd', () => {
   const targets: Target[] = [];
 
   beforeAll(async () => {

@@ -1,4 +1,4 @@
-/** Requests of every kind, the same for each server, so that every metric that a server can show is there. */
+/** Sends each server the same requests of every kind, so that it exports all of its metrics. */
 import { http } from '../../support/http.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { openWatch, takeEvents } from '../../support/watch-helpers.ts';

@@ -1,4 +1,4 @@
-/** The commands' connection settings, as a table against the real etcdctl: each row must work for both or for neither. */
+/** A table of connection settings. Each row must work for both quorate's commands and etcdctl, or for neither. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
@@ -162,14 +162,14 @@ describe.skipIf(etcdBinDir() === undefined)('connection settings', () => {
     folder.remove();
   });
 
-  test.concurrent.each(WORKING)('work: %s', async (line) => {
+  test.concurrent.each(WORKING)("work for both quorate's commands and etcdctl: %s", async (line) => {
     for (const tool of ['etcdctl', 'quorate'] as const) {
       const { code, stderr } = await run(tool, line);
       expect(code, `${tool}: ${stderr}`).toBe(0);
     }
   });
 
-  test.concurrent.each(FAILING)('fail: %s', async (line, cause) => {
+  test.concurrent.each(FAILING)("fail for both quorate's commands and etcdctl: %s", async (line, cause) => {
     const [theirs, ours] = await Promise.all([run('etcdctl', `${line} --command-timeout 2s`), run('quorate', line)]);
     expect(ours.stderr).toMatch(cause);
     expect([theirs.code, ours.code]).not.toContain(0);
@@ -189,11 +189,11 @@ describe.skipIf(etcdBinDir() === undefined)('connection settings', () => {
     ['usage --hex', 'Warning: --hex has no effect on usage\n'],
     ['usage --user a:b', 'Warning: --user has no effect while authentication is disabled\n'],
     ['health --url http://{plain}', 'Warning: --endpoints has no effect on health, which probes --url\n'],
-  ])('stand before the command %s', async (command, stderr) => {
+  ])('may precede the subcommand: %s', async (command, stderr) => {
     expect(await run('quorate', '--endpoints {plain} GET', command)).toMatchObject({ code: 0, stderr });
   });
 
-  test('a member without quorum is left, and is used only if no other is reachable', async () => {
+  test('the client skips a member without quorum, and uses it only if no other is reachable', async () => {
     const first = await member(startQuorate());
     const endpoints = [first, String(values['plain'])];
     const connection = await Connection.open(connectionSettings({ endpoints, 'command-timeout': '2s' }, {}));

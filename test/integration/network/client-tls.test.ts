@@ -1,4 +1,4 @@
-/** The client port with TLS, as those who use it do: etcdctl, HTTP, several listeners; certificates are renewed meanwhile. */
+/** TLS on the client port: etcdctl, HTTP, several listeners and certificate renewal. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -44,7 +44,7 @@ function pair(): { ca: string; cert: string; key: string } {
   return { ca: authority.cert, cert: client.cert, key: client.key };
 }
 
-describe.skipIf(!hasEtcdctl).each(['h2', 'grpc-js'])('etcdctl, over transport %s', (transport) => {
+describe.skipIf(!hasEtcdctl).each(['h2', 'grpc-js'])('etcdctl with TLS, over transport %s', (transport) => {
   const flags = (own: Issued): string[] => [
     `--cacert=${authority.caFile}`,
     `--cert=${own.certFile}`,
@@ -74,14 +74,14 @@ describe.skipIf(!hasEtcdctl).each(['h2', 'grpc-js'])('etcdctl, over transport %s
   });
 });
 
-test('HTTP is served beside gRPC, also to those that know HTTP/2', async () => {
+test('the TLS client port serves HTTP beside gRPC, also to HTTP/2 clients', async () => {
   const { clientUrl } = await start([]);
   const both = await secureGet(`${clientUrl}/health`, { ca: authority.cert, ALPNProtocols: ['h2', 'http/1.1'] });
   expect(both).toMatchObject({ status: 200, body: '{"health":"true","reason":""}' });
   expect(await secureGet(`${clientUrl}/version`, { ca: authority.cert })).toMatchObject({ status: 200 });
 });
 
-test('metrics listeners of both kinds; one client port with TLS and without', async () => {
+test('metrics listeners work with and without TLS, and one client port serves both', async () => {
   const [plain, secure, both] = [await freePort(), await freePort(), await freePort()];
   await start([
     `--trusted-ca-file=${authority.caFile}`,
@@ -99,7 +99,7 @@ test('metrics listeners of both kinds; one client port with TLS and without', as
   }
 });
 
-test.skipIf(!hasEtcdctl)('HTTP apart from gRPC', async () => {
+test.skipIf(!hasEtcdctl)('HTTP can use its own TLS port, separate from a plaintext gRPC port', async () => {
   const [grpcPort, httpPort] = [await freePort(), await freePort()];
   await start([
     `--listen-client-urls=http://127.0.0.1:${grpcPort}`,
@@ -119,7 +119,7 @@ test.skipIf(!hasEtcdctl)('HTTP apart from gRPC', async () => {
   expect(refused.code).not.toBe(0);
 });
 
-test('a unix socket with TLS', async () => {
+test('a Unix socket serves clients over TLS', async () => {
   const socketPath = join(folder.dir, 'client.sock');
   await start([`--trusted-ca-file=${authority.caFile}`, `--listen-client-urls=unixs://${socketPath}`]);
   const url = 'https://127.0.0.1/health';
@@ -130,7 +130,7 @@ test('a unix socket with TLS', async () => {
     .toMatch(/rejected connection on client endpoint.*"remote-addr":"@".*client didn't provide a certificate/);
 });
 
-test('a renewed certificate is shown without a restart', async () => {
+test('a renewed server certificate is presented without a restart', async () => {
   const { clientUrl } = await start([]);
   const serial = async (): Promise<string> => (await secureGet(`${clientUrl}/health`, { ca: authority.cert })).serial;
   expect(await serial()).toBe(server.serial);
@@ -138,7 +138,7 @@ test('a renewed certificate is shown without a restart', async () => {
   expect(await serial()).toBe(server.serial);
 });
 
-test('a snapshot is saved with --cacert of an authority that another one vouches for', async () => {
+test('snapshot save accepts an intermediate CA as --cacert', async () => {
   const issuing = await authority.authority('issuing');
   const { certFile, keyFile } = await issuing.issue('issued', { hosts: ['127.0.0.1'] });
   const { clientUrl } = await start([`--cert-file=${certFile}`, `--key-file=${keyFile}`]);
@@ -169,7 +169,7 @@ test('snapshot save from an IP address prints no warning, and verifies the addre
   expect(save(clientUrl.replace('127.0.0.1', 'localhost'))).toMatchObject({ status: 0, stderr: '' });
 }, 60_000);
 
-test('a snapshot is saved with --cacert, --cert and --key, and not without', async () => {
+test('snapshot save works with --cacert, --cert and --key, and fails without them', async () => {
   const { clientUrl, endpoint } = await start([`--trusted-ca-file=${authority.caFile}`, '--client-cert-auth']);
   const file = join(folder.dir, 'backup.db');
   const save = (...args: string[]): Promise<CommandResult> =>
@@ -189,7 +189,7 @@ test('a snapshot is saved with --cacert, --cert and --key, and not without', asy
   expect(await save(`--endpoints=${clientUrl}`, '--insecure-skip-tls-verify', ...own)).toMatchObject({ exitCode: 0 });
 });
 
-test('certificates made at the start outlive a restart', async () => {
+test('certificates generated at startup persist across a restart', async () => {
   running = await startQuorate({ isSecure: true, flags: ['--auto-tls'] });
   const { clientUrl } = running;
   const serial = async (): Promise<string> =>
@@ -206,7 +206,7 @@ test.each([
   ['client-crl-file', ''],
   ['peer-cert-file', '--peer-key-file=/none'],
   ['peer-trusted-ca-file', ''],
-])('a missing --%s ends the start with one line, before anything is written', async (flag, other) => {
+])('a missing file in --%s fails the start with a one-line error, before anything is written', async (flag, other) => {
   const dataDir = join(folder.dir, `data-${flag}`);
   const { file, args } = quorateCommand();
   const port = await freePort();
@@ -221,7 +221,7 @@ test.each([
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test('stops in time although handshakes hang', async () => {
+test('the server stops in time although TLS handshakes hang', async () => {
   const { clientPort } = await start([]);
   const hanging = connect(clientPort, '127.0.0.1');
   hanging.on('error', () => {});

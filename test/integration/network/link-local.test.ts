@@ -1,4 +1,4 @@
-/** URLs with an IPv6 zone, in a network namespace that has no other addresses than link-local ones and loopback. */
+/** URLs with an IPv6 zone, in a network namespace that has only link-local and loopback addresses. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ const quote = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 const peerUrl = (host: string): string => `https://[${host}%25lo]:2380`;
 const clientUrl = (host: string): string => `http://[${host}%25lo]:2379`;
 
-test.skipIf(!canUnshare)('two members with mutual TLS form a cluster', { timeout: 60_000 }, async () => {
+test.skipIf(!canUnshare)('two members with link-local IPv6 addresses and mutual TLS form a cluster', { timeout: 60_000 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), 'link-local-'));
   const folder = new CertificateFolder();
   const authority = await folder.authority('ours');

@@ -1,4 +1,4 @@
-/** Where the sockets are that URLs name: as with etcd, 0.0.0.0 is every address, and localhost that of IPv4. */
+/** Which addresses a listen URL binds. As in etcd, 0.0.0.0 means every address, and localhost means IPv4 loopback. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import type { ServerProcess } from '../../support/server-process.ts';
 let running: ServerProcess | undefined;
 afterEach(async () => running?.stop());
 
-function answers(host: string, port: number): Promise<boolean> {
+function responds(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
     socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
@@ -21,8 +21,8 @@ function answers(host: string, port: number): Promise<boolean> {
 const hasIpv6 = spawnSync('ip', ['-6', 'addr', 'show', 'dev', 'lo']).stdout?.toString().includes('::1') === true;
 if (!hasIpv6) console.info('skipped: addresses of IPv6: this machine has none');
 
-describe.skipIf(!hasIpv6)('0.0.0.0', () => {
-  test('is every address, for clients, members and metrics', async () => {
+describe.skipIf(!hasIpv6)('a listen URL with 0.0.0.0', () => {
+  test('binds every address, for clients, peers and metrics', async () => {
     const [clients, peers, metrics] = [await freePort(), await freePort(), await freePort()];
     running = await startQuorate({
       flags: [
@@ -32,20 +32,20 @@ describe.skipIf(!hasIpv6)('0.0.0.0', () => {
       ],
     });
     for (const port of [clients, peers, metrics]) {
-      expect([port, await answers('127.0.0.1', port), await answers('::1', port)]).toEqual([port, true, true]);
+      expect([port, await responds('127.0.0.1', port), await responds('::1', port)]).toEqual([port, true, true]);
     }
   });
 
-  test('leaves an address of IPv6 to the URL that names it', async () => {
+  test('can share its port with a URL for a specific IPv6 address', async () => {
     const port = await freePort();
     running = await startQuorate({
       flags: [`--listen-client-urls=http://0.0.0.0:${port},http://[::1]:${port}`],
     });
-    expect([await answers('127.0.0.1', port), await answers('::1', port)]).toEqual([true, true]);
+    expect([await responds('127.0.0.1', port), await responds('::1', port)]).toEqual([true, true]);
   });
 });
 
-test('health is told while clients hold all connections that there may be', async () => {
+test('health checks get a response while clients hold the maximum number of connections', async () => {
   const { kind, file, args } = quorateCommand();
   const metrics = await freePort();
   running = await startQuorate(
@@ -68,7 +68,7 @@ test('health is told while clients hold all connections that there may be', asyn
   }
 });
 
-test('a command that begins with the program, as for an image without an entrypoint, is understood', () => {
+test('the command line may begin with the program name, as it does for an image without an entrypoint', () => {
   const { file, args } = quorateCommand();
   for (const program of ['etcd', '/usr/local/bin/etcd', 'quorate']) {
     expect(execFileSync(file, [...args, program, '--version']).toString()).toContain('etcd Version');

@@ -1,6 +1,6 @@
 /**
- * A machine with several addresses: its members' certificates name the one that they advertise, so they are refused unless they
- * dial from it. Two members with an address each, in a network of their own.
+ * On a machine with several addresses, a member's certificate names only its advertised address, so peers refuse it
+ * unless it dials from that address. Runs two members in a private network namespace.
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { etcdBinDir, etcdIsAtLeast, etcdToolPath, NO_ETCD } from '../../support/
 import type { Command } from '../../support/server-process.ts';
 
 const HOSTS = ['10.99.0.1', '10.99.0.2'];
-/** Members ask for 10.99.0.1 from an address that no certificate names, unless they choose their own. */
+/** By default, connections to 10.99.0.1 come from an address that no certificate names. */
 const NETWORK = `ip link set lo up
 ip address add 10.99.0.9/24 dev lo
 ip address add 10.99.0.1/32 dev lo && ip address add 10.99.0.2/32 dev lo
@@ -64,7 +64,7 @@ afterAll(async () => {
   await rm(dir, { recursive: true, force: true });
 });
 
-/** Resolves with the lines that tell how it went: both serve, or one was refused by the other. */
+/** Resolves with the log lines that show the outcome: both members serve, or one refused the other. */
 function outcome({ file, args }: Command, gate: boolean): Promise<string> {
   const quote = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
   const start = (own: readonly string[]): string =>
@@ -92,12 +92,12 @@ if (etcdBinDir() === undefined || !etcdIsAtLeast('3.6')) {
   kinds.push(['etcd', () => ({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] })]);
 }
 
-describe.skipIf(!canUnshare).each(kinds)('members of %s with several addresses', (_kind, command) => {
-  test('reach each other from the address that they advertise', async () => {
+describe.skipIf(!canUnshare).each(kinds)('%s members with peer TLS on a machine with several addresses', (_kind, command) => {
+  test('connect from their advertised address with the SetMemberLocalAddr feature gate', async () => {
     expect(await outcome(command(), true)).toBe('served');
   });
 
-  test('are refused without the feature gate', async () => {
+  test('are refused by their peers without the SetMemberLocalAddr feature gate', async () => {
     expect(await outcome(command(), false)).toBe('refused');
   });
 });

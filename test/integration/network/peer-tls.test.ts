@@ -1,4 +1,4 @@
-/** A cluster of both kinds whose members know each other by certificates: everything that goes between them goes over TLS. */
+/** A mixed cluster whose members authenticate each other by certificates. All peer traffic uses TLS. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
 import { type Authority, CertificateFolder } from '../../support/certificates.ts';
@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-async function handTo(member: ClusterMember): Promise<void> {
+async function moveLeaderTo(member: ClusterMember): Promise<void> {
   const leader = await cluster.leader();
   if (leader !== member) await leader.client.moveLeader(member.id);
   expect(await cluster.leader()).toBe(member);
@@ -35,7 +35,7 @@ async function writeThroughAll(what: string, keys = 1): Promise<void> {
   expect(new Set(hashes).size).toBe(1);
 }
 
-/** Adds a voter, once the cluster has been whole for long enough to allow it. */
+/** Adds a voter, once all members have been healthy for long enough to allow it. */
 async function join(kind: 'etcd' | 'quorate'): Promise<ClusterMember> {
   const { server } = await cluster.leader();
   const peerUrl = await cluster.newPeerUrl();
@@ -47,7 +47,7 @@ async function join(kind: 'etcd' | 'quorate'): Promise<ClusterMember> {
   return cluster.join(kind, peerUrl);
 }
 
-describe.skipIf(!available)('mutual TLS between an etcd and a quorate', () => {
+describe.skipIf(!available)('mutual TLS between etcd and quorate members', () => {
   beforeAll(async () => {
     const own = await authority.issue('member', { hosts: ['127.0.0.1'] });
     const crl = await authority.revoke(['5000']);
@@ -62,8 +62,8 @@ describe.skipIf(!available)('mutual TLS between an etcd and a quorate', () => {
   });
   afterAll(async () => cluster?.stop());
 
-  test.each([0, 1])('writes and leases go through both while member %i leads', async (index) => {
-    await handTo(cluster.members[index] as ClusterMember);
+  test.each([0, 1])('writes and leases work through both members while member %i leads', async (index) => {
+    await moveLeaderTo(cluster.members[index] as ClusterMember);
     await writeThroughAll(`led by ${index}`);
     const follower = cluster.members[1 - index] as ClusterMember;
     const { ID } = await follower.client.leaseGrant({ TTL: 60 });
@@ -77,10 +77,10 @@ describe.skipIf(!available)('mutual TLS between an etcd and a quorate', () => {
   test.each([
     ['quorate', 0, 'etcd'],
     ['etcd', 1, 'quorate'],
-  ] as const)('a new %s gets its snapshot from member %i, which is %s', async (kind, index, leaderKind) => {
+  ] as const)('a new %s member gets its snapshot from member %i, which runs %s', async (kind, index, leaderKind) => {
     const leader = cluster.members[index] as ClusterMember;
     expect(leader.server.kind).toBe(leaderKind);
-    await handTo(leader);
+    await moveLeaderTo(leader);
     await writeThroughAll(`before a new ${kind}`, 30);
     const member = await join(kind);
     await writeThroughAll(`after a new ${kind}`);
@@ -94,13 +94,13 @@ describe.skipIf(!available)('mutual TLS between an etcd and a quorate', () => {
     expect(kvs.map(({ key }) => text(key)).filter((key) => key.endsWith(' 29')).length).toBeGreaterThan(1);
   });
 
-  test('renewed certificates are used by members that run', async () => {
+  test('running members use renewed certificates', async () => {
     const before = await authority.issue('visitor', { hosts: [], commonName: 'member' });
     const serial = async (url: string): Promise<string> =>
       (await secureGet(`${url}/version`, { ca: authority.cert, cert: before.cert, key: before.key })).serial;
     const renewed = await authority.issue('member', { hosts: ['127.0.0.1'] });
     for (const { peerUrl } of cluster.members) expect(await serial(peerUrl)).toBe(renewed.serial);
-    // And by one that comes back: nobody would know it by another one.
+    // A restarted member must use the renewed certificate too, because its peers accept no other.
     const [, member] = cluster.members as [ClusterMember, ClusterMember];
     await member.server.kill();
     await member.server.restart();
@@ -108,7 +108,7 @@ describe.skipIf(!available)('mutual TLS between an etcd and a quorate', () => {
     await writeThroughAll('after the renewal');
   });
 
-  test('the cluster version was found over TLS, too', async () => {
+  test('the cluster version is negotiated over TLS', async () => {
     for (const { server } of cluster.members) {
       const version = async (): Promise<unknown> => (await fetch(`${server.clientUrl}/version`)).json();
       await expect.poll(version, { timeout: 15_000 }).toMatchObject({ etcdcluster: `${etcdSeries()}.0` });
@@ -116,7 +116,7 @@ describe.skipIf(!available)('mutual TLS between an etcd and a quorate', () => {
   });
 });
 
-test('members with certificates made at the start form a cluster', async () => {
+test('members with certificates generated at startup form a cluster', async () => {
   cluster = await TestCluster.start(available ? ['quorate', 'etcd'] : ['quorate', 'quorate'], ['--peer-auto-tls'], {
     peerScheme: 'https',
   });
@@ -129,7 +129,7 @@ test('members with certificates made at the start form a cluster', async () => {
   }
 });
 
-test('members whose certificates are named like their authority form a cluster', async () => {
+test('members whose certificates have the same subject as their CA form a cluster', async () => {
   const flags = authority.peerFlags(await authority.issue('alike', { isSelfIssued: true }));
   const kinds = available ? (['quorate', 'etcd', 'quorate'] as const) : (['quorate', 'quorate', 'quorate'] as const);
   cluster = await TestCluster.start([...kinds], flags, { peerScheme: 'https' });
@@ -141,7 +141,7 @@ test('members whose certificates are named like their authority form a cluster',
   }
 });
 
-test('members that know each other by an authority that another one signed form a cluster', async () => {
+test('members that trust an intermediate CA form a cluster', async () => {
   const issuing = await authority.authority('issuing');
   const flags = issuing.peerFlags(await issuing.issue('issued'));
   const kinds = available ? (['quorate', 'etcd', 'quorate'] as const) : (['quorate', 'quorate', 'quorate'] as const);
@@ -154,7 +154,7 @@ test('members that know each other by an authority that another one signed form 
   }
 });
 
-test('an initial member whose own connections are rejected serves over those of its peers', async () => {
+test('an initial member whose outgoing peer connections are rejected serves over the incoming ones', async () => {
   const usual = authority.peerFlags(await authority.issue('usual'));
   const serverOnly = [authority.peerFlags(await authority.issue('server-only', { usages: ['server'] }))];
   const flagsOf = (): string[] => serverOnly.pop() ?? usual;

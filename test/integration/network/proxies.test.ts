@@ -1,4 +1,4 @@
-/** etcd's own proxies in front of quorate: they are not part of it, and need not be. */
+/** etcd's proxies work in front of quorate, so quorate does not need its own. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { etcdctl, RunningTool } from '../../support/etcdctl.ts';
@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts';
 const available = etcdBinDir() !== undefined;
 if (!available) console.info(`skipped: proxies: ${NO_ETCD}`);
 
-describe.skipIf(!available)('in front of quorate', () => {
+describe.skipIf(!available)('with quorate as the backend', () => {
   let server: ServerProcess;
   const proxies: ChildProcess[] = [];
 
@@ -23,7 +23,7 @@ describe.skipIf(!available)('in front of quorate', () => {
     await server.stop();
   });
 
-  /** Its address, when it passes requests on. */
+  /** Returns the proxy's address once it forwards requests. */
   async function start(command: string, ...flags: string[]): Promise<string> {
     const address = `127.0.0.1:${await freePort()}`;
     const args = [command, 'start', `--endpoints=${server.endpoint}`, `--listen-addr=${address}`, ...flags];
@@ -32,7 +32,7 @@ describe.skipIf(!available)('in front of quorate', () => {
     return address;
   }
 
-  /** Returns the value that the server itself has then. */
+  /** Writes through the proxy, and returns the value that the server then holds. */
   async function use(address: string, key: string): Promise<string> {
     const watch = new RunningTool(address, ['watch', key, '--rev=1']);
     expect((await etcdctl(address, ['put', key, 'through a proxy'])).stdout).toBe('OK\n');
@@ -46,11 +46,11 @@ describe.skipIf(!available)('in front of quorate', () => {
     return (await etcdctl(server.endpoint, ['get', key, '--print-value-only'])).stdout;
   }
 
-  it("etcd's gateway", { timeout: 60_000 }, async () => {
+  it("etcd's gateway forwards requests", { timeout: 60_000 }, async () => {
     expect(await use(await start('gateway'), 'gateway')).toBe('through a proxy\n');
   });
 
-  it("etcd's grpc-proxy", { timeout: 60_000 }, async () => {
+  it("etcd's grpc-proxy forwards requests", { timeout: 60_000 }, async () => {
     expect(await use(await start('grpc-proxy'), 'grpc-proxy')).toBe('through a proxy\n');
   });
 });

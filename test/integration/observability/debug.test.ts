@@ -1,4 +1,4 @@
-/** /debug/vars beside a real etcd's, and Node's profiles below /debug/pprof/. */
+/** Compares /debug/vars with etcd's, and tests Node's profiles below /debug/pprof/. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate-process.ts';
@@ -8,7 +8,7 @@ import { describeTargets } from '../../support/target.ts';
 describeTargets('/debug', (target) => {
   const get = (path: string, method = 'GET') => http(`http://${target().server.endpoint}${path}`, { method });
 
-  it('/debug/vars tells of the command line, memory, descriptors and Raft', async () => {
+  it('/debug/vars reports the command line, memory, file descriptors and Raft status', async () => {
     const { status, headers, body } = await get('/debug/vars');
     expect([status, headers['content-type']]).toEqual([200, 'application/json; charset=utf-8']);
     expect(body).toMatch(/^\{\n"cmdline": \[/);
@@ -35,7 +35,7 @@ describeTargets('/debug', (target) => {
     });
   });
 
-  it('is read only, and has no profiles unless they are asked for', async () => {
+  it('is read-only, and serves no profiles unless they are enabled', async () => {
     expect((await get('/debug/vars', 'POST')).status).toBe(405);
     const paths = ['/debug/pprof/', '/debug/pprof/profile?seconds=1', '/debug/pprof/heap', '/debug/requests'];
     for (const path of [...paths, '/config/local/log']) expect([path, (await get(path)).status]).toEqual([path, 404]);
@@ -49,7 +49,7 @@ interface CpuProfile {
   readonly endTime: number;
 }
 
-describe('profiles', () => {
+describe('/debug/pprof', () => {
   let server: ServerProcess;
   const get = (path: string) => http(`http://${server.endpoint}/debug/pprof${path}`);
 
@@ -58,7 +58,7 @@ describe('profiles', () => {
   });
   afterAll(() => server.stop());
 
-  it('the index names what there is, and the path without a slash leads to it', async () => {
+  it('the index lists the available profiles, and the path without a slash redirects to it', async () => {
     const { status, body } = await get('/');
     expect(status).toBe(200);
     for (const name of ['profile', 'heap', 'allocs', 'cmdline']) expect(body).toContain(`\n${name} `);
@@ -67,7 +67,7 @@ describe('profiles', () => {
     expect((await get('/unknown')).status).toBe(404);
   });
 
-  it('paths of Go that mean nothing here say what to use', async () => {
+  it('Go-specific paths respond with the alternative to use', async () => {
     for (const name of ['goroutine', 'threadcreate', 'block', 'mutex', 'symbol', 'trace']) {
       const { status, headers, body } = await get(`/${name}?debug=1`);
       expect([name, status, headers['content-type']]).toEqual([name, 501, 'text/plain; charset=utf-8']);
@@ -75,7 +75,7 @@ describe('profiles', () => {
     }
   });
 
-  it('a CPU profile of the seconds asked for', async () => {
+  it('returns a CPU profile of the requested duration', async () => {
     const { status, headers, body } = await get('/profile?seconds=0.3');
     expect([status, headers['content-type']]).toEqual([200, 'application/json']);
     expect(headers['content-disposition']).toBe('attachment; filename="profile.cpuprofile"');
@@ -85,7 +85,7 @@ describe('profiles', () => {
     expect(endTime - startTime).toBeGreaterThan(250_000);
   });
 
-  it('profiles of the heap', async () => {
+  it('returns heap profiles', async () => {
     for (const path of ['/heap?seconds=0.1', '/allocs?seconds=0.1']) {
       const { head } = JSON.parse((await get(path)).body) as { head: { callFrame: { functionName: string } } };
       expect(head.callFrame.functionName).toBe('(root)');
@@ -96,7 +96,7 @@ describe('profiles', () => {
     expect(nodes.length).toBeGreaterThan(10_000);
   });
 
-  it('one at a time, and not for long; one that is given up makes room', async () => {
+  it('allows one profile at a time, limits its duration, and frees the slot of a cancelled one', async () => {
     const client = new AbortController();
     const long = fetch(`http://${server.endpoint}/debug/pprof/profile`, { signal: client.signal });
     await expect.poll(async () => (await get('/heap?seconds=0.01')).status, { timeout: 10_000 }).toBe(503);

@@ -13,18 +13,18 @@ describe('/log/level', () => {
   afterEach(() => server.stop());
 
   const ask = async (method: string, body?: string, headers: Record<string, string> = {}) => {
-    const answer = await http(`http://${server.endpoint}/log/level`, { method, headers, ...(body && { body }) });
-    return [answer.status, JSON.parse(answer.body)] as [number, unknown];
+    const response = await http(`http://${server.endpoint}/log/level`, { method, headers, ...(body && { body }) });
+    return [response.status, JSON.parse(response.body)] as [number, unknown];
   };
 
-  it('is closed without authentication, unless a flag opens it', async () => {
+  it('is forbidden while authentication is disabled, unless --open-log-level is set', async () => {
     server = await startQuorate();
     const refused = [403, { error: expect.stringContaining('--open-log-level') as unknown }];
     expect(await ask('GET')).toEqual(refused);
     expect(await ask('PUT', DEBUG)).toEqual(refused);
   });
 
-  it('takes what zap takes, and tells of each change in the log', async () => {
+  it("accepts the same requests as zap's level handler, and logs each change", async () => {
     server = await startQuorate({ flags: ['--open-log-level'] });
     expect(await ask('GET')).toEqual([200, { level: 'info' }]);
     expect(await ask('PUT', DEBUG)).toEqual([200, { level: 'debug' }]);
@@ -36,14 +36,14 @@ describe('/log/level', () => {
     }
     expect((await ask('POST', DEBUG))[0]).toBe(405);
     expect(await ask('GET')).toEqual([200, { level: 'error' }]);
-    // The process writes its log beside its answers.
+    // The log line may be written after the response.
     const changes = (): string[] => server.logTail().match(/(?<="msg":"changed the log level",).*(?=\})/g) ?? [];
     await expect
       .poll(changes)
       .toEqual(['"from":"info","to":"debug"', '"from":"debug","to":"warn"', '"from":"warn","to":"error"']);
   });
 
-  it('is for root while authentication is on', async () => {
+  it('requires root while authentication is enabled', async () => {
     server = await startQuorate({ flags: ['--open-log-level'] });
     const client = new RawClient(server.endpoint);
     try {

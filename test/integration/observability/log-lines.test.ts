@@ -1,4 +1,7 @@
-/** Lines that operators, etcd's own tests and other tools look for: the same from etcd and from quorate. And what else of a process is seen from outside. */
+/**
+ * Log lines that operators, etcd's own tests and other tools rely on must be the same for etcd and quorate. Also checks
+ * how the process appears from outside.
+ */
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,12 +19,12 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 withBundleForFile();
 
-describe.each(targetKinds())('a member that is %s', (kind: ServerKind) => {
-  // Its etcdctl adds the second member.
+describe.each(targetKinds())('a member that runs %s', (kind: ServerKind) => {
+  // etcdctl is needed to add the second member.
   const isMissing = etcdBinDir() === undefined;
   if (isMissing) console.info(`skipped: lines of the log of ${kind}: ${NO_ETCD}`);
 
-  test.skipIf(isMissing)('says what it does, and is found by its name', { timeout: 120_000 }, async () => {
+  test.skipIf(isMissing)('logs the lines that tools rely on, and can be found by its process name', { timeout: 120_000 }, async () => {
     const file = join(dir, `${kind}.log`);
     const isCurrent = kind === 'quorate' || etcdIsAtLeast('3.6');
     const cluster = await TestCluster.start(
@@ -32,7 +35,7 @@ describe.each(targetKinds())('a member that is %s', (kind: ServerKind) => {
         '--experimental-bootstrap-defrag-threshold-megabytes=100',
         '--experimental-compact-hash-check-enabled',
         '--experimental-compact-hash-check-time=1s',
-        // Every request is a slow one. etcd 3.5 has no flag for it.
+        // Makes every request count as slow. etcd 3.5 has no flag for that.
         ...(isCurrent ? ['--warning-unary-request-duration=1ns'] : []),
         `--log-outputs=stderr,${file}`,
       ],
@@ -40,7 +43,7 @@ describe.each(targetKinds())('a member that is %s', (kind: ServerKind) => {
     try {
       const [member] = cluster.members as [ClusterMember];
       const { server, client } = member;
-      // One message of the log as an object; the last one of these.
+      // The last log line with this message, as an object.
       const line = (message: string): Record<string, unknown> | undefined => {
         const found = server
           .logTail(10_000)

@@ -11,7 +11,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-it('a log file that cannot be opened ends the start with one line, and nothing is made', () => {
+it('a log file that cannot be opened fails the start with a one-line error, and no data is created', () => {
   const { file, args } = quorateCommand();
   const path = join(dir, 'missing', 'x.log');
   const dataDir = join(dir, 'data');
@@ -23,12 +23,12 @@ it('a log file that cannot be opened ends the start with one line, and nothing i
   expect(existsSync(dataDir)).toBe(false);
 });
 
-it('every output gets every line, a rotated file too', { timeout: 90_000 }, async () => {
+it('every log output receives every line, including a rotated file', { timeout: 90_000 }, async () => {
   const path = join(dir, 'quorate.log');
   const flags = [`--log-outputs=stderr,${path}`, '--enable-log-rotation'];
   const server = await startQuorate({ flags, readyTimeoutMs: 60_000 });
   const shown = server.logTail().split('\n');
-  // Not killed: it may have written a line to one of them only.
+  // Stop gracefully: a killed process may have written a line to only one output.
   server.signal('SIGTERM');
   await server.exited();
   await server.stop();

@@ -1,4 +1,6 @@
-/** What probes and Prometheus are told by a member that waits for the others: the first one to start after a power cut. */
+/**
+ * What probes and Prometheus see on a member that waits for its peers, such as the first to start after a power cut.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +16,7 @@ const commands: Command[] = [quorateCommand()];
 if (etcdBinDir() === undefined) console.info(`skipped: probes of etcd: ${NO_ETCD}`);
 else commands.push({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] });
 
-describe.each(commands)('one of three members, alone [$kind]', { timeout: 60_000 }, (command) => {
+describe.each(commands)('the only running member of three [$kind]', { timeout: 60_000 }, (command) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'probes-'));
   let server: ServerProcess;
   let starting: Promise<void>;
@@ -38,9 +40,9 @@ describe.each(commands)('one of three members, alone [$kind]', { timeout: 60_000
         `--initial-cluster=a=${peers[0]},b=${peers[1]},c=${peers[2]}`,
       ],
     });
-    // It never serves clients: this ends with the process.
+    // The member never becomes ready, so this promise settles when the process ends.
     starting = server.restart().catch(() => {});
-    await until('the process answers', async () => (await status('/livez')) === 200);
+    await until('the process responds', async () => (await status('/livez')) === 200);
   });
 
   afterAll(async () => {
@@ -50,32 +52,32 @@ describe.each(commands)('one of three members, alone [$kind]', { timeout: 60_000
   });
 
   async function status(path: string): Promise<number> {
-    const answer = await http(`${metricsUrl}${path}`).catch(() => undefined);
-    return answer?.status ?? 0;
+    const response = await http(`${metricsUrl}${path}`).catch(() => undefined);
+    return response?.status ?? 0;
   }
 
-  test('is alive', async () => {
+  test('passes the liveness probe', async () => {
     expect(await http(`${metricsUrl}/livez`)).toMatchObject({ status: 200, body: expect.stringContaining('ok') });
-    const answer = await http(`${metricsUrl}/health?exclude=NOSPACE&serializable=true`);
-    expect(answer).toMatchObject({ status: 200, body: '{"health":"true","reason":""}' });
+    const response = await http(`${metricsUrl}/health?exclude=NOSPACE&serializable=true`);
+    expect(response).toMatchObject({ status: 200, body: '{"health":"true","reason":""}' });
   });
 
-  test('is not ready', async () => {
-    const answer = await http(`${metricsUrl}/health`);
-    expect(answer.status).toBe(503);
-    expect(answer.body).toContain('RAFT NO LEADER');
+  test('fails the readiness probe', async () => {
+    const response = await http(`${metricsUrl}/health`);
+    expect(response.status).toBe(503);
+    expect(response.body).toContain('RAFT NO LEADER');
     expect(await status('/readyz/linearizable_read')).toBe(503);
   });
 
-  test('has metrics, which say that there is no leader', async () => {
+  test('exports metrics that report no leader', async () => {
     const { status: code, body } = await http(`${metricsUrl}/metrics`);
     expect(code).toBe(200);
     expect(body).toMatch(/^etcd_server_has_leader 0$/m);
   });
 
-  test('keeps clients waiting', async () => {
-    const answer = http(`${clientUrl}/health`).catch(() => 'closed');
-    const patience = new Promise((resolve) => setTimeout(resolve, 1000, 'nothing'));
-    expect(await Promise.race([answer, patience])).toBe('nothing');
+  test('accepts connections on the client port but does not respond yet', async () => {
+    const response = http(`${clientUrl}/health`).catch(() => 'closed');
+    const timeout = new Promise((resolve) => setTimeout(resolve, 1000, 'nothing'));
+    expect(await Promise.race([response, timeout])).toBe('nothing');
   });
 });

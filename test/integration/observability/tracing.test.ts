@@ -1,4 +1,4 @@
-/** Distributed tracing: what a collector gets, and that nothing depends on it. */
+/** Distributed tracing: the spans that a collector receives, and that requests do not depend on the collector. */
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { withBundleForFile } from '../../support/bundle-for-file.ts';
@@ -12,11 +12,11 @@ import { until } from '../../support/until.ts';
 vi.setConfig({ testTimeout: 120_000 });
 const hasEtcd = etcdBinDir() !== undefined;
 if (!hasEtcd) console.warn(`skipped with etcd: ${NO_ETCD}`);
-/** Of spans that stand for calls. */
+/** The kind of the spans that represent calls. */
 const SERVER = 2;
 const PARENT = '0af7651916cd43dd8448eb211c80319c';
 
-// What is loaded only for tracing must be found from a bundle, too.
+// The modules that only tracing loads must also be found from a bundle.
 withBundleForFile();
 
 const started: { stop(): Promise<void> | void }[] = [];
@@ -24,7 +24,7 @@ afterAll(async () => {
   await Promise.all(started.splice(0).map(async (server) => server.stop()));
 });
 
-/** Under their former names: every release knows those. */
+/** Uses the former flag names, which every release accepts. */
 function flags(address: string, perMillion: number): string[] {
   const prefix = '--experimental-distributed-tracing';
   return [
@@ -49,7 +49,7 @@ async function collector(): Promise<TraceCollector> {
   return collecting;
 }
 
-/** Returns the id of the lease among them. */
+/** Makes one request of each kind, and returns the ID of the lease that it granted. */
 async function everyRequest(client: RawClient): Promise<bigint> {
   await client.put({ key: 'a', value: 'b' });
   await expect(client.put({ key: '', value: 'b' })).rejects.toThrow('key is not provided');
@@ -76,7 +76,7 @@ async function everyRequest(client: RawClient): Promise<bigint> {
   return ID;
 }
 
-/** What everyRequest leaves behind: the call, the span within it, its attributes. */
+/** The spans that everyRequest produces: the call, its child span and that span's attributes. */
 function innerSpans(id: string): [string, string, Record<string, unknown>][] {
   const range = { range_begin: 'a', range_end: 'b' };
   const txn = {
@@ -107,9 +107,9 @@ function innerSpans(id: string): [string, string, Record<string, unknown>][] {
 const get = (client: RawClient, key: string, metadata: Record<string, string> = {}): Promise<unknown> =>
   client.unary('etcdserverpb.KV', 'Range', { key }, { metadata });
 
-// What takes time is that spans leave in batches, every five seconds.
-describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate'] as const))('%s', (kind) => {
-  test('a span per call, with its parent, its status and who served it', async () => {
+// These tests are slow because spans are exported in batches every five seconds.
+describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate'] as const))('tracing on %s', (kind) => {
+  test('exports one span per call, with its parent, its status and the serving instance', async () => {
     const collecting = await collector();
     const { client, server } = await serve(kind, collecting.address, 1_000_000);
     await client.put({ key: 'a', value: 'b' });
@@ -156,7 +156,7 @@ describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate']
     }
   });
 
-  test('without a rate of its own, only what the client traces', async () => {
+  test('with a sampling rate of 0, exports only the calls that the client traces', async () => {
     const collecting = await collector();
     const { client } = await serve(kind, collecting.address, 0);
     for (let i = 0; i < 5; i++) await get(client, 'a');
@@ -168,7 +168,7 @@ describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate']
 
   const hasInner = kind === 'quorate' || etcdIsAtLeast('3.7');
   if (!hasInner) console.info('skipped with etcd: spans within calls: etcd 3.7 has them');
-  test.skipIf(!hasInner)('within the span of a call, one for what it asks for', async () => {
+  test.skipIf(!hasInner)("exports a child span for the operation within each call's span", async () => {
     const collecting = await collector();
     const { client } = await serve(kind, collecting.address, 1_000_000);
     const ID = await everyRequest(client);
@@ -182,7 +182,7 @@ describe.concurrent.each(hasEtcd ? (['etcd', 'quorate'] as const) : (['quorate']
   });
 });
 
-describe('a collector that is of no use', () => {
+describe('requests are unaffected by a trace collector', () => {
   const REQUESTS = 6000;
 
   async function expectServes(server: ServerProcess, client: RawClient): Promise<void> {
@@ -197,12 +197,12 @@ describe('a collector that is of no use', () => {
     expect(performance.now() - begunMs).toBeLessThan(10_000);
   }
 
-  test('because nobody listens there', async () => {
+  test('that is not listening', async () => {
     const { server, client } = await serve('quorate', '127.0.0.1:1', 1_000_000);
     await expectServes(server, client);
   });
 
-  test('because it takes connections and says nothing', async () => {
+  test('that accepts connections and never responds', async () => {
     const sockets = new Set<Socket>();
     const silent = createServer((socket) => {
       sockets.add(socket);

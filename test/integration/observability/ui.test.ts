@@ -21,7 +21,7 @@ import { TestCluster } from '../../support/test-cluster.ts';
 
 if (!hasBrowser()) console.warn(`skipped: the dashboard in a browser: ${NO_BROWSER}`);
 
-/** For what takes a few looks of the page at the server, on a machine that is busy with other tests. */
+/** Allows for a few of the page's polls on a machine that is busy with other tests. */
 const SOON = { timeout: 30_000 };
 const readyTimeoutMs = 60_000;
 
@@ -36,7 +36,7 @@ beforeAll(async () => {
 });
 afterAll(async () => browser?.close());
 
-/** Whatever the test was about: no page may have complained, not about its security policy either. */
+/** In every test, no page may log an error, including violations of its content security policy. */
 afterEach(async () => {
   const complaints = opened.flatMap((one) => one.complaints);
   await Promise.all(opened.map(({ page }) => page.context().close()));
@@ -62,8 +62,8 @@ async function open(url: string, options: BrowserContextOptions = {}): Promise<P
   return page;
 }
 
-/** What the page has to complain about, however often. */
-function forgive(page: Page, pattern: RegExp): void {
+/** Ignores the page's errors that match the pattern. */
+function ignoreErrors(page: Page, pattern: RegExp): void {
   const complaints = opened.find((other) => other.page === page)?.complaints ?? [];
   const rest = complaints.filter((complaint) => !pattern.test(complaint));
   expect(rest.length).toBeLessThan(complaints.length);
@@ -79,7 +79,7 @@ async function expectText(locator: Locator, expected: string | RegExp): Promise<
   await expect.poll(() => locator.textContent(), SOON).toMatch(expected);
 }
 
-describe.runIf(hasBrowser())('a cluster of three', () => {
+describe.runIf(hasBrowser())('the dashboard of a three-member cluster', () => {
   let cluster: TestCluster;
   let client: RawClient;
   let url = '';
@@ -92,7 +92,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
   });
   afterAll(async () => cluster?.stop());
 
-  test('its members, and charts that move when there is something to do', async () => {
+  test('shows the members, and charts that change under load', async () => {
     const page = await open(url);
     await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(3);
     const leader = await cluster.leader();
@@ -123,13 +123,13 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await expectText(page.getByRole('region', { name: 'Disk latency' }).locator('.value').first(), /[mµ]s$/);
   });
 
-  test('keys by prefix, in pages, as of one revision', async () => {
+  test('lists keys by prefix, in pages, at one revision', async () => {
     const put = (key: string): Promise<unknown> => client.put({ key, value: 'x' });
     await Promise.all(Array.from({ length: 120 }, (_, n) => put(`/page/${String(n).padStart(3, '0')}`)));
     const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/page/')}`);
     const position = page.getByRole('region', { name: 'Keys' }).getByRole('status');
     await expectText(position, /^1–50 of 120 at revision/);
-    // Pages that are still to come do not change.
+    // A later write must not affect the remaining pages.
     await put('/page/055-new');
     await page.getByRole('button', { name: 'Next' }).click();
     await expectText(position, /^51–100 of 120/);
@@ -144,7 +144,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await expectText(position, /^1–2 of 2/);
   });
 
-  test('what a key says and said, in this life and before', async () => {
+  test("shows a key's value and history, including versions from before it was deleted and recreated", async () => {
     const { ID: lease } = await client.leaseGrant({ TTL: 600 });
     const key = '/history/\u0000key';
     for (const value of ['first life', 'of it']) await client.put({ key, value });
@@ -171,7 +171,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await expectText(history.last().locator('.preview'), /^first life$/);
   });
 
-  test('a watch shows what happens while it happens, and no more rows than fit', async () => {
+  test('shows watch events live, and limits the number of rows', async () => {
     const page = await open(`${url}#/watch`);
     const status = page.getByRole('region', { name: 'Events' }).getByRole('status');
     await page.getByLabel('Key').first().fill('/live/');
@@ -191,7 +191,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await expectText(status, /^Stopped after 302 events/);
   });
 
-  test('what Kubernetes stored is told, and what a Secret holds is nowhere', async () => {
+  test('describes Kubernetes objects, and never reveals the contents of a Secret', async () => {
     const object = (kind: string, name: string, rest?: Buffer): Buffer => {
       const labels = { app: '<i>web</i>' };
       const annotations = { applied: 'hunter2' };
@@ -211,9 +211,9 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     const secret = { key: '/registry/secrets/shop/db', value: object('Secret', 'db', secretData({ a: 'hunter2' })) };
     await client.put(secret);
     const page = await open(`${url}#/keys?prefix=${encodeURIComponent('/registry/')}&flat=1`);
-    const answers: Promise<string>[] = [];
+    const bodies: Promise<string>[] = [];
     page.on('response', (response) => {
-      if (/range|objects/.test(response.url())) answers.push(response.text());
+      if (/range|objects/.test(response.url())) bodies.push(response.text());
     });
     await expect
       .poll(() => rows(page, 'Keys').locator('.about').allTextContents(), SOON)
@@ -229,15 +229,15 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await detail.getByRole('button', { name: 'Show the bytes' }).click();
     await expectText(detail.locator('pre'), /^00000000 {2}6b 38 73 00/);
 
-    answers.length = 0;
+    bodies.length = 0;
     await page.getByRole('button', { name: '/registry/secrets/shop/db' }).click();
     await expectText(detail.locator('.object'), /KindSecret.*Namedb/);
     await expectText(detail.locator('.history .preview'), /^Secret$/);
     expect(await detail.locator('pre, button:text("Show the bytes")').filter({ visible: true }).count()).toBe(0);
-    expect(answers.length).toBeGreaterThan(1);
-    const told = (await Promise.all(answers)).join();
-    expect(told).toContain('Secret');
-    for (const text of ['hunter2', secret.value.toString('base64').slice(20, 60)]) expect(told).not.toContain(text);
+    expect(bodies.length).toBeGreaterThan(1);
+    const received = (await Promise.all(bodies)).join();
+    expect(received).toContain('Secret');
+    for (const text of ['hunter2', secret.value.toString('base64').slice(20, 60)]) expect(received).not.toContain(text);
 
     await page.goto(`${url}#/watch?key=${encodeURIComponent(secret.key)}`);
     await expectText(page.getByRole('region', { name: 'Events' }).getByRole('status'), /^Watching: 0/);
@@ -245,7 +245,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     await expectText(rows(page, 'Events').first(), /dbSecret$/);
   });
 
-  test('keys and values that are markup stay text', async () => {
+  test('shows keys and values that contain HTML as plain text', async () => {
     const markup = '<img src=x onerror="alert(1)">';
     const script = '<script>document.title = "owned"</script>';
     await client.put({ key: `/markup/${markup}`, value: `${script}${markup}` });
@@ -264,21 +264,21 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     expect(await page.title()).toBe('Watch · quorate');
   });
 
-  test('script in the page could not write, nor talk to anybody else', async () => {
+  test('would not let an injected script write keys or contact other hosts', async () => {
     const page = await open(url);
     await rows(page, 'Members').first().waitFor();
     for (const path of ['/v3/kv/put', '/v3/kv/txn', '/v3/maintenance/defragment', 'http://127.0.0.1:1/']) {
       const attempt = `fetch(${JSON.stringify(path)}, { method: 'POST', body: '{"key":"Zm9v"}' }).then(() => 'sent', String)`;
       expect(await page.evaluate(attempt)).toMatch(/^TypeError/);
     }
-    forgive(page, /Content Security Policy/);
+    ignoreErrors(page, /Content Security Policy/);
     const inline = `(() => { const s = document.createElement('p'); s.innerHTML = '<b>x</b>'; })()`;
     await expect(page.evaluate(inline)).rejects.toThrow(/TrustedHTML/);
-    forgive(page, /TrustedHTML/);
+    ignoreErrors(page, /TrustedHTML/);
     expect((await client.range({ key: 'foo' })).kvs).toHaveLength(0);
   });
 
-  test('fits a phone, and follows the colours that are preferred', async () => {
+  test('fits a phone screen, and follows the preferred colour scheme', async () => {
     const page = await open(url, { viewport: { width: 360, height: 740 }, colorScheme: 'dark' });
     await rows(page, 'Members').first().waitFor();
     await page.getByRole('region', { name: 'CPU' }).locator('canvas').waitFor();
@@ -292,7 +292,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
     expect(await background()).not.toBe(dark);
   });
 
-  test('a member that is down is shown as such; the others go on', async () => {
+  test('shows a stopped member as down, and keeps updating the others', async () => {
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error('no follower');
     const page = await open(url);
@@ -304,7 +304,7 @@ describe.runIf(hasBrowser())('a cluster of three', () => {
   });
 });
 
-describe.runIf(hasBrowser())('two members with TLS, certificates of clients and users', () => {
+describe.runIf(hasBrowser())('the dashboard of two members with TLS, client certificates and users', () => {
   const folder = new CertificateFolder();
   let servers: readonly ServerProcess[] = [];
   let url = '';
@@ -339,13 +339,13 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
     client = new RawClient(endpoint, {}, credentials.createSsl(Buffer.from(authority.cert), ...pair));
     await client.put({ key: '/mine/a', value: 'for ann' });
     await client.put({ key: '/secret/a', value: 'for nobody' });
-    const nobody = new AuthClient(client);
-    await nobody.addUser('root', 'rootpw');
-    await nobody.call('UserGrantRole', { user: 'root', role: 'root' });
-    await nobody.addUser('ann', 'annpw');
-    await nobody.give('ann', 'mine', { permType: 'READ', key: '/mine/', range_end: '/mine0' });
-    await nobody.call('AuthEnable');
-    root = await nobody.login('root', 'rootpw');
+    const anonymous = new AuthClient(client);
+    await anonymous.addUser('root', 'rootpw');
+    await anonymous.call('UserGrantRole', { user: 'root', role: 'root' });
+    await anonymous.addUser('ann', 'annpw');
+    await anonymous.give('ann', 'mine', { permType: 'READ', key: '/mine/', range_end: '/mine0' });
+    await anonymous.call('AuthEnable');
+    root = await anonymous.login('root', 'rootpw');
   });
   afterAll(async () => {
     client?.close();
@@ -355,7 +355,7 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
 
   const unauthorized = /status of 40[013]/;
 
-  test('users log in, see what they may, and are told what they may not', async () => {
+  test('lets users log in, shows what they may read, and explains what they may not', async () => {
     const page = await open(url, certificate);
     await page.getByLabel('User').fill('ann');
     await page.getByLabel('Password').fill('wrong');
@@ -364,7 +364,7 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
     await page.getByLabel('Password').fill('annpw');
     await page.getByRole('button', { name: 'Log in' }).click();
     await expectText(page.locator('.user'), 'ann');
-    // The other member wants a certificate, and to know who asks.
+    // The other member requires a client certificate and a user.
     await expect.poll(() => rows(page, 'Members').locator('.dot.good').count(), SOON).toBe(2);
 
     await page.getByRole('link', { name: 'Keys' }).click();
@@ -387,11 +387,11 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
     expect(await page.evaluate('JSON.stringify([localStorage, sessionStorage, document.cookie])')).toBe('[{},{},""]');
     await page.getByRole('button', { name: 'Log out' }).click();
     await page.getByLabel('Password').waitFor();
-    // The browser itself reports each answer that says no.
-    forgive(page, unauthorized);
+    // The browser itself logs each error response.
+    ignoreErrors(page, unauthorized);
   });
 
-  test('a token that is not good any more leads back to the login', async () => {
+  test('returns to the login page when the token is no longer valid', async () => {
     await root.addUser('bob', 'bobpw');
     const page = await open(url, certificate);
     await page.getByLabel('User').fill('bob');
@@ -400,11 +400,11 @@ describe.runIf(hasBrowser())('two members with TLS, certificates of clients and 
     await expect.poll(() => rows(page, 'Members').count(), SOON).toBe(2);
     await root.call('UserDelete', { name: 'bob' });
     await page.getByLabel('Password').waitFor();
-    forgive(page, unauthorized);
+    ignoreErrors(page, unauthorized);
   });
 });
 
-describe.runIf(hasBrowser())('a store that fills up', () => {
+describe.runIf(hasBrowser())('the dashboard of a store that fills up', () => {
   const widgets = '/registry/example.com/widgets/';
   const markup = '/<img src=x onerror=alert(1)>/';
   let server: ServerProcess;
@@ -452,7 +452,7 @@ describe.runIf(hasBrowser())('a store that fills up', () => {
     await expectText(page.getByRole('region', { name: 'Keys' }).getByRole('status'), /^1–10 of 10 /);
   });
 
-  test('every page names an alarm and a full quota first', async () => {
+  test('every page shows an alarm and a full quota at the top', async () => {
     const page = await open(`${server.clientUrl}/ui/#/usage?prefix=${widgets}shop/`);
     await expectText(page.getByRole('region', { name: 'Prefixes' }).locator('[data-label=Keys]'), '120');
     await client.alarm({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID: 7n });
@@ -464,7 +464,7 @@ describe.runIf(hasBrowser())('a store that fills up', () => {
     await expectText(page.getByRole('alert').first(), /^Quota full/);
   });
 
-  test('the key browser descends by prefix, and names encrypted and compressed values', async () => {
+  test('the key browser descends by prefix, and labels encrypted and compressed values', async () => {
     const page = await open(`${server.clientUrl}/ui/#/keys`);
     const listed = (): Promise<string[]> => rows(page, 'Keys').locator('.key').allTextContents();
     await expect.poll(listed, SOON).toEqual([`${markup}1 key`, '/registry/132 keys']);
@@ -485,8 +485,8 @@ describe.runIf(hasBrowser())('a store that fills up', () => {
   });
 });
 
-describe.runIf(hasBrowser())('a member that writes a backup', () => {
-  test('tells what is in it, and how much room there is', async () => {
+describe.runIf(hasBrowser())('the dashboard of a member that writes a backup', () => {
+  test("shows the backup's contents and the free space", async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ui-backup-'));
     const backup = [`--backup-to=${pathToFileURL(folder).href}`, '--backup-interval=100ms'];
     const server = await startQuorate({ flags: ['--enable-ui', ...backup], readyTimeoutMs });
@@ -509,8 +509,8 @@ describe.runIf(hasBrowser())('a member that writes a backup', () => {
   });
 });
 
-describe('where it is', () => {
-  test('nowhere, unless it is asked for', async () => {
+describe('the dashboard', () => {
+  test('is not served unless it is enabled', async () => {
     const server = await startQuorate({ readyTimeoutMs });
     try {
       for (const path of ['/ui', '/ui/', '/ui/app.js', '/ui/api/cluster']) {
@@ -521,7 +521,7 @@ describe('where it is', () => {
     }
   });
 
-  test.runIf(hasBrowser())('on metrics URLs too, and without the gateway: but for keys', async () => {
+  test.runIf(hasBrowser())('is also served on metrics URLs, and needs the gRPC gateway only for keys', async () => {
     const metrics = `http://127.0.0.1:${await freePort()}`;
     const flags = ['--enable-ui', '--enable-grpc-gateway=false', `--listen-metrics-urls=${metrics}`];
     const server = await startQuorate({ flags, readyTimeoutMs });

@@ -104,13 +104,13 @@ describe.skipIf(!hasProc)('SIGUSR1', { timeout: 60_000 }, () => {
     await expectSignalIgnored(await start(command, 'ready after'));
   });
 
-  test("is ignored during Node's own start-up, with the launchers' options", async () => {
+  test("is ignored during Node's own start-up, with the launchers' Node options", async () => {
     const { file, args } = quorateCommand();
     const run = await start([file, `--import=${EARLY_SIGNAL}`, ...args, ...(await serverFlags())]);
     expect(run.output).not.toContain(DEBUGGER_OPENED);
   });
 
-  test("leaves no debugger open when it comes during Node's own start-up, without those options", async () => {
+  test("leaves no debugger open if it arrives during Node's own start-up without the launchers' options", async () => {
     const run = await start([NODE, `--import=${EARLY_SIGNAL}`, bundle(), ...(await serverFlags())]);
     expect(run.output).toContain(DEBUGGER_OPENED);
     expect(await isListening(run.debugPort)).toBe(false);
@@ -121,7 +121,7 @@ describe.skipIf(!hasProc)('SIGUSR1', { timeout: 60_000 }, () => {
     expect(await isListening(run.debugPort)).toBe(true);
   });
 
-  test("startServer() leaves its host's signals alone", async () => {
+  test("startServer() does not change the host program's signal handlers", async () => {
     const host = `
       const server = await require(${JSON.stringify(bundle().replace(/mjs$/, 'library.cjs'))}).startServer();
       console.log('listeners:', ['SIGUSR1', 'SIGINT', 'SIGTERM', 'SIGHUP'].map((name) => process.listenerCount(name)).join());

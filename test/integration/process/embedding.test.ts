@@ -23,8 +23,8 @@ async function withClient<T>(hosts: string | string[], body: (client: Etcd3) => 
   }
 }
 
-describe('a server in this process', () => {
-  test('keeps its data where it is told to, and its log goes where it is told to', async () => {
+describe('an embedded server', () => {
+  test('uses the given data directory and log destination', async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'embedding-'));
     try {
       const lines: string[] = [];
@@ -42,7 +42,7 @@ describe('a server in this process', () => {
     }
   });
 
-  test('members end and come back, each at its endpoint', async () => {
+  test('can stop and restart members, which keep their endpoints', async () => {
     const server = await startServer({ members: 3 });
     try {
       const [first, second] = server.members;
@@ -99,7 +99,7 @@ describe('a server in this process', () => {
     }
   });
 
-  test('that cannot start says why, and leaves nothing open', async () => {
+  test('that cannot start reports why, and leaves nothing open', async () => {
     await expect(startServer({ flags: { nonsense: 1 } })).rejects.toThrow('unknown flag --nonsense');
     await expect(startServer({ flags: { name: 'x' } })).rejects.toThrow('startServer itself sets --name');
     await expect(startServer({ members: 0 })).rejects.toThrow('members: 0');
@@ -110,7 +110,7 @@ describe('a server in this process', () => {
     try {
       await expect(startServer({ port, dataDir })).rejects.toThrow('EADDRINUSE');
       await new Promise((resolve) => other.close(resolve));
-      // The same directory and port are free for the next.
+      // The next server can use the same directory and port.
       await (await startServer({ port, dataDir })).stop();
     } finally {
       await rm(dataDir, { recursive: true });
@@ -121,7 +121,7 @@ describe('a server in this process', () => {
 const isBuilt = existsSync(join(REPO, 'dist/quorate.library.cjs'));
 if (!isBuilt) console.warn('skipped: the package as others import it: it is not built (npm run build)');
 
-describe.skipIf(!isBuilt)('the package as others import it', () => {
+describe.skipIf(!isBuilt)('the built package, imported by another program,', () => {
   test('leaves no timer, handle, listener or file behind, and lets the process end', async () => {
     const script = `
       const { startServer } = require('quorate');

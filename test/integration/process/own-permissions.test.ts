@@ -1,4 +1,4 @@
-/** What quorate's own flags let users do that etcd keeps for root, or refuses. */
+/** quorate's own flags that allow users what etcd reserves for root or refuses. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { expectError } from '../../support/expect-error.ts';
@@ -10,7 +10,7 @@ function prefixEnd(prefix: string): string {
   return `${prefix.slice(0, -1)}0`;
 }
 
-describe('users with more permissions than etcd gives', () => {
+describe('flags that grant more permissions than etcd does', () => {
   let server: ServerProcess;
   let client: RawClient;
   let saver: CallOptions;
@@ -44,7 +44,7 @@ describe('users with more permissions than etcd gives', () => {
   const snapshotBytes = async (options?: CallOptions): Promise<number> =>
     (await client.snapshot(options).drain()).reduce((sum, { blob }) => sum + blob.length, 0);
 
-  test('those of --snapshot-role make snapshots, and do nothing else that is for root', async () => {
+  test('users with the --snapshot-role can take snapshots, but have no other root privilege', async () => {
     expect(await snapshotBytes(saver)).toBeGreaterThan(10_000);
     await expectError(snapshotBytes(other), 'PermissionDenied');
     await expectError(snapshotBytes(), 'UserEmpty');
@@ -53,7 +53,7 @@ describe('users with more permissions than etcd gives', () => {
     await expectError(client.range({ key: 'a' }, saver), 'PermissionDenied');
   });
 
-  test('--partial-ranges answers a range with what its user may read', async () => {
+  test('with --partial-ranges, a range returns only the keys that its user may read', async () => {
     const read = async (more: object, options = two): Promise<[string[], number, boolean]> => {
       const { kvs, count, more: isMore } = await client.range({ key: '\0', range_end: '\0', ...more }, options);
       return [kvs.map(({ key }) => Buffer.from(key).toString()), Number(count), isMore];

@@ -32,7 +32,7 @@ function install(): { readonly dir: string; readonly installed: string; readonly
 }
 
 test(
-  'passwords, long ranges, WebSockets and defragmentation work for the first time afterwards',
+  'passwords, large ranges, WebSockets and defragmentation work when first used after the installed files are removed',
   { timeout: 60_000 },
   async () => {
     const { installed, command } = install();
@@ -54,7 +54,7 @@ test(
   },
 );
 
-test('a backup starts afterwards, when its member first leads', { timeout: 60_000 }, async () => {
+test('the backup starts when its member first leads, even after the installed files are removed', { timeout: 60_000 }, async () => {
   const { dir, installed, command } = install();
   const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
   const child = spawn(command.file, [
@@ -74,7 +74,7 @@ test('a backup starts afterwards, when its member first leads', { timeout: 60_00
   });
   let log = '';
   child.stderr.on('data', (chunk: Buffer) => (log += chunk.toString()));
-  // The files go with the first line of the log, before the server has opened its data.
+  // Remove the files at the first log line, before the server has opened its data.
   child.stderr.once('data', () => rmSync(installed, { recursive: true }));
   await expect.poll(() => log, { timeout: 30_000 }).toContain('wrote a snapshot into the backup');
 });

@@ -1,4 +1,4 @@
-/** A unit with Type=notify: systemd waits until the server says that it serves. */
+/** A unit with Type=notify: systemd waits until the server reports that it is ready. */
 import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -14,13 +14,13 @@ const { DgramSocketWrap } = createRequire(import.meta.url)('node-unix-socket-lin
 let dir = '';
 let manager: InstanceType<typeof DgramSocketWrap>;
 let server: ServerProcess | undefined;
-const told: string[] = [];
+const notifications: string[] = [];
 
 beforeAll(() => {
   dir = mkdtempSync(join(tmpdir(), 'notify-'));
   const events = new EventEmitter();
   events.emit = events.emit.bind(events);
-  events.on('_data', (message: Buffer) => told.push(message.toString()));
+  events.on('_data', (message: Buffer) => notifications.push(message.toString()));
   manager = new DgramSocketWrap(events);
   manager.init(manager);
   manager.startRecv();
@@ -32,7 +32,7 @@ afterAll(() => {
 });
 afterEach(async () => {
   await server?.stop();
-  told.length = 0;
+  notifications.length = 0;
 });
 
 async function start(address: string): Promise<ServerProcess> {
@@ -40,21 +40,21 @@ async function start(address: string): Promise<ServerProcess> {
   return server;
 }
 
-test('it is told at each start', { timeout: 60_000 }, async () => {
+test('systemd receives READY=1 at each start', { timeout: 60_000 }, async () => {
   const running = await start(join(dir, 'notify'));
-  await expect.poll(() => told, { timeout: 10_000 }).toEqual(['READY=1']);
+  await expect.poll(() => notifications, { timeout: 10_000 }).toEqual(['READY=1']);
   await running.kill();
   await running.restart();
-  await expect.poll(() => told, { timeout: 10_000 }).toEqual(['READY=1', 'READY=1']);
+  await expect.poll(() => notifications, { timeout: 10_000 }).toEqual(['READY=1', 'READY=1']);
 });
 
-test('the socket may be named from the working directory', { timeout: 60_000 }, async () => {
+test('NOTIFY_SOCKET may be a path relative to the working directory', { timeout: 60_000 }, async () => {
   await start(relative(process.cwd(), join(dir, 'notify')));
-  await expect.poll(() => told, { timeout: 10_000 }).toEqual(['READY=1']);
+  await expect.poll(() => notifications, { timeout: 10_000 }).toEqual(['READY=1']);
 });
 
 test.each(['/nowhere/notify', '@quorate-nobody'])(
-  'a server that cannot tell %s serves all the same',
+  'a server that cannot reach the notify socket %s still serves',
   { timeout: 60_000 },
   async (address) => {
     const running = await start(address);
@@ -63,7 +63,7 @@ test.each(['/nowhere/notify', '@quorate-nobody'])(
   },
 );
 
-test('a member that was removed while it was down ends its start before it exits', { timeout: 120_000 }, async () => {
+test('a member that was removed while it was down notifies systemd before it exits', { timeout: 120_000 }, async () => {
   const command = quorateCommand();
   const quorate = {
     ...command,
@@ -74,11 +74,11 @@ test('a member that was removed while it was down ends its start before it exits
     quorate,
   });
   onTestFinished(() => cluster.stop());
-  await expect.poll(() => told, { timeout: 10_000 }).toHaveLength(3);
+  await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(3);
   const [removed] = (await cluster.followers()) as [ClusterMember];
   await removed.server.kill();
   await (await cluster.leader()).client.unary('etcdserverpb.Cluster', 'MemberRemove', { ID: removed.id });
   await expect(removed.server.restart()).rejects.toThrow('permanently removed');
   expect(await removed.server.exited()).toBe(0);
-  await expect.poll(() => told, { timeout: 10_000 }).toHaveLength(4);
+  await expect.poll(() => notifications, { timeout: 10_000 }).toHaveLength(4);
 });

@@ -14,10 +14,10 @@ import { freePort } from '../../support/free-port.ts';
 import { quorateCommand } from '../../support/quorate-process.ts';
 import type { Command } from '../../support/server-process.ts';
 
-/** Beyond the 1.4 s after which a member is gone whatever still hangs: what a busy machine adds. */
+/** A member exits within 1.4 s even if something hangs. The rest allows for a busy machine. */
 const END_MS_MAX = 5_000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-/** After so long a server has asked for what does not answer. */
+/** By this time the server has made the call that hangs. */
 const HANGING_MS = 500;
 const never = new AbortController().signal;
 
@@ -32,7 +32,7 @@ interface Run {
   log: string;
 }
 
-/** A member; with `others` one of three whose others are not there, so that its start does not come to an end. */
+/** Starts a member. With `others`, it is one of three whose peers are absent, so its start never completes. */
 async function start(
   name: string,
   others: boolean,
@@ -72,15 +72,15 @@ async function ends(run: Run, signal: NodeJS.Signals): Promise<{ code: number | 
   return { code, tookMs: performance.now() - before };
 }
 
-/** A pipe that nobody writes into: to open it takes for ever, as with any file on a mounted folder whose server is gone. */
-function makeSilent(backup: string, name: ObjectName): void {
+/** Creates a FIFO without a writer. Opening it blocks forever, like a file on a network mount whose server is gone. */
+function makeHangingObject(backup: string, name: ObjectName): void {
   const path = join(backup, objectText(name));
   mkdirSync(dirname(path), { recursive: true });
   execFileSync('mkfifo', [path]);
 }
 
-describe('a signal ends a member in order, and soon', () => {
-  test.each(SIGNALS)('%s, at the very moment when it serves', { timeout: 60_000 }, async (signal) => {
+describe('a signal stops a member gracefully and promptly', () => {
+  test.each(SIGNALS)('%s, just as the member becomes ready', { timeout: 60_000 }, async (signal) => {
     const run = await start(`serving-${signal}`, false);
     await expect.poll(() => run.log, { timeout: 30_000, interval: 1 }).toContain('ready to serve client requests');
     const { code, tookMs } = await ends(run, signal);
@@ -88,7 +88,7 @@ describe('a signal ends a member in order, and soon', () => {
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
 
-  test.each(SIGNALS)('%s, while its start waits for others', { timeout: 60_000 }, async (signal) => {
+  test.each(SIGNALS)('%s, while the member waits for its peers at startup', { timeout: 60_000 }, async (signal) => {
     const run = await start(`waiting-${signal}`, true);
     await expect.poll(() => run.log, { timeout: 20_000, interval: 5 }).toContain('became pre-candidate');
     const { code, tookMs } = await ends(run, signal);
@@ -96,11 +96,11 @@ describe('a signal ends a member in order, and soon', () => {
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
 
-  test('while it waits for a backup that does not answer', { timeout: 60_000 }, async () => {
+  test('while it waits at startup for a backup destination that hangs', { timeout: 60_000 }, async () => {
     const backup = join(dir, 'silent-backup');
     const generation = { number: 1, tag: '0badcafe', key: 'plain' };
     const end = { index: 9, term: 1, revision: 9, timeMs: 1, mark: undefined };
-    makeSilent(backup, { kind: 'snapshot', generation, end });
+    makeHangingObject(backup, { kind: 'snapshot', generation, end });
     const run = await start('restoring', false, [`--restore-from=${pathToFileURL(backup).href}`]);
     await expect.poll(() => run.log, { timeout: 30_000, interval: 5 }).toContain('restoring them from the backup');
     await sleep(HANGING_MS);
@@ -109,7 +109,7 @@ describe('a signal ends a member in order, and soon', () => {
     expect(tookMs).toBeLessThan(END_MS_MAX);
   });
 
-  test('while its backup does not answer any more', { timeout: 60_000 }, async () => {
+  test('after its backup destination has stopped responding', { timeout: 60_000 }, async () => {
     const backup = join(dir, 'backup');
     const url = pathToFileURL(backup).href;
     const flags = [`--backup-to=${url}`, '--backup-interval=100ms'];
@@ -123,10 +123,10 @@ describe('a signal ends a member in order, and soon', () => {
     const idle = await start('backed-up', false);
     await expect.poll(() => idle.log, { timeout: 30_000, interval: 5 }).toContain('ready to serve client requests');
     await ends(idle, 'SIGTERM');
-    // Two of an hour that is over, which are to become one.
+    // Two log objects of a past hour, which the writer will merge.
     for (const index of [last.index + 1, last.index + 2]) {
       const end = { ...last, index, term: last.term + 1, timeMs: last.timeMs - 7_200_000 };
-      makeSilent(backup, { kind: 'log', generation: found.name, first: index, end });
+      makeHangingObject(backup, { kind: 'log', generation: found.name, first: index, end });
     }
     const run = await start('backed-up', false, flags);
     await expect.poll(() => run.log, { timeout: 30_000, interval: 5 }).toContain('going on with the backup');

@@ -51,20 +51,20 @@ async function found(dataDir: string): Promise<object> {
   }
 }
 
-test('there is a directory of each format', () =>
+test('a data directory of each storage format is recorded', () =>
   expect(releases).toEqual(expect.arrayContaining(['0.1.0', '0.2.0', 'format-2'])));
 
-describe.each(releases)('of release %s', (release) => {
+describe.each(releases)('data written by release %s', (release) => {
   const expected = JSON.parse(readFileSync(join(RELEASES, `${release}.json`), 'utf8')) as Record<string, object>;
 
-  test.each(Object.entries(expected))('a directory that is %s', async (name, everything) => {
+  test.each(Object.entries(expected))('the %s data directory opens with all its data', async (name, everything) => {
     const dataDir = unpacked(release, name);
-    // The second start finds what the first has made of it.
+    // The second start reads what the first has converted.
     for (const start of ['first', 'second']) expect(await found(dataDir), `${start} start`).toEqual(everything);
     expect(isGuard(new NodeFileSystem(), join(dataDir, 'member/snap/db'))).toBe(true);
   });
 
-  test.each(Object.entries(expected))('a snapshot of one that is %s', async (name, everything) => {
+  test.each(Object.entries(expected))('a snapshot saved from the %s data directory has all its data', async (name, everything) => {
     const file = join(dir, `${release} ${name}.db`);
     await quorateOutput('snapshot', 'save', '--data-dir', unpacked(release, name), file);
     const restored = join(dir, `${release} ${name} from the snapshot`);

@@ -123,7 +123,7 @@ function expectOnlyFormat2(dataDir: string): void {
   expect(readFileSync(join(snapOf(dataDir), FORMAT_1_FILE)).equals(formatGuardBytes())).toBe(true);
 }
 
-describe.each(RELEASES)('with release %s', async (release) => {
+describe.each(RELEASES)('the storage format upgrade from release %s', async (release) => {
   const missing = await releaseMissing(release);
   let old: Command;
   /** Key `a` is in the database, and `b` only in the WAL. */
@@ -138,13 +138,13 @@ describe.each(RELEASES)('with release %s', async (release) => {
     await put(original, 'b', 'SIGKILL', old);
   });
 
-  test('the release exits on a new directory without changing it', async () => {
+  test('the old release exits on a directory in the new format without changing it', async () => {
     const dataDir = join(root, `new-${release}`);
     await put(dataDir, 'a', 'SIGKILL');
     await expectRefused(dataDir, REFUSAL, old);
   });
 
-  test('a copy that fails its verification does not replace the database', async () => {
+  test('a converted copy that fails verification does not replace the database', async () => {
     const dataDir = copyOf(original);
     const before = contentsOf(dataDir);
     const openBackend = (path: string): ReturnType<typeof openDatabase> => openDatabase({ path, noSync: true });
@@ -163,7 +163,7 @@ describe.each(RELEASES)('with release %s', async (release) => {
     expect(contentsOf(dataDir)).toEqual(before);
   });
 
-  test('the release may start between any two steps of the upgrade, and no write is lost', async () => {
+  test('the old release may start between any two steps of the upgrade, and no write is lost', async () => {
     const guarded: boolean[] = [];
     for (const dataDir of await interruptedUpgrades(original)) {
       const isGuarded = hasFormatGuard(files, snapOf(dataDir));
@@ -176,7 +176,7 @@ describe.each(RELEASES)('with release %s', async (release) => {
     expect(guarded).toEqual([false, false, true, true]);
   });
 
-  test('an image of format 1 that awaits installation is installed after the upgrade', async () => {
+  test('a received format 1 snapshot that awaits installation is installed after the upgrade', async () => {
     const [dataDir, later] = [copyOf(original), copyOf(original)];
     await put(later, 'c', 'SIGTERM', old);
     storeImage(dataDir, later);
@@ -193,7 +193,7 @@ describe.each(RELEASES)('with release %s', async (release) => {
   test.each([
     ['before', 'import.mdb'],
     ['after', FORMAT_1_FILE],
-  ])("an import of etcd's data that the release left %s its commit point is completed", async (_, database) => {
+  ])("an import of etcd's data that the old release abandoned %s its commit point is completed", async (_, database) => {
     const work = mkdtempSync(join(root, 'import-'));
     const [file, dataDir] = [join(work, 'snapshot.db'), join(work, 'data')];
     await quorateOutput('snapshot', 'save', '--data-dir', original, file);

@@ -13,7 +13,7 @@ import { PREVIOUS, releasedQuorate, releaseMissing } from '../../support/release
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import type { Command } from '../../support/server-process.ts';
 import { type ClusterMember, TestCluster, Writer } from '../../support/test-cluster.ts';
-import { BackupPlace } from '../backup/backup-place.ts';
+import { BackupDestination } from '../backup/backup-destination.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
 
@@ -102,12 +102,12 @@ function expectRecovery(cluster: TestCluster, loss: Loss, first: Command, second
 describe.skipIf(missing !== undefined)('three members of the previous release', () => {
   let previous: Command;
   let cluster: TestCluster;
-  let backup: BackupPlace;
+  let backup: BackupDestination;
 
   // The cluster is a restored one, so that no WAL can rebuild a database.
   beforeAll(async () => {
     previous = given === undefined ? await releasedQuorate(PREVIOUS) : { kind: 'quorate', file: given, args: [] };
-    backup = await BackupPlace.make();
+    backup = await BackupDestination.make();
     const source = await startQuorate({ flags: [`--backup-to=${backup.url}`, '--backup-interval=100ms'] }, previous);
     const client = new RawClient(source.endpoint);
     for (const key of ['a', 'b']) await backup.untilHolds((await client.put({ key, value: key })).header.revision);
@@ -125,7 +125,7 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     await backup?.remove();
   });
 
-  test("serve that release's backup, as restored by this version", async () => {
+  test("serve that release's backup after this version has restored it", async () => {
     for (const { client } of cluster.members)
       expect((await client.range({ key: 'a', range_end: 'c' })).kvs).toHaveLength(2);
   });
@@ -146,16 +146,16 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     expect(inodes()).toEqual(before);
   });
 
-  test.each(['disk', 'database', 'WAL'] as const)('one is upgraded while it recovers its %s', (lost) =>
+  test.each(['disk', 'database', 'WAL'] as const)('a member that is upgraded while it recovers its %s completes the recovery', (lost) =>
     expectRecovery(cluster, LOSSES[lost], previous, quorateCommand()),
   );
 
-  test.each(['disk', 'database'] as const)('one is rolled back while it recovers its %s', (lost) =>
+  test.each(['disk', 'database'] as const)('a member that is rolled back while it recovers its %s completes the recovery', (lost) =>
     expectRecovery(cluster, LOSSES[lost], quorateCommand(), previous),
   );
 
   // This version replaces a WAL only while its peers offer theirs. So they run, but elect no leader to end the repair.
-  test('one is rolled back while it recovers its WAL', () =>
+  test('a member that is rolled back while it recovers its WAL completes the recovery', () =>
     underWrites(cluster, async () => {
       const [{ server }] = (await cluster.followers()) as [ClusterMember];
       const all = cluster.members.map((member) => member.server);
@@ -178,7 +178,7 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     }));
 });
 
-test.skipIf(olderMissing !== undefined)('a member of 0.2.0 is upgraded while it rejoins', async () => {
+test.skipIf(olderMissing !== undefined)('a member of 0.2.0 that is upgraded while it rejoins completes the rejoin', async () => {
   const quorate = await releasedQuorate('0.2.0');
   const cluster = await TestCluster.start(THREE, [], { quorate, readyTimeoutMs: SOON.timeout });
   onTestFinished(() => cluster.stop());

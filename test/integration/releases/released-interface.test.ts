@@ -37,14 +37,14 @@ beforeAll(async () => {
   present = await readInterface(new Checkout(REPO, quorateCommand()), [...knownRoutes, ...unknownRoutes]);
 });
 
-describe.each(releases)('of release $version', ({ lists }) => {
-  test.each(KINDS)('all %s are still there', (kind) => {
+describe.each(releases)('the public interface of release $version', ({ lists }) => {
+  test.each(KINDS)('all %s still exist', (kind) => {
     expect(lists[kind].length).toBeGreaterThan(10);
     expect(lists[kind].filter((entry) => !present[kind].includes(entry))).toEqual([]);
   });
 });
 
-test('a route that is not served is not found', () => {
+test('the route probe does not report a route that the server lacks', () => {
   expect(present.routes.filter((route) => route.endsWith('/never'))).toEqual([]);
 });
 

@@ -17,9 +17,9 @@ if (missing !== undefined) console.warn(`skipped: upgrade of a cluster: ${missin
 const hasEtcd = etcdBinDir() !== undefined;
 if (!hasEtcd) console.warn(`skipped: rollback to etcd: ${NO_ETCD}`);
 
-/** The leader looks every four seconds. */
+/** The leader checks every four seconds. */
 const DECIDED = { timeout: 20_000 };
-const LOOKS_MS = 9000;
+const LEADER_CHECK_MS = 9000;
 
 /** A log that is compacted soon, so that a member that was down needs a snapshot. */
 const SHORT_LOG = ['--snapshot-count=20', '--experimental-snapshot-catchup-entries=5'];
@@ -107,14 +107,14 @@ describe.skipIf(missing !== undefined)('three members of 0.1.0', () => {
     return Promise.all(cluster.members.map(async ({ server }) => (await fetch(`${server.clientUrl}/version`)).json()));
   }
 
-  test('go back as long as one of them is left', async () => {
+  test('can be rolled back as long as one member is not yet upgraded', async () => {
     const old = { etcdserver: '3.6.12', etcdcluster: '3.6.0', storage: '3.6.0' };
     const young = { etcdserver: '3.7.4', etcdcluster: '3.6.0', storage: '3.6.0' };
     await expect.poll(versions, DECIDED).toEqual([old, old, old]);
     const [first, second] = cluster.members as [ClusterMember, ClusterMember];
     await exchange(first, quorateCommand());
     await exchange(second, quorateCommand());
-    await sleep(LOOKS_MS);
+    await sleep(LEADER_CHECK_MS);
     expect(await versions()).toEqual([young, young, old]);
     await expectUnharmed();
     await rollBack(first, released);
@@ -122,7 +122,7 @@ describe.skipIf(missing !== undefined)('three members of 0.1.0', () => {
     await expectUnharmed();
   });
 
-  test('are at 3.7 when all are upgraded, and lose nothing', async () => {
+  test('reach cluster version 3.7 when all are upgraded, and lose no data', async () => {
     for (const member of cluster.members) await exchange(member, quorateCommand());
     const risen = { etcdserver: '3.7.4', etcdcluster: '3.7.0', storage: '3.7.0' };
     await expect.poll(versions, DECIDED).toEqual([risen, risen, risen]);
@@ -130,7 +130,7 @@ describe.skipIf(missing !== undefined)('three members of 0.1.0', () => {
     await expectNothingLost();
   });
 
-  test('go back after a downgrade, not without one', async () => {
+  test('can be rolled back after a full upgrade only if the cluster is downgraded first', async () => {
     const [first] = cluster.members as [ClusterMember];
     await expect(rollBack(first, released)).rejects.toThrow(/server version is lower than .*3\.6\.12 < 3\.7/);
     await exchange(first, quorateCommand());
@@ -178,7 +178,7 @@ describe.skipIf(missing !== undefined)('three members of 0.2.0', () => {
   );
 });
 
-describe.skipIf(!hasEtcd)('three members of the present release', () => {
+describe.skipIf(!hasEtcd)('three members of the current version', () => {
   afterAll(stopCluster);
 
   test('are replaced by etcd in place, also after a snapshot from the leader', { timeout: 180_000 }, async () => {

@@ -1,4 +1,4 @@
-/** Under `ulimit -v`, V8 and LMDB abort the process when a reservation fails. The server must not let it come to that. */
+/** Under `ulimit -v`, V8 and LMDB abort the process when a reservation fails. The server must avoid that. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
@@ -30,15 +30,15 @@ function limit({ pid }: ServerProcess, freeMib: number): void {
   execFileSync('prlimit', [`--pid=${pid}`, `--as=${usedKb * 1024 + freeMib * MIB}:`]);
 }
 
-describe.skipIf(!hasPrlimit)('with little address space', { timeout: 60_000 }, () => {
-  test("threads run in less than V8's default reservation", async () => {
+describe.skipIf(!hasPrlimit)('with a low address space limit (ulimit -v)', { timeout: 60_000 }, () => {
+  test('worker threads start in less address space than V8 reserves by default', async () => {
     const server = await limitedServer(480);
     await readManyKeys(server.clientUrl);
     await addUser(server.clientUrl);
     expect(server.logTail()).not.toContain('no thread can read');
   });
 
-  test('the main thread reads, passwords are hashed, and a defragmentation finds room', async () => {
+  test('reads fall back to the main thread, and password hashing and defragmentation still work', async () => {
     const server = await limitedServer(300);
     await readManyKeys(server.clientUrl);
     expect(server.logTail()).toContain('raise the limit');
@@ -47,7 +47,7 @@ describe.skipIf(!hasPrlimit)('with little address space', { timeout: 60_000 }, (
     await readManyKeys(server.clientUrl);
   });
 
-  test('a password that no thread can hash fails with the reason, and works once there is room', async () => {
+  test('a password that no thread can hash fails with the reason, and works once the limit is raised', async () => {
     const server = await limitedServer(100);
     await expect(addUser(server.clientUrl)).rejects.toThrow('cannot start a worker thread');
     limit(server, 300);

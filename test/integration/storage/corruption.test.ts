@@ -1,4 +1,4 @@
-/** Members whose databases were altered while they did not run are found: when they start, and by the leader, of either kind. */
+/** A member whose database was altered while it was down is detected at its start, and by an etcd or quorate leader. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { alterDatabase } from '../../support/altered-database.ts';
@@ -13,11 +13,11 @@ if (!available) console.warn(`skipped with etcd: ${NO_ETCD}`);
 const RIGHT = 'what was acknowledged';
 const WRONG = 'something else really';
 const CORRUPT = { message: 'etcdserver: corrupt cluster', code: 15 };
-/** For what was applied to be in the database file of each kind. */
+/** Long enough for both etcd and quorate to flush applied entries to the database file. */
 const FLUSHED_MS = 400;
 const ALARM = { timeout: 15_000 };
 
-describe('a database that was altered', () => {
+describe('a database that was altered offline', () => {
   let cluster: TestCluster;
 
   withBundleForFile();
@@ -37,7 +37,7 @@ describe('a database that was altered', () => {
     await alterDatabase(server.dataDir, from, to);
   }
 
-  async function handTo(member: ClusterMember): Promise<void> {
+  async function moveLeaderTo(member: ClusterMember): Promise<void> {
     const leader = await cluster.leader();
     if (leader !== member) await leader.client.moveLeader(member.id);
     await expect.poll(async () => (await cluster.leader()).name).toBe(member.name);
@@ -45,12 +45,12 @@ describe('a database that was altered', () => {
 
   const alarms = async ({ client }: ClusterMember): Promise<unknown> => (await client.alarm({})).alarms;
 
-  test.skipIf(!available)('keeps its member from starting, whatever kind it and the others are', async () => {
+  test.skipIf(!available)('fails the initial corruption check, in any mix of etcd and quorate members', async () => {
     const [etcd, first, second] = (await start(
       ['etcd', 'quorate', 'quorate'],
       ['--experimental-initial-corrupt-check=true', '--snapshot-count=10'],
     )) as [ClusterMember, ClusterMember, ClusterMember];
-    // etcd knows its peers at that moment only from a snapshot.
+    // At that point of its start, etcd knows its peers only from a snapshot.
     for (let i = 0; i < 20; i++) await second.client.put({ key: `filler ${i}`, value: 'x' });
     await sleep(FLUSHED_MS);
     await first.server.kill();
@@ -68,7 +68,7 @@ describe('a database that was altered', () => {
   });
 
   test.skipIf(!available)(
-    'is found by a leader of the other kind; writes stop until the alarm is disarmed',
+    'is detected across etcd and quorate by the leader, and writes fail until the alarm is disarmed',
     async () => {
       const [etcd, ours, third] = (await start(
         ['etcd', 'quorate', 'quorate'],
@@ -78,12 +78,12 @@ describe('a database that was altered', () => {
         [etcd, ours],
         [ours, etcd],
       ] as const) {
-        await handTo(leader);
+        await moveLeaderTo(leader);
         await sleep(1500);
         expect(await alarms(third)).toEqual([]);
         await alterStopped(altered);
         await altered.server.restart();
-        // etcd up to 3.5 does not say whose data are wrong.
+        // etcd up to 3.5 does not name the corrupt member.
         const alarm = {
           memberID: leader === etcd && !etcdIsAtLeast('3.6') ? 0n : altered.id,
           alarm: 'CORRUPT',
@@ -97,7 +97,7 @@ describe('a database that was altered', () => {
         }
         await alterStopped(altered, WRONG, RIGHT);
         await altered.server.restart();
-        // A comparison under way may raise it once more.
+        // A check that is in progress may raise the alarm once more.
         const write = async (): Promise<unknown> => {
           await third.client.alarm({ action: 'DEACTIVATE', ...alarm });
           return third.client.put({ key: 'accepted', value: 'again' }).then(() => 'accepted', String);
@@ -107,7 +107,7 @@ describe('a database that was altered', () => {
     },
   );
 
-  test.skipIf(!available)('shows when a compaction hashes it: the minority is corrupt', async () => {
+  test.skipIf(!available)('is detected by the compaction hash check, which marks the minority as corrupt', async () => {
     const [etcd, ours, altered] = (await start(
       ['etcd', 'quorate', 'quorate'],
       ['--experimental-compact-hash-check-enabled=true', '--experimental-compact-hash-check-time=500ms'],
@@ -117,16 +117,17 @@ describe('a database that was altered', () => {
       for (const { client } of cluster.members) await client.range({ key: 'next' });
       await ours.client.compact({ revision: header.revision, physical: true });
     };
-    await handTo(ours);
+    await moveLeaderTo(ours);
     await compact();
     await sleep(1500);
     expect(await alarms(etcd)).toEqual([]);
     await alterStopped(altered);
     await altered.server.restart();
     await cluster.leader();
-    await handTo(ours);
+    await moveLeaderTo(ours);
     await compact();
-    // As long as only two of three answer, nobody knows which is wrong, and one for no member may come first.
+    // While only two of three members respond, the wrong one is unknown, so an alarm without a member ID may come
+    // first.
     const alarm = { memberID: altered.id, alarm: 'CORRUPT' };
     await expect.poll(() => alarms(etcd), ALARM).toContainEqual(alarm);
   });

@@ -1,4 +1,4 @@
-/** Damage at chosen places of a member's files never yields a wrong result, and the member repairs it or names it. */
+/** Damage at chosen positions in a member's files never yields a wrong result. The member repairs or reports it. */
 import { cpSync, existsSync, readFileSync, readdirSync, writeFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -58,8 +58,8 @@ async function restoredRows(file: string): Promise<string[][]> {
   }
 }
 
-describe('a member of a cluster', () => {
-  test("fails the read of a flipped value, and gets a peer's state in the same process, while writes continue", async () => {
+describe('a cluster member with damaged files', () => {
+  test('fails the read of a value with a flipped bit, and repairs itself from a peer without a restart while writes continue', async () => {
     const cluster = await startFilled(THREE, true);
     const [victim, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
     await terminate(victim.server);
@@ -113,7 +113,7 @@ describe('a member of a cluster', () => {
     await expectAgreement(cluster);
   });
 
-  test('gives up its log for the snapshot of an etcd leader', async ({ skip }) => {
+  test('discards its log to get a snapshot from an etcd leader', async ({ skip }) => {
     if (etcdBinDir() === undefined) skip(NO_ETCD);
     const cluster = await startFilled(['etcd', 'etcd'], false, ['--snapshot-count=100']);
     const leader = await cluster.leader();
@@ -162,7 +162,7 @@ describe('a member of a cluster', () => {
     await expectAgreement(cluster);
   });
 
-  test('while it waits for the leader, no tool takes its empty database for its state', async () => {
+  test('has an empty database while it waits for the leader, which no offline command mistakes for its state', async () => {
     const cluster = await startFilled(THREE, true);
     const [{ server }] = (await cluster.followers()) as [ClusterMember];
     for (let at = 0; at < 50; at++) await (await cluster.leader()).client.put({ key: '/later', value: 'x' });
@@ -211,7 +211,7 @@ async function loseUnflushedEntries({ server, client }: ClusterMember): Promise<
   zeroBlock(path, offset);
 }
 
-describe('results that differ without any damage to a checksum', () => {
+describe('members whose data diverge although all checksums are valid', () => {
   async function raiseRevision({ server }: ClusterMember, by: number): Promise<void> {
     await terminate(server);
     const database = openDatabase({ path: databasePath(server.dataDir) });
@@ -223,7 +223,7 @@ describe('results that differ without any damage to a checksum', () => {
     await server.restart();
   }
 
-  test('make the member that the majority outvotes take their state', async () => {
+  test("repair the minority member from the majority's state", async () => {
     const cluster = await startFilled(THREE, false);
     const [victim, other] = (await cluster.followers()) as [ClusterMember, ClusterMember];
     await raiseRevision(victim, 7);
@@ -254,7 +254,7 @@ describe('results that differ without any damage to a checksum', () => {
   });
 });
 
-describe('a single member', () => {
+describe('a single member with damaged files', () => {
   test.each([['leaf'], ['value']] as const)(
     'repairs a zeroed %s page from its WAL, after one crash at most',
     async (kind) => {
@@ -271,7 +271,7 @@ describe('a single member', () => {
     },
   );
 
-  test('repairs an unreadable block at the start after its crash', async ({ skip }) => {
+  test('repairs an unreadable disk block at the start that follows its crash', async ({ skip }) => {
     const unavailable = faultyDisksUnavailable();
     if (unavailable !== undefined) skip(unavailable);
     const sectors = new FaultyDisks();
@@ -289,7 +289,7 @@ describe('a single member', () => {
     await expectRepair(member, 'wal');
   });
 
-  test.each([['meta'], ['older meta']] as const)('starts without its %s page', async (kind) => {
+  test.each([['meta'], ['older meta']] as const)('starts although its %s page is destroyed', async (kind) => {
     const member = await startSingle(true);
     await terminate(member.server);
     zeroPage(member.server, '', kind);
@@ -314,7 +314,7 @@ describe('a single member', () => {
     });
   });
 
-  test('a scrub finds damage in the applied part of the WAL, which the member then drops', async () => {
+  test('finds damage in the applied part of its WAL by a scrub, and drops that part', async () => {
     const member = await startSingle(false);
     const { path, offset } = walRecords(member.server.dataDir).filter(({ type }) => type === 2)[100] as WalRecord;
     await member.client.put({ key: '/later', value: 'x' });
@@ -326,7 +326,7 @@ describe('a single member', () => {
     ).toHaveLength(1);
   });
 
-  test('without a source it refuses to start, and --salvage saves all but the damaged key', async () => {
+  test('refuses to start without a repair source, and --salvage saves all but the damaged key', async () => {
     const { server, client } = await startSingle(true);
     await terminate(server);
     expect(await quorateOutput('verify', server.dataDir)).toContain('intact');
@@ -352,7 +352,7 @@ describe('a single member', () => {
     expect(await restoredRows(file)).toEqual(ALL_ROWS.toSpliced(DAMAGED, 1));
   });
 
-  test('--salvage calls a snapshot complete only if it can read the WAL', async () => {
+  test('--salvage reports a snapshot as complete only if it can read the WAL', async () => {
     const { server } = await startSingle(false);
     await terminate(server);
     const file = join(temporaryDir(), 'salvaged.db');

@@ -42,7 +42,7 @@ async function expectValue(client: RawClient): Promise<void> {
   );
 }
 
-test.each(['quota', 'broken'] as const)('a failed write (%s) is retried, and never reaches LMDB', async (fault) => {
+test.each(['quota', 'broken'] as const)('a failed database write (%s) is retried, and the error never reaches LMDB', async (fault) => {
   const { server, client } = await start(fault);
   const logs = (text: string) => expect.poll(() => server.logTail(), { timeout: 20_000 }).toContain(text);
   const end = disks.inject(fault, fault);

@@ -34,7 +34,7 @@ afterEach(() => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-/** Puts until one fails; the keys that were acknowledged. */
+/** Puts until one fails, and returns the acknowledged keys. */
 async function putUntilFull(client: RawClient, prefix = 'k'): Promise<{ acked: string[]; error: unknown }> {
   const acked: string[] = [];
   for (let i = 0; i < PUTS_MAX; i++) {
@@ -60,7 +60,7 @@ async function disarm(client: RawClient): Promise<void> {
   for (const { memberID } of alarms) await client.alarm({ action: 'DEACTIVATE', memberID, alarm: 'NOSPACE' });
 }
 
-/** Disarms, and puts: again where the server's look at the volume is from before there was room. */
+/** Disarms the alarm and puts. Retries, because the server's last check of free space may be outdated. */
 async function putAfterDisarm(client: RawClient, key: string): Promise<void> {
   const attempt = async (): Promise<string> => {
     await disarm(client);
@@ -69,7 +69,7 @@ async function putAfterDisarm(client: RawClient, key: string): Promise<void> {
   await expect.poll(attempt, { timeout: 20_000 }).toBe('done');
 }
 
-/** Takes all that is left of the volume. */
+/** Uses up the volume's free space. */
 function fillVolume(path: string): void {
   const fd = openSync(path, 'w');
   try {
@@ -86,7 +86,7 @@ function fillVolume(path: string): void {
 }
 
 it(
-  'NOSPACE comes before the volume is full; reads and deletes go on, and writes when there is room again',
+  'NOSPACE is raised before the volume is full; reads and deletes continue, and writes resume when space is freed',
   { timeout: 180_000 },
   async () => {
     const server = await startQuorate({ dataDir: join(dir, 'data'), readyTimeoutMs: 60_000 });
@@ -121,7 +121,7 @@ it(
 );
 
 it(
-  'a volume that others have filled: the process lives, reads go on, and what was acknowledged is there later',
+  'if another program fills the volume, the process survives, reads continue, and no acknowledged write is lost',
   { timeout: 180_000 },
   async () => {
     const server = await startQuorate({ dataDir: join(dir, 'data'), readyTimeoutMs: 60_000 });
@@ -131,7 +131,7 @@ it(
     mkdirSync(join(dir, 'other'));
     const filler = join(dir, 'other', 'file');
     fillVolume(filler);
-    // The look at the volume may be from just before.
+    // The server's last check of free space may predate the fill.
     await expect
       .poll(async () => client.put({ key: 'x', value: VALUE }, { timeoutMs: 2000 }).then(() => '', String), {
         timeout: 20_000,
@@ -153,12 +153,12 @@ it(
   },
 );
 
-/** A file system that believes to have a gigabyte, in a file that gets its blocks from the small volume. Or why there is none. */
+/** Mounts a 1 GB file system on a sparse file in the small volume. Returns the reason if it cannot. */
 function mountThin(at: string): string | undefined {
   const image = join(dir, 'image');
   writeFileSync(image, '');
   truncateSync(image, 1024 ** 3);
-  // Without a journal: one that cannot be written makes the file system read-only, which only a new mount mends.
+  // No journal: a failed journal write makes the file system read-only until it is remounted.
   const made = spawnSync('mkfs.ext4', ['-q', '-O', '^has_journal', '-E', 'nodiscard', image], { encoding: 'utf8' });
   if (made.status !== 0) return `mkfs.ext4: ${made.stderr || made.error?.message}`;
   mkdirSync(at);
@@ -167,7 +167,7 @@ function mountThin(at: string): string | undefined {
 }
 
 it(
-  'a thin-provisioned volume whose pool runs out: the process waits, and goes on when there are blocks again',
+  "if a thin-provisioned volume's pool runs out, the process waits, and continues when blocks are available",
   { timeout: 180_000 },
   async (context) => {
     const thin = mkdtempSync(join(tmpdir(), 'thin-'));
@@ -178,7 +178,7 @@ it(
         console.info(`skipped: a thin-provisioned volume cannot be had here: ${reason}`);
         context.skip(reason);
       }
-      // A log that cannot be written ends the process, as it must: what a sync was told to have failed may be lost.
+      // Keep the WAL elsewhere. A failed WAL write must end the process, because data may be lost after a failed sync.
       const flags = [`--wal-dir=${join(thin, 'wal')}`];
       const server = await startQuorate({ dataDir: join(volume, 'data'), flags, readyTimeoutMs: 60_000 });
       const client = new RawClient(server.endpoint);
@@ -216,7 +216,7 @@ async function putManySmall(client: RawClient): Promise<void> {
   }
 }
 
-/** What was accepted and is not in the database yet counts three times, so room is found again when it is there. */
+/** Accepted but unflushed writes count threefold against free space, so some space reappears after each flush. */
 async function putUntilFullForGood(client: RawClient): Promise<string[]> {
   const all: string[] = [];
   for (let round = 0; ; round++) {
@@ -231,17 +231,17 @@ async function putUntilFullForGood(client: RawClient): Promise<string[]> {
 }
 
 it.each(['goes on', 'is killed and starts again'])(
-  'where writes are refused, all keys can be deleted at once, and that makes room: the server %s',
+  'on a full volume, deleting all keys at once succeeds and frees space, if the server %s',
   { timeout: 180_000 },
   async (what) => {
-    // The keys wait in memory for a moment, which counts.
+    // The keys stay in memory briefly, which counts against free space.
     expect(mount('-o', `remount,size=${VOLUME_BYTES * 3}`, dir).ok).toBe(true);
-    // A tenth of the quota must be free for the alarm to go, on the volume as well.
+    // The alarm clears only when 10% of the quota is free, on the volume as well.
     const flags = ['--auto-disarm=true', `--quota-backend-bytes=${VOLUME_BYTES * 3}`];
     const server = await startQuorate({ dataDir: join(dir, 'data'), flags, readyTimeoutMs: 60_000 });
     let client = new RawClient(server.endpoint);
     await putManySmall(client);
-    // Else the deletion could use the free pages of the database.
+    // Otherwise the deletion could use the database's free pages.
     await client.defragment({ timeoutMs: 60_000 });
     const acked = await putUntilFullForGood(client);
     expect(acked.length).toBeGreaterThan(10);

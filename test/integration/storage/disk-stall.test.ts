@@ -14,7 +14,7 @@ import type { RawClient } from '../../support/raw-client.ts';
 import { TestCluster, Writer, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { openWatch } from '../../support/watch-helpers.ts';
-import { BackupPlace } from '../backup/backup-place.ts';
+import { BackupDestination } from '../backup/backup-destination.ts';
 
 const FREEZE_MS = 1000 * Number(process.env['FREEZE_SECONDS'] ?? 0);
 const FAILOVER_MS = 5000;
@@ -32,11 +32,11 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
   withBundleForFile();
 
   it(
-    'the leader’s disk hangs: another member leads, leases live and expire, the backup goes on',
+    'when the leader’s disk hangs, another member leads, leases renew and expire, and the backup continues',
     { timeout: 90_000 + FREEZE_MS },
     async (context) => {
       const { expect } = context;
-      const backup = await BackupPlace.make();
+      const backup = await BackupDestination.make();
       context.onTestFinished(() => backup.remove());
       const { cluster, disks } = await start(context, 3, [`--backup-to=${backup.url}`]);
       const frozen = await cluster.leader();
@@ -82,7 +82,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     },
   );
 
-  it('of five members, the leader’s database and a follower’s WAL hang: a healthy one leads', async (context) => {
+  it('when the leader’s database and a follower’s WAL hang in a five-member cluster, a healthy member leads', async (context) => {
     const { cluster, disks } = await start(context, 5);
     const leader = await cluster.leader();
     const [follower, ...healthy] = (await cluster.followers()) as [ClusterMember, ...ClusterMember[]];
@@ -100,7 +100,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
   });
 
   it.concurrent(
-    'a follower’s and a learner’s disks hang: their waiting clients move on, and SIGTERM works',
+    'when a follower’s and a learner’s disks hang, their waiting clients fail over, and SIGTERM works',
     async (context) => {
       const { expect } = context;
       const { cluster, disks } = await start(context, 3, ['--strict-reconfig-check=false']);
@@ -136,7 +136,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     },
   );
 
-  it.concurrent('a single member’s disk hangs: requests and watches wait', async (context) => {
+  it.concurrent('when a single member’s disk hangs, requests and watches wait instead of failing', async (context) => {
     const { expect } = context;
     const { cluster, disks } = await start(context, 1);
     const member = await cluster.leader();
@@ -154,7 +154,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     await expectRecovery(expect, member);
   });
 
-  it.concurrent('every disk hangs: the leader stays', async (context) => {
+  it.concurrent('when every member’s disk hangs, the leader does not change', async (context) => {
     const { cluster, disks } = await start(context, 3);
     const leader = await cluster.leader();
     const { raftTerm } = await leader.client.status();
@@ -174,7 +174,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     context.expect(await leader.client.status()).toMatchObject({ leader: leader.id, raftTerm });
   });
 
-  it.concurrent('500 ms per sync on every member is no stall', async (context) => {
+  it.concurrent('500 ms per sync on every member is not reported as a stall', async (context) => {
     const { cluster, disks } = await start(context, 3);
     const { client } = await cluster.leader();
     const { raftTerm } = await client.status();
@@ -188,7 +188,7 @@ describe.skipIf(unavailable !== undefined)('disk faults', () => {
     context.expect((await client.status()).raftTerm).toBe(raftTerm);
   });
 
-  it.concurrent('a full disk is no stall', async (context) => {
+  it.concurrent('a full disk is not reported as a stall', async (context) => {
     const { cluster, disks } = await start(context, 1, ['--auto-disarm=true']);
     const member = await cluster.leader();
     await member.client.put({ key: 'k', value: 'in the next commit' });
@@ -228,7 +228,9 @@ function write(context: TestContext, prefix: string, members: readonly ClusterMe
   return writer;
 }
 
-/** Grants a lease and renews it on one stream. The returned function stops, and resolves with what went wrong, if anything. */
+/**
+ * Grants a lease and renews it on one stream. The returned function stops the renewals, and resolves with any failure.
+ */
 async function keepAlive(context: TestContext, client: RawClient): Promise<() => Promise<unknown>> {
   const { ID } = await client.leaseGrant({ TTL: LEASE_SECONDS });
   const stream = client.leaseKeepAlive();

@@ -1,4 +1,4 @@
-/** One member of three starts with a key that the others lack. The majority never costs it that key. */
+/** One member of three starts with a key that the others lack. No repair by the majority may delete that key. */
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -66,7 +66,7 @@ function put({ client }: ClusterMember, value = ''): Promise<unknown> {
 
 const keptPath = ({ server }: ClusterMember): string => join(server.dataDir, 'member/snap/kept-1.mdb');
 
-test("it is not outvoted, even on the previous release, and keeps its database beside a leader's snapshot", async ({
+test("a member that started with an extra key is not repaired by majority, even on the previous release, and keeps its database beside a leader's snapshot", async ({
   skip,
 }) => {
   const missing = etcdBinDir() === undefined ? NO_ETCD : await releaseMissing(PREVIOUS);
@@ -102,7 +102,7 @@ test("it is not outvoted, even on the previous release, and keeps its database b
   expect(readFileSync(join(dir, 'kept.db')).includes(ONLY_COPY)).toBe(true);
 });
 
-test('it keeps a damaged database that a differing peer replaces', async ({ skip }) => {
+test("a member that started with an extra key keeps a copy of its damaged database when a peer's replaces it", async ({ skip }) => {
   skip(etcdBinDir() === undefined, NO_ETCD);
   const { complete } = await startDiffering();
   await terminate(complete);

@@ -1,4 +1,6 @@
-/** What quorate refuses to start on is left as it was, byte for byte: somebody else can still use it. */
+/**
+ * A directory on which quorate refuses to start is left unchanged, byte for byte, so that it can still be recovered.
+ */
 import { spawnSync } from 'node:child_process';
 import {
   closeSync,
@@ -26,7 +28,7 @@ import { runQuorate } from '../../support/run-subcommand.ts';
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
 let dir: string;
-/** Of a quorate, with log and database; of another member; and as it was some writes earlier. */
+/** Three directories: a member's own, another member's, and the first one's from some writes earlier. */
 let own: string;
 let others: string;
 let earlier: string;
@@ -42,7 +44,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-/** Some writes, and the end of the server. */
+/** Makes some writes, and stops the server with the signal. */
 async function written(server: ServerProcess, signal: NodeJS.Signals): Promise<void> {
   const client = new RawClient(server.endpoint);
   for (let i = 0; i < 20; i++) await client.put({ key: `key ${i}`, value: 'x'.repeat(100) });
@@ -87,7 +89,7 @@ async function expectRefused(
   rmSync(dataDir, { recursive: true });
 }
 
-describe('of quorate', () => {
+describe('a quorate data directory', () => {
   test.each<[string, (dataDir: string) => void | Promise<void>, RegExp]>([
     ['a cluster of a later version', (at) => alterDatabase(at, '3.7.0', '9.7.0'), /invalid downgrade/],
     ['a truncated log', (at) => truncateSync(newestLog(at), 2000), /is corrupt at offset/],
@@ -101,7 +103,7 @@ describe('of quorate', () => {
       /before the stored state's index|is that of member/,
     ],
     [
-      'a log from before the database',
+      'a log that is older than the database',
       (at) => {
         rmSync(walOf(at), { recursive: true });
         copy(walOf(earlier), walOf(at));
@@ -116,8 +118,8 @@ describe('of quorate', () => {
       },
       /quorate-2\.mdb/,
     ],
-  ])('%s', async (_name, change, reason) => {
-    // As a copy by a backup tool has it, and as a release before the guard.
+  ])('with %s is refused and left unchanged', async (_name, change, reason) => {
+    // Remove the files that a backup tool's copy lacks, and the guard file that older releases did not write.
     for (const left of ['member/lock', 'member/snap/quorate-2.mdb-lock', 'member/snap/db']) {
       const bare = (at: string): void | Promise<void> => {
         rmSync(join(at, left), { force: true });
@@ -127,7 +129,7 @@ describe('of quorate', () => {
     }
   });
 
-  test('flags that contradict each other', () =>
+  test('is left unchanged when contradictory flags are refused', () =>
     expectRefused(own, () => {}, /heartbeat/, ['--heartbeat-interval=1000', '--election-timeout=1000']));
 });
 
@@ -138,7 +140,7 @@ test.each<[string, (dataDir: string) => void, object]>([
   ['a diverged member', (at) => writeFileSync(join(at, 'member/diverged'), 'x'), { step: 'refuse' }],
   ['a pending repair', (at) => writeFileSync(join(at, 'member/repairs'), '{'), { step: 'repair' }],
   ['a truncated database', (at) => truncateSync(join(at, 'member/snap/quorate-2.mdb'), 10_000), { step: 'repair' }],
-])('inspect predicts the start on %s', async (_name, change, nextStart) => {
+])('`inspect` predicts what the next start does for %s', async (_name, change, nextStart) => {
   const dataDir = join(dir, `copy ${copies++}`);
   copy(own, dataDir);
   change(dataDir);
@@ -149,7 +151,7 @@ test.each<[string, (dataDir: string) => void, object]>([
   expect(contentsOf(dataDir)).toEqual(before);
 });
 
-test('inspect predicts the start of a member with a separate WAL', async () => {
+test('`inspect` predicts what the next start does for a member with a separate WAL directory', async () => {
   const dataDir = join(dir, `copy ${copies++}`);
   copy(own, dataDir);
   copy(walOf(dataDir), `${dataDir} wal`);
@@ -160,7 +162,7 @@ test('inspect predicts the start of a member with a separate WAL', async () => {
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-describe.skipIf(!available)('of etcd', () => {
+describe.skipIf(!available)('an etcd data directory', () => {
   let etcds: string;
 
   beforeAll(async () => {
@@ -173,5 +175,5 @@ describe.skipIf(!available)('of etcd', () => {
     ['no log', (at) => rmSync(walOf(at), { recursive: true }), /its WAL in .* is not/],
     ['a damaged database', (at) => truncateSync(join(at, 'member/snap/db'), 10_000), /is damaged/],
     ['an empty database', (at) => truncateSync(join(at, 'member/snap/db'), 0), /is damaged/],
-  ])('%s', (_name, change, reason) => expectRefused(etcds, change, reason));
+  ])('with %s is refused and left unchanged', (_name, change, reason) => expectRefused(etcds, change, reason));
 });

@@ -38,7 +38,7 @@ function replacedFiles({ server }: ClusterMember): string[] {
   );
 }
 
-describe('reads that fail', () => {
+describe('read errors', () => {
   async function startOnFaultyDisks(count: number, skip: (reason: string) => void) {
     const unavailable = faultyDisksUnavailable();
     if (unavailable !== undefined) skip(unavailable);
@@ -48,7 +48,7 @@ describe('reads that fail', () => {
     return { disks, cluster, members: cluster.members };
   }
 
-  test('in the scrubs of all members stop none, and replace nothing', async ({ skip }) => {
+  test('in the scrubs of all members stop no member and replace no file', async ({ skip }) => {
     const { disks, members } = await startOnFaultyDisks(3, skip);
     const ends = members.map(({ name }, at) => disks.failReads(name, { files: at === 0 ? 'wal' : 'database' }));
     for (const { server } of members) server.signal('SIGUSR2');
@@ -64,7 +64,7 @@ describe('reads that fail', () => {
     }
   });
 
-  test('at the start of all members only delay it', async ({ skip }) => {
+  test('during the start of all members only delay the start', async ({ skip }) => {
     const { disks, members } = await startOnFaultyDisks(3, skip);
     await Promise.all(members.map(({ server }) => server.kill()));
     const faults = [
@@ -83,7 +83,7 @@ describe('reads that fail', () => {
     }
   });
 
-  test('end a sole member without a source, which keeps its files', async ({ skip }) => {
+  test('make a sole member without a repair source exit, and it keeps its files', async ({ skip }) => {
     const { disks, members } = await startOnFaultyDisks(1, skip);
     const [member] = members as [ClusterMember];
     const { path, offset } = pageOf(member.server, 'rev', 'value', `value ${DAMAGED};`);
@@ -112,7 +112,7 @@ test('members that an earlier release left waiting for each other resume with th
   await expectAgreement(cluster);
 });
 
-test('a damaged log stays in place until both other members of three hold theirs', async () => {
+test('a damaged WAL is not discarded until both other members of three have an intact log', async () => {
   const cluster = await startFilled(THREE, true);
   const [victim, absent] = (await cluster.followers()) as [ClusterMember, ClusterMember];
   for (let at = 0; at < 50; at++) await victim.client.put({ key: '/later', value: 'x' });
@@ -126,7 +126,7 @@ test('a damaged log stays in place until both other members of three hold theirs
   await expectRepair(victim, 'leader');
 });
 
-test('a running member whose WAL loses its end keeps its log and its vote, also through a kill', async () => {
+test('a running member whose WAL file is truncated keeps its log and its vote, even if it is then killed', async () => {
   const cluster = await startFilled(THREE, true);
   const [victim, absent] = (await cluster.followers()) as [ClusterMember, ClusterMember];
   const leader = await cluster.leader();
@@ -146,7 +146,7 @@ test('a running member whose WAL loses its end keeps its log and its vote, also 
   expect(replacedFiles(victim)).toEqual([expect.stringMatching(/\.wal\.damaged$/)]);
 });
 
-test('a stop that is requested while a member waits for its peers is no abnormal exit', async () => {
+test('a stop that is requested while a member waits for its peers is not recorded as an abnormal exit', async () => {
   const { members } = await startFilled(THREE.slice(0, 2), false);
   await Promise.all(members.map(({ server }) => terminate(server)));
   const [{ server }] = members as [ClusterMember];
@@ -179,7 +179,7 @@ test('with --auto-repair=false, a member reports damage and exits', async () => 
   expect(readFileSync(databasePath(server.dataDir)).equals(before)).toBe(true);
 });
 
-test('a restart for a repair keeps the configuration file as the process has read it', async () => {
+test("a restart for a repair reuses the configuration file's contents from the original start", async () => {
   const member = await startSingle(false);
   const { server, name } = member;
   const [file, url] = [join(temporaryDir(), 'config.yaml'), `http://${server.endpoint}`];
@@ -194,7 +194,7 @@ test('a restart for a repair keeps the configuration file as the process has rea
   expect(server.pid).toBe(pid);
 });
 
-test('a restart for a repair keeps a key from a pipe, and a log file that is a descriptor', async () => {
+test('a restart for a repair keeps a key that was read from a pipe, and a log output that is a file descriptor', async () => {
   const dir = temporaryDir();
   const log = join(dir, 'log');
   const { file, args } = quorateCommand();

@@ -7,7 +7,7 @@ import { sample } from '../../support/metrics.ts';
 import type { RawClient } from '../../support/raw-client.ts';
 import { TestCluster, type ClusterMember } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
-import { BackupPlace, hashOfDirectory } from '../backup/backup-place.ts';
+import { BackupDestination, hashOfDirectory } from '../backup/backup-destination.ts';
 import { examine } from '../doctor/support.ts';
 
 /** Each client sends one request per period, or fewer if the machine is too busy. */
@@ -20,11 +20,11 @@ const HALF_SYNC_MS = 250;
 const unavailable = faultyDisksUnavailable();
 if (unavailable !== undefined) console.info(`skipped: faulty disks: ${unavailable}`);
 
-describe.skipIf(unavailable !== undefined)('one slow disk', () => {
+describe.skipIf(unavailable !== undefined)('clients do not wait for a single slow disk', () => {
   withBundleForFile();
 
-  it.each(['leader', 'follower'])('of the %s, at 1,000 writes per second', { timeout: 90_000 }, async (role) => {
-    const [disks, backup] = [new FaultyDisks(), await BackupPlace.make()];
+  it.each(['leader', 'follower'])('on the %s, at 1,000 writes per second', { timeout: 90_000 }, async (role) => {
+    const [disks, backup] = [new FaultyDisks(), await BackupDestination.make()];
     onTestFinished(() => disks.remove());
     onTestFinished(() => backup.remove());
     const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], [`--backup-to=${backup.url}`], {

@@ -78,7 +78,7 @@ function checksums(backend: Backend): number[] {
   return sums;
 }
 
-it('rewrites the same blocks for journaled, direct and very large commits', async () => {
+it('the storage thread writes the same blocks as the main thread for journaled, direct and very large commits', async () => {
   const { threaded, inline, thread, storage, errors, commit } = await setUp();
   for (let seed = 1; seed <= 30; seed++) await commit(seed, seed % 7 === 0 ? 1000 : 150);
   await commit(31, 50, 1e6);
@@ -88,7 +88,7 @@ it('rewrites the same blocks for journaled, direct and very large commits', asyn
   expect([[...thread.completed], errors]).toEqual([['rewrite', 'prefetch'], []]);
 });
 
-it('compacts the same versions while writes continue and the file is replaced', async () => {
+it('the storage thread compacts the same versions as the main thread while writes continue and the file is replaced', async () => {
   const { threaded, inline, thread, storage, errors, commit } = await setUp();
   for (let round = 1; round <= 2; round++) {
     await commit(round, 2500);
@@ -114,7 +114,7 @@ it('compacts the same versions while writes continue and the file is replaced', 
   expect([thread.completed.has('scan'), errors]).toEqual([true, []]);
 });
 
-it('commits on the main thread if the thread sees another commit, or ends', async () => {
+it('a commit falls back to the main thread if the storage thread sees a different commit, or exits', async () => {
   const { threaded, inline, thread, errors, commit } = await setUp();
   await commit(1, 200);
   thread.alter = (task) => (task.kind === 'rewrite' ? { ...task, sums: EMPTY } : task);

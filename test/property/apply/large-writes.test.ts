@@ -1,4 +1,4 @@
-/** The same entries, carried out in one piece and in slices: the same answers, byte by byte, and the same database. */
+/** Applying the same entries in one step and in slices must give identical responses and the same database. */
 import { expect, test } from 'vitest';
 import { Applier, type ApplyResult } from '#core/apply/applier.ts';
 import type { Command } from '#core/apply/command.ts';
@@ -25,7 +25,7 @@ const SEEDS = 40;
 const COMMANDS = 80;
 const LEASES = [1n, 2n, 3n];
 
-/** A database and who applies to it; `keysMax`: from where on in slices. */
+/** A database and its applier. Writes of more than `keysMax` keys are applied in slices. */
 class Side {
   readonly #later: (() => void)[] = [];
   readonly #backend = new MemoryBackend({ later: (run) => void this.#later.push(run) });
@@ -37,7 +37,7 @@ class Side {
   });
   readonly #applier: Applier;
   readonly #random: SeededRandom;
-  /** What watchers were told, and for which revisions they have to look themselves. */
+  /** The events that watchers received by revision; undefined where they must read the revision from history. */
   readonly events = new Map<number, readonly MvccEvent[] | undefined>();
   sliced = 0;
 
@@ -75,7 +75,7 @@ class Side {
     if (batch !== undefined) this.#backend.commit(batch, () => this.#buffer.endFlush());
   }
 
-  /** All that the database says, and all that clients can ask for. */
+  /** The database's contents, and all client-visible state. */
   get state(): unknown {
     const { store, lessor } = this.machines;
     const { ranges, puts, deletes, txns, putBytes } = store.totals;
@@ -93,7 +93,7 @@ class Side {
 
 function bytesOf(command: Command, { response, error }: ApplyResult): string {
   if (response === undefined) return String(error);
-  const encode: Partial<Record<Command['kind'], (answer: object) => Uint8Array>> = {
+  const encode: Partial<Record<Command['kind'], (response: object) => Uint8Array>> = {
     deleteRange: encodeDeleteRangeResponse,
     txn: encodeTxnResponse,
   };
@@ -149,7 +149,7 @@ function randomCommand(random: SeededRandom): Command {
   return { kind: 'txn', request: decodeTxnRequest(encodeTxnRequest(randomTxn(random))) };
 }
 
-test(`${SEEDS} runs of ${COMMANDS} commands`, () => {
+test(`applying writes in slices gives the same responses and state as in one step: ${SEEDS} runs of ${COMMANDS} commands`, () => {
   let sliced = 0;
   let refused = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {

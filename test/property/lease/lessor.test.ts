@@ -1,7 +1,6 @@
 /**
- * The lessor against a model that keeps one list of leases and looks at all of them every time, through random sequences
- * of operations in virtual time. What the model demands: no lease early, none lost, a renewal extends, a new primary
- * starts anew.
+ * Compares the lessor with a model that scans one list of leases, over random operations in virtual time. No lease may
+ * expire early or be lost, a renewal extends a lease, and a new primary restarts all TTLs.
  */
 import { describe, expect, it } from 'vitest';
 import { EtcdError } from '#core/base/etcd-error.ts';
@@ -20,7 +19,7 @@ interface ModelLease {
   ttlSeconds: number;
   checkpointSeconds: number;
   expiryMs: number;
-  /** When expired() must give it out; later than expiryMs once it was given out. */
+  /** When expired() must return the lease. Later than expiryMs once it has been returned. */
   dueMs: number;
 }
 
@@ -127,8 +126,8 @@ class Run {
         'grant',
       );
     } else if (kind < 4) {
-      const answer = this.attempt(() => this.lessor.revoke(id));
-      same(typeof answer === 'string' ? answer : '', this.model.revoke(id), 'revoke');
+      const outcome = this.attempt(() => this.lessor.revoke(id));
+      same(typeof outcome === 'string' ? outcome : '', this.model.revoke(id), 'revoke');
     } else if (kind < 8) {
       same(this.lessor.renew(id, this.nowMs).status, this.model.renew(id, this.nowMs), 'renew');
     } else if (kind < 13) {
@@ -153,7 +152,7 @@ class Run {
     for (const id of ids) {
       const lease = due.find((one) => one.id === id);
       if (lease === undefined) throw new Error(`lease ${id} is not due`);
-      if (notGiven.some((other) => other.dueMs < lease.dueMs)) throw new Error(`lease ${id} was not the longest due`);
+      if (notGiven.some((other) => other.dueMs < lease.dueMs)) throw new Error(`lease ${id} was not the most overdue`);
       lease.dueMs = this.nowMs + REVOKE_RETRY_MS;
       if (this.random.below(2) === 0) {
         this.lessor.revoke(id);
@@ -201,7 +200,7 @@ class Run {
 }
 
 describe('Lessor', () => {
-  it(`does what a list of leases would do, through ${SEEDS} random runs`, () => {
+  it(`matches a simple list of leases in ${SEEDS} random runs`, () => {
     let expired = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
       const run = new Run(seed);
@@ -217,7 +216,7 @@ describe('Lessor', () => {
     expect(expired).toBeGreaterThan(SEEDS);
   });
 
-  it('spreads the expiries of a promotion: never early, in order, never more than the limit in a second', () => {
+  it('spreads out expiries after a leader change: never early, in order, and within the per-second limit', () => {
     for (let seed = 0; seed < 20; seed++) {
       const random = new SeededRandom(seed);
       const run = new Run(seed);

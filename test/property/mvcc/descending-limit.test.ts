@@ -1,4 +1,4 @@
-/** Ranges in descending order with a limit, which begin near their end, against the whole range read forwards. */
+/** A descending range with a limit starts its scan near the end. It must match the entire range read forwards. */
 import { expect, test } from 'vitest';
 import { EMPTY, fromBinaryString } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -42,14 +42,14 @@ function shown({ kvs, ...rest }: RangeResult): object {
   return { ...rest, kvs: kvs.map(toHex).join() };
 }
 
-/** The slow way: everything in ascending order, turned round and cut. */
+/** The reference result: all keys in ascending order, reversed and truncated. */
 function expected(rig: StoreRig, { start, end, limit, ...rest }: Asked): object {
   const all = rig.store.range(toQuery(modelQuery(start, end, rest)));
   const kvs = all.kvs.toReversed().slice(0, limit);
   return shown({ ...all, kvs, more: all.kvs.length > limit });
 }
 
-/** Some puts and deletes; now and then a whole interval goes. */
+/** Makes some puts and deletes, and occasionally deletes an interval. */
 function write(rig: StoreRig, random: SeededRandom, growing: boolean): void {
   const txn = rig.store.begin();
   for (let i = 0; i < 40; i++) {
@@ -70,7 +70,7 @@ function write(rig: StoreRig, random: SeededRandom, growing: boolean): void {
   txn.end();
 }
 
-test.each([1, 2, 3])('a limit from the end finds the last keys, seed %i', (seed) => {
+test.each([1, 2, 3])('a descending range with a limit returns the last keys, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const rig = StoreRig.inMemory();
   for (let round = 0; round < ROUNDS; round++) {
@@ -80,7 +80,7 @@ test.each([1, 2, 3])('a limit from the end finds the last keys, seed %i', (seed)
     const wanted = expected(rig, asked);
     expect(shown(rig.store.range(descending(asked))), JSON.stringify(asked)).toEqual(wanted);
 
-    // In slices, while others write; and from a state that was pinned before they did.
+    // Also in slices during concurrent writes, and from a state that was pinned before those writes.
     const pinned = new PinnedSource(rig.store);
     const between = (): void => {
       if (random.below(20) === 0) write(rig, random, growing);

@@ -15,13 +15,13 @@ const STEPS = 400;
 const missing = etcdBinDir() === undefined;
 if (missing) console.info(`skipped: the store against etcd: ${NO_ETCD}`);
 
-/** Both carry out the same changes; `rig.model` only serves to make up queries. */
+/** Applies the same changes to the store and to etcd. `rig.model` is used only to generate queries. */
 class Pair {
   readonly rig = StoreRig.inMemory();
   readonly client: RawClient;
   readonly random: SeededRandom;
 
-  /** With keys_only, etcd answers without leases since 3.7. */
+  /** Since 3.7, etcd omits leases from keys_only responses. */
   readonly #forgetsLeases: boolean;
 
   constructor(client: RawClient, random: SeededRandom, version: string) {
@@ -30,7 +30,7 @@ class Pair {
     this.random = random;
   }
 
-  /** A txn of puts to distinct keys and deletes of others: etcd accepts no key twice. */
+  /** A txn that puts distinct keys and deletes others, because etcd rejects duplicate keys. */
   async txn(): Promise<void> {
     const { random, rig } = this;
     const txn = rig.store.begin();
@@ -61,7 +61,7 @@ class Pair {
 
   async range(): Promise<void> {
     const query = randomQuery(this.random, this.rig.model);
-    // Of values that sort alike etcd returns any; only a key is unique.
+    // etcd's choice among equal sort values is unspecified. Only keys are unique.
     if (query.sortTarget !== 0 && query.sortTarget !== 3) query.sortTarget = 0;
     if (this.#forgetsLeases) query.keysOnly = false;
     const bytes = toQuery(query);
@@ -87,7 +87,7 @@ class Pair {
       const { kvs, count, more, header } = response;
       return { kvs: kvs.map(hexOf), count: Number(count), more, revision: Number(header.revision) };
     });
-    // Changes of one txn have the same mod revision: any order of those is right.
+    // The changes of one txn have the same mod revision, so any order of them is correct.
     if (query.sortTarget === 3) sortKvs(ours, theirs);
     assert.deepEqual({ query, result: ours }, { query, result: theirs });
   }
@@ -121,7 +121,7 @@ class Pair {
         revision: Number(header.revision),
       };
     });
-    // etcd tells the hashed revision since 3.6.
+    // etcd reports the hashed revision since 3.6.
     if ('value' in theirs && 'value' in ours && theirs.value.hashRevision === 0) ours.value.hashRevision = 0;
     assert.deepEqual({ revision, result: ours }, { revision, result: theirs });
   }
@@ -169,8 +169,8 @@ function hexOf({ key, create_revision, mod_revision, version, value, lease }: Ke
   return toHex(encodeKeyValue({ key, value, lease, ...numbers }));
 }
 
-describe.skipIf(missing)('the store against a real etcd', () => {
-  test.each([1, 2, 3])('answers and hashes alike, seed %i', async (seed) => {
+describe.skipIf(missing)('the MVCC store compared with etcd', () => {
+  test.each([1, 2, 3])('returns the same responses and hashes, seed %i', async (seed) => {
     const server = await startEtcd();
     const client = new RawClient(server.endpoint);
     try {

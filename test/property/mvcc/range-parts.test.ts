@@ -1,4 +1,4 @@
-/** Ranges of which only some parts are read, against ranges over each of the parts. */
+/** A range that is restricted to some intervals must match separate ranges over those intervals. */
 import { expect, test } from 'vitest';
 import { EMPTY, compareBytes, fromBinaryString } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -16,7 +16,7 @@ function keyOf(i: number): Uint8Array {
   return fromBinaryString(`/${String(i).padStart(4, '0')}`);
 }
 
-/** Disjoint and in order; mostly a few, now and then more than are counted ahead. */
+/** Disjoint and sorted. Usually a few, and occasionally more than are counted ahead. */
 function randomParts(random: SeededRandom): Part[] {
   const bounds = Array.from({ length: 2 * (1 + random.below(random.below(5) === 0 ? 90 : 5)) }, () =>
     random.below(KEYS),
@@ -68,7 +68,7 @@ function write({ store }: StoreRig, random: SeededRandom): void {
   txn.end();
 }
 
-test.each([1, 2, 3])('parts of a range are read as one, seed %i', (seed) => {
+test.each([1, 2, 3])('a range restricted to several intervals equals the union of their ranges, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const rig = StoreRig.inMemory();
   for (let round = 0; round < ROUNDS; round++) {

@@ -20,7 +20,7 @@ function liveKeys({ model }: StoreRig): number {
   return model.liveAt(model.revision).length;
 }
 
-test.each(seeds(MEMORY_SEEDS))('store equals model, seed %i', (seed) => {
+test.each(seeds(MEMORY_SEEDS))('the MVCC store matches its reference model under random operations, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const rig = StoreRig.inMemory();
   for (let i = 0; i < STEPS; i++) {
@@ -31,14 +31,14 @@ test.each(seeds(MEMORY_SEEDS))('store equals model, seed %i', (seed) => {
   rig.close();
 });
 
-test.each(seeds(LMDB_SEEDS))('store over LMDB equals model, seed %i', async (seed) => {
+test.each(seeds(LMDB_SEEDS))('the MVCC store on LMDB matches its reference model under random operations, seed %i', async (seed) => {
   const dir = await mkdtemp(join(tmpdir(), 'mvcc-lmdb-'));
   const open = (): ReturnType<typeof openDatabase> => openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
   const random = new SeededRandom(seed);
   const rig = new StoreRig(open());
   for (let i = 0; i < STEPS; i++) {
     step(rig, random);
-    // Now and then a flush in the background ends.
+    // Occasionally let a background flush complete.
     if (random.below(3) === 0) await setImmediate();
     if (random.below(30) > 0) continue;
     await rig.flushed();

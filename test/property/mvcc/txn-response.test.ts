@@ -27,7 +27,7 @@ function randomCompare(rig: StoreRig, random: SeededRandom): Compare {
     { value: fromBinaryString('v'.repeat(random.below(4))) },
     { lease: pick(random, LEASES) },
   ]);
-  // One above what there is, too.
+  // Includes one value beyond each enum.
   const [result, target] = [random.below(5), random.below(6)];
   return {
     ...NO_OPERAND,
@@ -46,7 +46,7 @@ function randomOps(rig: StoreRig, random: SeededRandom): RequestOp[] {
       ...query,
       key: fromBinaryString(key),
       rangeEnd: fromBinaryString(rangeEnd),
-      // Else most txns would fail for one of their revisions.
+      // Otherwise most txns would fail because of one of their revisions.
       revision: random.below(4) === 0 ? revision : 0,
       serializable: false,
     };
@@ -62,7 +62,7 @@ function randomRequest(rig: StoreRig, random: SeededRandom): TxnRequest {
   };
 }
 
-/** Whatever may happen between two slices. */
+/** Makes random changes between two slices. */
 function meanwhile(rig: StoreRig, random: SeededRandom): void {
   const choice = random.below(8);
   if (choice < 3) randomTxn(rig, random);
@@ -77,7 +77,7 @@ const SEEDS = 40;
 const TXNS_PER_SEED = 60;
 
 describe('a read-only txn in slices', () => {
-  test(`answers what was there at its first step, byte by byte: ${SEEDS} seeds`, () => {
+  test(`returns the state at its first step, byte for byte, despite concurrent changes: ${SEEDS} seeds`, () => {
     const seen = { succeeded: 0, failed: 0, refused: 0, sliced: 0 };
     for (let seed = 1; seed <= SEEDS; seed++) {
       const random = new SeededRandom(seed);
@@ -106,10 +106,10 @@ describe('a read-only txn in slices', () => {
               slices++;
             };
             counted = { ranges: -totals.ranges, txns: -totals.txns };
-            const answer = runJob(job, random, others);
+            const outcome = runJob(job, random, others);
             counted.ranges += totals.ranges;
             counted.txns += totals.txns;
-            return answer;
+            return outcome;
           },
           () => undefined,
         );
@@ -127,7 +127,7 @@ describe('a read-only txn in slices', () => {
         seen[actual.a.succeeded ? 'succeeded' : 'failed']++;
         if (slices > 2) seen.sliced++;
       }
-      // Every pin is released: this asserts it.
+      // The flush asserts that every pin has been released.
       rig.flush();
       rig.close();
     }

@@ -91,7 +91,7 @@ class Rig {
   }
 }
 
-test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))('seed %i', { timeout: 120_000 }, async (seed) => {
+test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))('the database matches a model across random commits, refused commits and restarts, seed %i', { timeout: 120_000 }, async (seed) => {
   const rig = new Rig(seed);
   const { random, model } = rig;
   const threads = new ThreadViews();

@@ -1,6 +1,6 @@
 /**
- * Holds undo to a model while another client writes between any two of its requests, and while its txns fail or lose
- * their responses. The model is a map, which follows every committed write.
+ * Checks undo against a model while another client writes between any two of its requests, and while its txns fail or
+ * lose their responses. The model is a map that follows every committed write.
  */
 import { expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
@@ -174,13 +174,13 @@ async function checkSeeds(count: number, clusterFor: () => Cluster): Promise<voi
   expect(conflicts, 'the writes really collided').toBeGreaterThan(0);
 }
 
-test('undo follows the model', () =>
+test('undo matches a model despite concurrent writes and failing txns', () =>
   checkSeeds(500, () => Object.assign(new MemoryCluster(), { txnOpsMax: TXN_OPS_MAX })));
 
 describeTargets(
   'undo',
   (target) => {
-    test('follows the model', async () => {
+    test('matches a model despite concurrent writes and failing txns', async () => {
       const connection = await Connection.open(
         connectionSettings({ endpoints: target().server.endpoint, 'dial-timeout': '30s' }),
       );

@@ -1,4 +1,6 @@
-/** Holds the ledger to a full scan of table `rev`, with scans, large writes, compactions and flushes interleaved. */
+/**
+ * Checks the ledger against a full scan of table `rev`, with scans, large writes, compactions and flushes interleaved.
+ */
 import { expect, test } from 'vitest';
 import { EMPTY, fromBinaryString, prefixEnd, toBinaryString } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -184,7 +186,7 @@ class Rig {
     yield* txn.finish();
   }
 
-  /** What may also run during a large write. */
+  /** Work that may also run during a large write. */
   #background(): void {
     const { currentRev, compactRev } = this.#store;
     const revision = currentRev - this.#random.below(5);
@@ -220,7 +222,7 @@ class Rig {
   }
 }
 
-test(`${SEEDS} runs of ${STEPS} steps`, { timeout: 60_000 }, () => {
+test(`the usage ledger matches a full scan of the store: ${SEEDS} runs of ${STEPS} steps`, { timeout: 60_000 }, () => {
   const seen = { recounts: 0, refills: 0, resets: 0, incomplete: 0 };
   for (let seed = 1; seed <= SEEDS; seed++) {
     const rig = new Rig(seed);

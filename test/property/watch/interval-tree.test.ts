@@ -1,11 +1,11 @@
-/** The interval tree against a list that is searched from end to end. */
+/** Compares the interval tree with a linear scan of a list. */
 import { describe, expect, it } from 'vitest';
 import { compareBytes } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
 import { IntervalTree, type Interval } from '#core/watch/interval-tree.ts';
 import { toHex } from '../../support/hex.ts';
 
-/** CPU time of this process: unlike the wall's, not that of whatever else the machine does. */
+/** This process's CPU time, which other load on the machine does not affect. */
 const cpuMs = (): number => {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
@@ -28,7 +28,7 @@ function randomInterval(random: SeededRandom, letters: number): Interval {
   return { key, end };
 }
 
-/** Sorted, because the tree's order is its own. */
+/** Sorted, because the tree's order is unspecified. */
 function stabbed(tree: IntervalTree<Interval>, probe: Uint8Array): string {
   const found: Interval[] = [];
   tree.stab(probe, found);
@@ -36,7 +36,7 @@ function stabbed(tree: IntervalTree<Interval>, probe: Uint8Array): string {
 }
 
 describe('IntervalTree', () => {
-  it('finds what a search through all intervals finds, while they come and go', () => {
+  it('finds the same intervals as a linear scan, across inserts and removals', () => {
     let hits = 0;
     for (let seed = 0; seed < 300; seed++) {
       const random = new SeededRandom(seed);
@@ -68,7 +68,7 @@ describe('IntervalTree', () => {
     expect(hits).toBeGreaterThan(10_000);
   });
 
-  it('answers in logarithmic time when intervals come in order', () => {
+  it('searches in logarithmic time when intervals are inserted in sorted order', () => {
     const tree = new IntervalTree<Interval>();
     const at = (i: number): Uint8Array => new Uint8Array([i >> 16, (i >> 8) & 255, i & 255]);
     const count = 50_000;

@@ -1,7 +1,7 @@
 /**
- * The hub against a model that looks at one list of all events for every single response: random writes, watches from
- * random revisions, cancels, progress requests and ticks, slow sinks, compactions, slices of catching up, snapshots.
- * Every response is judged when it is sent; at the end everybody catches up, and nothing may be missing.
+ * Compares the hub with a model that checks each response against one list of all events. Runs include random writes,
+ * watches from random revisions, cancels, progress requests and ticks, slow sinks, compactions, catch-up slices and
+ * snapshots. At the end every watcher catches up, and no event may be missing.
  */
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '#core/base/bytes.ts';
@@ -42,9 +42,9 @@ const RANGES: readonly (readonly [string, string])[] = [
 interface ModelWatcher {
   readonly request: WatchCreateRequest;
   readonly key: Uint8Array;
-  /** The first revision it is to get. */
+  /** The first revision that the watcher must receive. */
   readonly firstRev: number;
-  /** The next event to look at, as an index into history.events. */
+  /** The index of the next event in history.events. */
   at: number;
   /** Whether it ever depended on history. */
   mayLag: boolean;
@@ -227,10 +227,10 @@ class Run {
       known.every((watcher) => this.currentRev >= watcher.request.startRevision && this.level(watcher));
     stream.progress();
     if (stream.controls.length === 0) {
-      check(!(must && may), 'a progress request was not answered');
+      check(!(must && may), 'a progress request got no response');
       return;
     }
-    check(may, 'a progress request was answered early');
+    check(may, 'a progress request got its response too early');
     this.progress++;
     this.expectControls(stream, [`-1 @${this.currentRev} `]);
   }
@@ -258,7 +258,10 @@ class Run {
       for (const watcher of stream.watchers.values()) {
         if (!wasFull[i] || !stream.stream.full) watcher.eventsSinceTick = false;
       }
-      /** Who never lagged must get what is due; the others may be between being served and being level. */
+      /**
+       * A watcher that never lagged must get its due responses. Others may have received all events without being
+       * synced yet.
+       */
       const seen = stream.controls.map(describeResponse);
       const due = wanted[i]!;
       check(
@@ -279,7 +282,7 @@ class Run {
     };
   }
 
-  /** The next event that the watcher is to get, if there is one yet; moves `at` to it. */
+  /** Returns the watcher's next expected event, if there is one yet, and moves `at` to it. */
   next(watcher: ModelWatcher): (typeof events)[number] | undefined {
     const { events } = this.world.history;
     const { filters, rangeEnd } = watcher.request;
@@ -291,7 +294,7 @@ class Run {
     return undefined;
   }
 
-  /** Whether it has everything up to now. */
+  /** Whether the watcher has received all events so far. */
   level(watcher: ModelWatcher): boolean {
     return !watcher.compacted && this.next(watcher) === undefined;
   }
@@ -319,14 +322,14 @@ class Run {
 
   judgeEvents(stream: ModelStream, response: WatchResponse): void {
     const watcher = stream.watchers.get(response.watchId);
-    check(watcher?.compacted === false, `events for watcher ${response.watchId}, which is not there`);
+    check(watcher?.compacted === false, `events for the unknown watcher ${response.watchId}`);
     const { created, canceled, compactRevision, cancelReason, fragment, header } = response;
     check(!created && !canceled && compactRevision === 0 && cancelReason === '', 'more than events');
     check(stream.fragments === undefined || stream.fragments === response.watchId, 'a response came between fragments');
     check(stream.fragments !== undefined || stream.sink.backlogBytes <= 400, 'sent to a full sink');
     stream.fragments = fragment ? response.watchId : undefined;
     if (fragment) this.fragments++;
-    check(!fragment || watcher.request.fragment, 'a fragment that was not asked for');
+    check(!fragment || watcher.request.fragment, 'a fragment for a watcher that did not request fragments');
     let last = 0;
     for (const encoded of response.events) {
       const wanted = this.next(watcher);
@@ -388,7 +391,7 @@ class Run {
     check(stats.backlogBytes === this.streams.reduce((sum, { sink }) => sum + sink.backlogBytes, 0), 'backlog');
     for (const stream of this.streams) this.close(stream);
     const { watchers, streams, backlogBytes, pendingEvents } = this.world.hub.stats;
-    check(watchers + streams + backlogBytes + pendingEvents === 0, 'something is left after closing');
+    check(watchers + streams + backlogBytes + pendingEvents === 0, 'state remains after closing');
   }
 }
 
@@ -400,7 +403,7 @@ function describeResponse(response: WatchResponse): string {
 }
 
 describe('WatchHub', () => {
-  it(`keeps every promise through ${SEEDS} random runs`, { timeout: 120_000 }, () => {
+  it(`upholds all watch guarantees in ${SEEDS} random runs`, { timeout: 120_000 }, () => {
     const seen = { events: 0, stalls: 0, compacted: 0, fragments: 0, progress: 0 };
     for (let seed = 0; seed < SEEDS; seed++) {
       const run = new Run(seed);
@@ -414,7 +417,7 @@ describe('WatchHub', () => {
       }
       for (const name of ['events', 'stalls', 'compacted', 'fragments', 'progress'] as const) seen[name] += run[name];
     }
-    /** The runs must have been through what they are for. */
+    /** The runs must have exercised the situations that they are meant to test. */
     expect(seen.events).toBeGreaterThan(SEEDS * 30);
     for (const count of Object.values(seen)) expect(count).toBeGreaterThan(SEEDS / 2);
   });

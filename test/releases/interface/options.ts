@@ -1,4 +1,4 @@
-/** The flags, variables and configuration-file keys that a checkout takes. */
+/** The flags, variables and configuration-file keys that a checkout accepts. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type * as CommandLine from '#adapters/config/command-line.ts';
@@ -26,7 +26,7 @@ export async function flags(checkout: Checkout): Promise<string[]> {
   return [...options.map(([name, { spec }]) => `--${name} <${spec.type}>`), ...commandLines.filter(isAccepted)];
 }
 
-/** Those of the options, and the others that the server's code names. The subcommands' are listed with them. */
+/** The options' variables, and any others that the server's code names. Subcommands list their own. */
 export async function variables(checkout: Checkout): Promise<string[]> {
   const { optionNames } = await checkout.module<typeof Options>('src/adapters/config/options.ts');
   const { variableOf } = await checkout.module<typeof Environment>('src/adapters/config/environment.ts');

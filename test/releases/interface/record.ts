@@ -1,5 +1,6 @@
 /**
- * Records the public interface of a release, which test/integration/releases/released-interface.test.ts then demands of every later one:
+ * Records the public interface of a release, which test/integration/releases/released-interface.test.ts then requires
+ * of every later one:
  *
  *   node test/releases/interface/record.ts <version> <built checkout of the release>
  */

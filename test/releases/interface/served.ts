@@ -1,4 +1,4 @@
-/** The HTTP routes, RPCs and metrics of a checkout, asked of a running server. */
+/** Reads a checkout's HTTP routes, RPCs and metrics from a running server. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -70,7 +70,8 @@ async function routes(
   const found: string[] = [];
   for (const route of candidates) {
     const [listener = '', method = '', path = ''] = route.split(' ');
-    // The query and the body are invalid on purpose: the route answers without taking a profile or changing anything.
+    // The query and the body are deliberately invalid, so the route responds without taking a profile or changing
+    // anything.
     const ask = (at: string): ReturnType<typeof http> =>
       http(`http://127.0.0.1:${ports[listener]}${at}?seconds=0`, { method, ...(method === 'POST' && { body: '{' }) });
     const { status, body } = await ask(path);

@@ -36,7 +36,7 @@ const follower: BackedUpMember = {
 };
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'backup-place-'));
+  dir = mkdtempSync(join(tmpdir(), 'backup-destination-'));
   warnings = [];
 });
 
@@ -72,7 +72,7 @@ test('warns if the backup is on the same disk as the data, whether or not its fo
 test('does not warn if the backup is on another disk', async (context) => {
   const isApart = statSync(MEMORY_DISK, { throwIfNoEntry: false })?.dev !== statSync(dir).dev;
   if (!isApart) context.skip();
-  const other = mkdtempSync(join(MEMORY_DISK, 'backup-place-'));
+  const other = mkdtempSync(join(MEMORY_DISK, 'backup-destination-'));
   try {
     expect(await warningsFor(other)).toEqual([]);
   } finally {

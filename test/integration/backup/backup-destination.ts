@@ -6,28 +6,28 @@ import type { BackupLine } from '#tools/cli/data/list-backups.ts';
 import { quorateOutput } from '../../support/run-subcommand.ts';
 import { until } from '../../support/until.ts';
 
-export interface BackupPlaceOptions {
-  /** Where it is; a folder of its own if nothing is said. */
+export interface BackupDestinationOptions {
+  /** The backup's URL. Default: a temporary directory. */
   readonly url?: string;
-  /** For reading it, where it is encrypted. */
+  /** The flags for reading an encrypted backup. */
   readonly keyFlags?: readonly string[];
 }
 
-/** A backup, in a folder or elsewhere, and a folder for what is restored from it. */
-export class BackupPlace {
+/** A backup destination, and a directory for what is restored from it. */
+export class BackupDestination {
   readonly dir: string;
   readonly url: string;
   readonly #keyFlags: readonly string[];
   #restored = 0;
 
-  private constructor(dir: string, { url, keyFlags }: BackupPlaceOptions) {
+  private constructor(dir: string, { url, keyFlags }: BackupDestinationOptions) {
     this.dir = dir;
     this.url = url ?? pathToFileURL(join(dir, 'backup')).href;
     this.#keyFlags = keyFlags ?? [];
   }
 
-  static async make(options: BackupPlaceOptions = {}): Promise<BackupPlace> {
-    return new BackupPlace(await mkdtemp(join(tmpdir(), 'quorate-backup-')), options);
+  static async make(options: BackupDestinationOptions = {}): Promise<BackupDestination> {
+    return new BackupDestination(await mkdtemp(join(tmpdir(), 'quorate-backup-')), options);
   }
 
   async remove(): Promise<void> {
@@ -56,7 +56,7 @@ export class BackupPlace {
   }
 }
 
-/** HashKV of a data directory that was restored and not started yet. */
+/** HashKV of a restored data directory that has not been started yet. */
 export async function hashOfDirectory(dataDir: string): Promise<{ hash: number; hashRevision: number }> {
   const file = join(dataDir, 'member', 'snap', 'db');
   return JSON.parse(await quorateOutput('hashkv', file, '-w', 'json')) as { hash: number; hashRevision: number };

@@ -1,4 +1,6 @@
-/** Ranges that are read by somebody who sees only the backend and what was handed over, against the same ranges read by the store. */
+/**
+ * An offloaded range is read from only the backend and its RangeTask. It must match the same range read by the store.
+ */
 import { expect, test } from 'vitest';
 import { EtcdError } from '#core/base/etcd-error.ts';
 import { must } from '#core/base/assert.ts';
@@ -51,13 +53,13 @@ function shownOrCode(read: () => RangeResult): object | string {
   }
 }
 
-test.each([1, 2, 3, 4])('a range that is handed over gives the same, seed %i', (seed) => {
+test.each([1, 2, 3, 4])('an offloaded range returns the same result as the store, seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const rig = StoreRig.inMemory();
   const seen = { error: 0, changes: 0, all: 0 };
   for (let round = 0; round < ROUNDS; round++) {
     write(rig, random);
-    // With nothing, some or all of it in the backend, and in the middle of a flush.
+    // Cover none, some or all of the data being in the backend, and a flush in progress.
     if (random.below(5) === 0) rig.beginFlush();
     if (random.below(5) === 0) rig.endFlush();
     if (random.below(20) === 0 && rig.store.compactRev < rig.store.currentRev) {
@@ -67,7 +69,7 @@ test.each([1, 2, 3, 4])('a range that is handed over gives the same, seed %i', (
     const query = randomQuery(random, rig.store.currentRev);
     const wanted = shownOrCode(() => rig.store.range(query));
     const found = shownOrCode(() => {
-      const range = must(rig.store.offloadRange(query), 'a small range handed over');
+      const range = must(rig.store.offloadRange(query), 'a small range was offloaded');
       const view = rig.backend.view();
       if (range.changes.length > 0) seen.changes++;
       const between = (): void => {
