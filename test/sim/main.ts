@@ -66,7 +66,9 @@ async function many(first: number, count: number, jobs: number): Promise<void> {
   };
   const order = { from: first, count, failuresMax: values['keep-going'] ? Infinity : 1 };
   const result =
-    jobs > 1 ? await runInParallel(order, jobs, logProgress) : await runBatch(order, (seed) => logProgress(seed - first + 1));
+    jobs > 1
+      ? await runInParallel(order, jobs, logProgress)
+      : await runBatch(order, (seed) => logProgress(seed - first + 1));
   report(first, result, (Date.now() - began) / 1000);
   // Shrinking takes minutes, so the complete list comes first.
   for (const { seed, message } of result.failures) console.log(`seed ${seed}: ${message}`);

@@ -127,7 +127,8 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'an event is not sent to watchers',
     member: ({ hub }) => {
       const notify = hub.notify.bind(hub);
-      hub.notify = (revision, events) => notify(revision, revision % INTERMITTENT_EVERY === 0 ? events.slice(1) : events);
+      hub.notify = (revision, events) =>
+        notify(revision, revision % INTERMITTENT_EVERY === 0 ? events.slice(1) : events);
     },
   },
   {

@@ -224,7 +224,7 @@ describe.skipIf(reason !== undefined)('etcdctl', () => {
     },
   );
 
-  it("endpoint status reports the version, leadership and Raft indexes", async () => {
+  it('endpoint status reports the version, leadership and Raft indexes', async () => {
     for (const { endpoint, target } of sessions) {
       const json = await etcdctl(endpoint, ['endpoint', 'status', '-w', 'json']);
       const [{ Status: status }] = JSON.parse(json.stdout) as [{ Status: Record<string, unknown> }];

@@ -90,31 +90,35 @@ function expected(query: RangeQuery = ALL): object {
   return { keyValues: kvs.map(toHex), count, more };
 }
 
-test('a range on a reader thread sees the state at its start, despite concurrent changes to the data file', { timeout: 120_000 }, async () => {
-  const random = new SeededRandom(5);
-  for (let i = 0; i < 40; i++) write(random, 200);
-  await rig.flushed();
-  await readyThread();
-  let reads = 0;
-  for (let round = 0; round < 60; round++) {
-    const { currentRev } = rig.store;
-    const query = { ...ALL, revision: round % 3 === 0 ? currentRev - 2 : 0, limit: round % 4 === 0 ? 1500 : 0 };
-    const wanted = expected(query);
-    const read = begin(query);
-    write(random, 100);
-    rig.beginFlush();
-    if (round % 10 === 9) {
-      await rig.flushed();
-      await defragment(rig.backend);
-      rig.buffer.refreshBase();
+test(
+  'a range on a reader thread sees the state at its start, despite concurrent changes to the data file',
+  { timeout: 120_000 },
+  async () => {
+    const random = new SeededRandom(5);
+    for (let i = 0; i < 40; i++) write(random, 200);
+    await rig.flushed();
+    await readyThread();
+    let reads = 0;
+    for (let round = 0; round < 60; round++) {
+      const { currentRev } = rig.store;
+      const query = { ...ALL, revision: round % 3 === 0 ? currentRev - 2 : 0, limit: round % 4 === 0 ? 1500 : 0 };
+      const wanted = expected(query);
+      const read = begin(query);
+      write(random, 100);
+      rig.beginFlush();
+      if (round % 10 === 9) {
+        await rig.flushed();
+        await defragment(rig.backend);
+        rig.buffer.refreshBase();
+      }
+      if (read === undefined) continue;
+      reads++;
+      expect(await finish(read)).toEqual(wanted);
     }
-    if (read === undefined) continue;
-    reads++;
-    expect(await finish(read)).toEqual(wanted);
-  }
-  // Some reads cannot be offloaded, because the file is being changed.
-  expect(reads).toBeGreaterThan(40);
-});
+    // Some reads cannot be offloaded, because the file is being changed.
+    expect(reads).toBeGreaterThan(40);
+  },
+);
 
 test('a hash and a snapshot reflect the state at the time of their request', { timeout: 120_000 }, async () => {
   const random = new SeededRandom(8);

@@ -156,13 +156,16 @@ const COSTS = {
   },
 };
 
-test.for(Object.entries(COSTS))('if a client stalls while %s, the snapshot releases its database view and still completes', async ([, cost]) => {
-  const hadFile = await take(async () => {
-    await cost();
-    await expect.poll(() => lmdbOf(rig.backend).openViews(), { timeout: 10_000 }).toBe(1);
-  });
-  expect([hadFile, errors]).toEqual([true, []]);
-});
+test.for(Object.entries(COSTS))(
+  'if a client stalls while %s, the snapshot releases its database view and still completes',
+  async ([, cost]) => {
+    const hadFile = await take(async () => {
+      await cost();
+      await expect.poll(() => lmdbOf(rig.backend).openViews(), { timeout: 10_000 }).toBe(1);
+    });
+    expect([hadFile, errors]).toEqual([true, []]);
+  },
+);
 
 test('if the streaming thread exits, the rest of the snapshot comes from a file', async () => {
   expect(await take(() => threads.stop())).toBe(true);
@@ -180,13 +183,16 @@ test('reading a snapshot that was closed early fails instead of ending normally'
   await expect(rest()).rejects.toThrow('the snapshot is closed');
 });
 
-test.for([0, 5, 400])('a member that stops %i ms into a snapshot releases all its resources, even if the snapshot is never closed', async (ms) => {
-  write(3000);
-  const opening = snapshots.open().catch(() => undefined);
-  await new Promise((resolve) => setTimeout(resolve, ms));
-  jobs.stop();
-  await threads.stop();
-  expect([lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length]).toEqual([1, 0]);
-  (await opening)?.close();
-  expect(errors).toEqual([]);
-});
+test.for([0, 5, 400])(
+  'a member that stops %i ms into a snapshot releases all its resources, even if the snapshot is never closed',
+  async (ms) => {
+    write(3000);
+    const opening = snapshots.open().catch(() => undefined);
+    await new Promise((resolve) => setTimeout(resolve, ms));
+    jobs.stop();
+    await threads.stop();
+    expect([lmdbOf(rig.backend).openViews(), [...rig.buffer.pins()].length]).toEqual([1, 0]);
+    (await opening)?.close();
+    expect(errors).toEqual([]);
+  },
+);

@@ -131,7 +131,10 @@ describe('a continuous backup', () => {
     await server.kill();
     const walDir = join(destination.dir, 'wal');
     await mkdir(join(walDir, 'lost+found'), { recursive: true });
-    const restored = await serve([`--restore-from=${destination.url}`, `--wal-dir=${walDir}`], join(destination.dir, 'data'));
+    const restored = await serve(
+      [`--restore-from=${destination.url}`, `--wal-dir=${walDir}`],
+      join(destination.dir, 'data'),
+    );
     const { kvs } = await restored.client.range({ key: 'a' });
     expect(kvs.map(({ value }) => Buffer.from(value).toString())).toEqual(['b']);
     expect(await readdir(walDir)).toContainEqual(expect.stringMatching(/\.wal$/));

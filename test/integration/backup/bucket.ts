@@ -4,7 +4,9 @@ import { newS3Url, startS3 } from '../../support/s3-server.ts';
 import { BackupDestination } from './backup-destination.ts';
 
 /** Appends cleanup functions to `ends`. Call them in reverse order. */
-export async function startBucket(ends: (() => Promise<unknown>)[]): Promise<{ proxy: S3Proxy; destination: BackupDestination }> {
+export async function startBucket(
+  ends: (() => Promise<unknown>)[],
+): Promise<{ proxy: S3Proxy; destination: BackupDestination }> {
   const bucket = await startS3();
   ends.push(() => bucket.stop());
   const proxy = await S3Proxy.start(bucket.port);

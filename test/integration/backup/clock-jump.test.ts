@@ -63,7 +63,10 @@ test('--at-time restores times before and after a clock jump, and refuses times 
   expect(await sample(server.endpoint, 'quorate_backup_clock_jumps_total')).toBe(2);
 
   const restoreAt = (timeMs: number): ReturnType<typeof runQuorate> => {
-    const flags = [`--data-dir=${join(destination.dir, String(timeMs))}`, `--at-time=${new Date(timeMs).toISOString()}`];
+    const flags = [
+      `--data-dir=${join(destination.dir, String(timeMs))}`,
+      `--at-time=${new Date(timeMs).toISOString()}`,
+    ];
     return runQuorate('restore', `--from=${destination.url}`, ...flags);
   };
   for (const { revision, timeMs } of [before, after]) {

@@ -50,7 +50,12 @@ async function copyOfBackup(): Promise<string> {
 }
 
 test("a future --at-time restores the newest state, reports that state's time, and warns", async () => {
-  const { exitCode, out, error } = await restore(member.destination.url, keyFlag, '--at-time', '2999-01-01 05:30:00 +0530');
+  const { exitCode, out, error } = await restore(
+    member.destination.url,
+    keyFlag,
+    '--at-time',
+    '2999-01-01 05:30:00 +0530',
+  );
   expect(exitCode).toBe(0);
   expect(out).toContain(`Revision ${revision} of ${new Date(lastLog.end.timeMs).toISOString()}`);
   expect(error).toContain('Warning: --at-time 2999-01-01T00:00:00.000Z is in the future');

@@ -35,7 +35,10 @@ afterEach(async () => {
 async function startPod(): Promise<{ proxy: S3Proxy; server: ServerProcess; client: RawClient; dataDir: string }> {
   const { proxy, destination } = await startBucket(ends);
   const dataDir = join(destination.dir, 'data');
-  const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, `--restore-from=${destination.url}`], dataDir });
+  const server = await startQuorate({
+    flags: [`--backup-to=${destination.url}`, `--restore-from=${destination.url}`],
+    dataDir,
+  });
   ends.push(() => server.stop());
   const client = new RawClient(server.endpoint);
   ends.push(() => Promise.resolve(client.close()));
@@ -85,7 +88,10 @@ test('after SIGTERM, the server does not wait for a hung backup folder that alre
   const server = await startQuorate({ flags, dataDir: join(destination.dir, 'data') });
   ends.push(() => server.stop());
   expect(await drain(server)).toMatchObject({ code: 0 });
-  const [found] = await listBackup({ store: await openObjectStore(destination.url), signal: new AbortController().signal });
+  const [found] = await listBackup({
+    store: await openObjectStore(destination.url),
+    signal: new AbortController().signal,
+  });
   const last = found && lastRestorePoint(found);
   if (found === undefined || last === undefined) throw new Error('nothing was written');
   // The disk needs the entries that the planted objects name: a member refuses a backup that is ahead of it.

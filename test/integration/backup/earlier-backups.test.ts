@@ -30,22 +30,25 @@ test('backups of at least one earlier release are recorded', () => expect(releas
 describe.each(releases)('backups written by release %s', (release) => {
   const kept = JSON.parse(readFileSync(join(KEPT_BACKUPS, `${release}.json`), 'utf8')) as Record<string, KeptBackup>;
 
-  test.each(Object.entries(kept))('the %s backup is restored with all its data', async (name, { hashes, everything }) => {
-    const archive = join(KEPT_BACKUPS, `${release}-${name}.tar.gz`);
-    const { status, stderr } = spawnSync('tar', ['-C', destination.dir, '-xzf', archive]);
-    expect([status, String(stderr)]).toEqual([0, '']);
-    expect((await destination.lines('--check')).map(({ state }) => state)).toEqual(['ok']);
-    for (const [revision, hash] of Object.entries(hashes)) {
-      const dataDir = await destination.restore(`--at-revision=${revision}`, '--exact');
-      expect(await hashOfDirectory(dataDir), `revision ${revision}`).toMatchObject({ hash });
-    }
-    const server = await startQuorate({ dataDir: await destination.restore('--exact') });
-    const client = new RawClient(server.endpoint);
-    try {
-      expect(digestOf(await readEverything(client))).toEqual(everything);
-    } finally {
-      client.close();
-      await server.stop();
-    }
-  });
+  test.each(Object.entries(kept))(
+    'the %s backup is restored with all its data',
+    async (name, { hashes, everything }) => {
+      const archive = join(KEPT_BACKUPS, `${release}-${name}.tar.gz`);
+      const { status, stderr } = spawnSync('tar', ['-C', destination.dir, '-xzf', archive]);
+      expect([status, String(stderr)]).toEqual([0, '']);
+      expect((await destination.lines('--check')).map(({ state }) => state)).toEqual(['ok']);
+      for (const [revision, hash] of Object.entries(hashes)) {
+        const dataDir = await destination.restore(`--at-revision=${revision}`, '--exact');
+        expect(await hashOfDirectory(dataDir), `revision ${revision}`).toMatchObject({ hash });
+      }
+      const server = await startQuorate({ dataDir: await destination.restore('--exact') });
+      const client = new RawClient(server.endpoint);
+      try {
+        expect(digestOf(await readEverything(client))).toEqual(everything);
+      } finally {
+        client.close();
+        await server.stop();
+      }
+    },
+  );
 });

@@ -13,7 +13,10 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-async function serve(destination: BackupDestination, dataDir: string): Promise<{ server: ServerProcess; client: RawClient }> {
+async function serve(
+  destination: BackupDestination,
+  dataDir: string,
+): Promise<{ server: ServerProcess; client: RawClient }> {
   const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, '--backup-interval=100ms'], dataDir });
   const client = new RawClient(server.endpoint);
   ends.push(async () => {

@@ -18,7 +18,9 @@ const MORE_WRITES = 30;
 async function keep(release: string, isEncrypted: boolean): Promise<KeptBackup> {
   const destination = await BackupDestination.make({ keyFlags: keyFlags(isEncrypted) });
   const keyFile = keyFlags(isEncrypted).map((flag) => flag.replace('--key-file', '--backup-key-file'));
-  const server = await startQuorate({ flags: [`--backup-to=${destination.url}`, '--backup-interval=100ms', ...keyFile] });
+  const server = await startQuorate({
+    flags: [`--backup-to=${destination.url}`, '--backup-interval=100ms', ...keyFile],
+  });
   const client = new RawClient(server.endpoint);
   try {
     for (let i = 0; i < MORE_WRITES; i++) await client.put({ key: `early/${i % 5}`, value: `${i}` });
@@ -32,7 +34,9 @@ async function keep(release: string, isEncrypted: boolean): Promise<KeptBackup> 
     await destination.untilHolds(last);
     const hashes: Record<string, number> = {};
     for (const revision of [MORE_WRITES / 2, MORE_WRITES + 40, last]) {
-      hashes[revision] = (await hashOfDirectory(await destination.restore(`--at-revision=${revision}`, '--exact'))).hash;
+      hashes[revision] = (
+        await hashOfDirectory(await destination.restore(`--at-revision=${revision}`, '--exact'))
+      ).hash;
     }
     const archive = join(KEPT_BACKUPS, `${release}-${isEncrypted ? 'encrypted' : 'plain'}.tar.gz`);
     const { status, stderr } = spawnSync('tar', ['-C', destination.dir, '-czf', archive, 'backup']);

@@ -36,28 +36,31 @@ async function writeOldThenNew(member: SoleMember, isRestoredBetween: boolean): 
 test.each([
   { what: 'its own generation is ahead', isRestoredBetween: false, hasWalDir: true, expected: AHEAD },
   { what: 'a later generation continued from it', isRestoredBetween: true, hasWalDir: false, expected: CONTINUED },
-])('a member refuses a volume that is older than the backup ($what), until a flag overrides that once', async ({ isRestoredBetween, hasWalDir, expected }) => {
-  const member = await SoleMember.start(cleanups, { hasWalDir });
-  const rollBack = await writeOldThenNew(member, isRestoredBetween);
-  await rollBack();
-  expect(await member.refusal()).toMatch(expected);
-  expect(await member.refusal()).toMatch(expected);
+])(
+  'a member refuses a volume that is older than the backup ($what), until a flag overrides that once',
+  async ({ isRestoredBetween, hasWalDir, expected }) => {
+    const member = await SoleMember.start(cleanups, { hasWalDir });
+    const rollBack = await writeOldThenNew(member, isRestoredBetween);
+    await rollBack();
+    expect(await member.refusal()).toMatch(expected);
+    expect(await member.refusal()).toMatch(expected);
 
-  await member.server.restart(['--restore-keep-local-data']);
-  expect(await member.value()).toBe('old');
-  await member.server.kill();
-  await member.server.restart();
-  await member.putAndStop('chosen');
-  const rollBackToChosen = await member.copyVolume('chosen');
-  await member.loseVolume();
-  await member.server.restart();
-  expect(await member.value()).toBe('chosen');
+    await member.server.restart(['--restore-keep-local-data']);
+    expect(await member.value()).toBe('old');
+    await member.server.kill();
+    await member.server.restart();
+    await member.putAndStop('chosen');
+    const rollBackToChosen = await member.copyVolume('chosen');
+    await member.loseVolume();
+    await member.server.restart();
+    expect(await member.value()).toBe('chosen');
 
-  // The override does not cover what was written after it.
-  await member.putAndStop('newer');
-  await rollBackToChosen();
-  expect(await member.refusal()).toContain('continued from it');
-});
+    // The override does not cover what was written after it.
+    await member.putAndStop('newer');
+    await rollBackToChosen();
+    expect(await member.refusal()).toContain('continued from it');
+  },
+);
 
 test('a member with a stale volume starts while its bucket is unreachable, and stops before stale data reaches the backup', async () => {
   const { proxy, destination } = await startBucket(cleanups);
@@ -105,33 +108,36 @@ test('the stale-volume check honours --force-new-cluster across restarts, but no
   expect(await member.refusal('--force-new-cluster')).toMatch(AHEAD);
 });
 
-test.for(['quorate restore', 'etcdutl'])('a member keeps an older state that was deliberately restored by %s, across restarts', async (tool, { skip }) => {
-  skip(tool === 'etcdutl' && etcdBinDir() === undefined, NO_ETCD);
-  const member = await SoleMember.start(cleanups);
-  const { destination, server } = member;
-  const file = join(destination.dir, 'old.db');
-  await member.put('older');
-  const revision = await member.put('old');
-  await quorateOutput('snapshot', 'save', file, `--endpoints=${server.endpoint}`);
-  await member.putAndStop('new');
-  const bringBackOriginal = await member.copyVolume();
-  await member.loseVolume();
-  if (tool === 'etcdutl') {
-    await promisify(execFile)(etcdToolPath('etcdutl'), ['snapshot', 'restore', file, ...member.restoreFlags]);
-  } else {
-    const flags = [`--from=${destination.url}`, `--at-revision=${revision}`, '--exact', ...member.restoreFlags];
-    await quorateOutput('restore', ...flags);
-  }
-  await server.restart(NO_BACKUP);
-  await server.kill();
-  for (let start = 0; start < 2; start++) {
-    await server.restart();
-    expect(await member.value()).toBe('old');
-    await member.stop();
-  }
-  await bringBackOriginal();
-  expect(await member.refusal()).toMatch(CONTINUED);
-});
+test.for(['quorate restore', 'etcdutl'])(
+  'a member keeps an older state that was deliberately restored by %s, across restarts',
+  async (tool, { skip }) => {
+    skip(tool === 'etcdutl' && etcdBinDir() === undefined, NO_ETCD);
+    const member = await SoleMember.start(cleanups);
+    const { destination, server } = member;
+    const file = join(destination.dir, 'old.db');
+    await member.put('older');
+    const revision = await member.put('old');
+    await quorateOutput('snapshot', 'save', file, `--endpoints=${server.endpoint}`);
+    await member.putAndStop('new');
+    const bringBackOriginal = await member.copyVolume();
+    await member.loseVolume();
+    if (tool === 'etcdutl') {
+      await promisify(execFile)(etcdToolPath('etcdutl'), ['snapshot', 'restore', file, ...member.restoreFlags]);
+    } else {
+      const flags = [`--from=${destination.url}`, `--at-revision=${revision}`, '--exact', ...member.restoreFlags];
+      await quorateOutput('restore', ...flags);
+    }
+    await server.restart(NO_BACKUP);
+    await server.kill();
+    for (let start = 0; start < 2; start++) {
+      await server.restart();
+      expect(await member.value()).toBe('old');
+      await member.stop();
+    }
+    await bringBackOriginal();
+    expect(await member.refusal()).toMatch(CONTINUED);
+  },
+);
 
 test('the stale-volume check passes after a key rotation, and beside the generation of an unrelated cluster', async () => {
   const member = await SoleMember.start(cleanups);
@@ -180,7 +186,9 @@ test('a member refuses a volume that was bootstrapped empty without the backup f
   expect(await member.refusal()).toContain('the directory never held a key');
 });
 
-test("a member migrates etcd's directory, and refuses that directory once the backup is ahead of it", async ({ skip }) => {
+test("a member migrates etcd's directory, and refuses that directory once the backup is ahead of it", async ({
+  skip,
+}) => {
   skip(etcdBinDir() === undefined, NO_ETCD);
   const member = await SoleMember.start(cleanups);
   await member.server.kill();

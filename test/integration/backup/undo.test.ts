@@ -58,7 +58,9 @@ beforeAll(async () => {
   await mkdir(join(keys.dir, 'tmp'));
   keyFlag = `--key-file=${keyFile}`;
   destination = await BackupDestination.make({ keyFlags: [keyFlag] });
-  own = await Target.start('quorate', { flags: [...PEER, `--backup-to=${destination.url}`, `--backup-key-file=${keyFile}`] });
+  own = await Target.start('quorate', {
+    flags: [...PEER, `--backup-to=${destination.url}`, `--backup-key-file=${keyFile}`],
+  });
   await destination.untilHolds(1);
   await own.client.put({ key: 'witness', value: 'own' });
   for (let from = 0; from < KEYS; from += 100) {

@@ -142,19 +142,22 @@ describe.skipIf(noNames !== undefined)('discovery by DNS SRV records', () => {
     expect(servers[0]?.running).toBe(true);
   });
 
-  test.skipIf(!hasEtcd)('with TLS and no peer CA file, peer certificates are verified against the discovery domain', async () => {
-    const found = await members(['etcd', 'quorate', 'quorate'], 'https', 'tls');
-    const authority = await certificates.authority('the system');
-    // The certificate names neither m1.… nor an address, so only the domain can be verified.
-    const issued = await authority.issue('peer', { hosts: [DOMAIN] });
-    const tls = [`--peer-cert-file=${issued.certFile}`, `--peer-key-file=${issued.keyFile}`];
-    const env = { SSL_CERT_FILE: authority.caFile };
-    const servers = await startAll(found.map((member) => ({ ...member, env, flags: [...member.flags, ...tls] })));
-    await expectOneCluster(
-      servers,
-      found.map(({ url }) => url),
-    );
-  });
+  test.skipIf(!hasEtcd)(
+    'with TLS and no peer CA file, peer certificates are verified against the discovery domain',
+    async () => {
+      const found = await members(['etcd', 'quorate', 'quorate'], 'https', 'tls');
+      const authority = await certificates.authority('the system');
+      // The certificate names neither m1.… nor an address, so only the domain can be verified.
+      const issued = await authority.issue('peer', { hosts: [DOMAIN] });
+      const tls = [`--peer-cert-file=${issued.certFile}`, `--peer-key-file=${issued.keyFile}`];
+      const env = { SSL_CERT_FILE: authority.caFile };
+      const servers = await startAll(found.map((member) => ({ ...member, env, flags: [...member.flags, ...tls] })));
+      await expectOneCluster(
+        servers,
+        found.map(({ url }) => url),
+      );
+    },
+  );
 
   test.each([
     ['no records', 'nobody', /error querying DNS SRV records for _etcd-server-ssl-nobody lookup \S+: no such host/],
@@ -269,15 +272,18 @@ describe('discovery through a v3 discovery service', () => {
     },
   );
 
-  test.skipIf(noMixed !== undefined)('two etcd members and one quorate member bootstrap a cluster with one token', async () => {
-    const { server, client } = await registry('quorate');
-    await client.put({ key: sizeKey, value: '3' });
-    const found = await initialMembers(['etcd', 'quorate', 'etcd'], flagsFor(server.clientUrl));
-    await expectOneCluster(
-      await startAll(found),
-      found.map(({ url }) => url),
-    );
-  });
+  test.skipIf(noMixed !== undefined)(
+    'two etcd members and one quorate member bootstrap a cluster with one token',
+    async () => {
+      const { server, client } = await registry('quorate');
+      await client.put({ key: sizeKey, value: '3' });
+      const found = await initialMembers(['etcd', 'quorate', 'etcd'], flagsFor(server.clientUrl));
+      await expectOneCluster(
+        await startAll(found),
+        found.map(({ url }) => url),
+      );
+    },
+  );
 
   test('works over TLS, with a user and a password', async () => {
     const certificates = new CertificateFolder();

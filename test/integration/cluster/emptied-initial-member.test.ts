@@ -34,24 +34,28 @@ test(
   },
 );
 
-test('a member that gets --force-new-cluster before it has seen a leader admits a new member', { timeout: 60_000 }, async () => {
-  const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--backend-batch-interval=10ms']);
-  onTestFinished(() => cluster.stop());
-  const [forced, ...lost] = cluster.members as [ClusterMember, ...ClusterMember[]];
-  const { server } = forced;
-  for (const member of lost) await cluster.drop(member);
-  await terminate(server);
-  await rm(join(server.dataDir, 'member'), { recursive: true });
+test(
+  'a member that gets --force-new-cluster before it has seen a leader admits a new member',
+  { timeout: 60_000 },
+  async () => {
+    const cluster = await TestCluster.start(['quorate', 'quorate', 'quorate'], ['--backend-batch-interval=10ms']);
+    onTestFinished(() => cluster.stop());
+    const [forced, ...lost] = cluster.members as [ClusterMember, ...ClusterMember[]];
+    const { server } = forced;
+    for (const member of lost) await cluster.drop(member);
+    await terminate(server);
+    await rm(join(server.dataDir, 'member'), { recursive: true });
 
-  const alone = server.restart().catch(() => {});
-  await expect.poll(() => server.logTail(), { timeout: 15_000 }).toContain('became pre-candidate');
-  await terminate(server);
-  await alone;
-  await server.restart(['--force-new-cluster']);
+    const alone = server.restart().catch(() => {});
+    await expect.poll(() => server.logTail(), { timeout: 15_000 }).toContain('became pre-candidate');
+    await terminate(server);
+    await alone;
+    await server.restart(['--force-new-cluster']);
 
-  const peerUrl = await cluster.newPeerUrl();
-  await forced.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
-  const joined = await cluster.join('quorate', peerUrl);
-  await joined.client.put({ key: 'k', value: 'v' });
-  expect((await forced.client.range({ key: 'k' })).kvs).toHaveLength(1);
-});
+    const peerUrl = await cluster.newPeerUrl();
+    await forced.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
+    const joined = await cluster.join('quorate', peerUrl);
+    await joined.client.put({ key: 'k', value: 'v' });
+    expect((await forced.client.range({ key: 'k' })).kvs).toHaveLength(1);
+  },
+);

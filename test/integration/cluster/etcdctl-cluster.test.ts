@@ -149,57 +149,65 @@ describe.skipIf(!available)('etcdctl on three members', () => {
     await expect.poll(() => waitersOf(session, 'office/'), { timeout: 15_000 }).toBe(0);
   });
 
-  same('membership changes that are refused', [/Peer URLs already exists/, /member not found/, /URLs/], async (session) => {
-    await sleep(HEALTHY_MS);
-    const used = session.member('m2').peerUrl;
-    await session.run('m2', ['member', 'add', 'm4', `--peer-urls=${used}`]);
-    await session.run('m2', ['member', 'add', 'm4', '--learner', `--peer-urls=${used}`]);
-    await session.run('m2', ['member', 'add', 'm4', '--peer-urls=nonsense']);
-    await session.run('m2', ['member', 'add', 'm4', '--peer-urls=http://no-port']);
-    await session.run('m2', ['member', 'add', 'm4']);
-    await session.run('m2', ['member', 'remove', '1234567890abcdef']);
-    await session.run('m2', ['member', 'remove', 'm2']);
-    await session.run('m2', ['member', 'remove']);
-    await session.run('m2', ['member', 'update', '1234567890abcdef', '--peer-urls=http://127.0.0.1:1']);
-    await session.run('m2', ['member', 'update', session.id('m1'), `--peer-urls=${used}`]);
-    await session.run('m2', ['member', 'update', session.id('m1'), '--peer-urls=nonsense']);
-    await session.run('m2', ['member', 'promote', '1234567890abcdef']);
-    for (const through of ['m1', 'm2']) await session.run(through, ['member', 'promote', session.id('m3')]);
-    await session.run(ALL, ['member', 'list'], { sorted: true });
-  });
+  same(
+    'membership changes that are refused',
+    [/Peer URLs already exists/, /member not found/, /URLs/],
+    async (session) => {
+      await sleep(HEALTHY_MS);
+      const used = session.member('m2').peerUrl;
+      await session.run('m2', ['member', 'add', 'm4', `--peer-urls=${used}`]);
+      await session.run('m2', ['member', 'add', 'm4', '--learner', `--peer-urls=${used}`]);
+      await session.run('m2', ['member', 'add', 'm4', '--peer-urls=nonsense']);
+      await session.run('m2', ['member', 'add', 'm4', '--peer-urls=http://no-port']);
+      await session.run('m2', ['member', 'add', 'm4']);
+      await session.run('m2', ['member', 'remove', '1234567890abcdef']);
+      await session.run('m2', ['member', 'remove', 'm2']);
+      await session.run('m2', ['member', 'remove']);
+      await session.run('m2', ['member', 'update', '1234567890abcdef', '--peer-urls=http://127.0.0.1:1']);
+      await session.run('m2', ['member', 'update', session.id('m1'), `--peer-urls=${used}`]);
+      await session.run('m2', ['member', 'update', session.id('m1'), '--peer-urls=nonsense']);
+      await session.run('m2', ['member', 'promote', '1234567890abcdef']);
+      for (const through of ['m1', 'm2']) await session.run(through, ['member', 'promote', session.id('m3')]);
+      await session.run(ALL, ['member', 'list'], { sorted: true });
+    },
+  );
 
-  same('a learner is added and promoted', ['in sync with leader', 'too many learner', 'rpc not supported', 'promoted'], async (session) => {
-    const url = await announce(session, 'm2', 'm4', '--learner');
-    const other = await peerAddress(session, 'OTHER');
-    await session.run('m3', ['member', 'add', 'm5', '--learner', `--peer-urls=${other}`]);
-    // Not yet started: it cannot be in sync.
-    const id = await idOf(session, url);
-    session.name(id, 'M4');
-    await session.run('m2', ['member', 'list'], { sorted: true });
-    for (const through of ['m1', 'm2']) await session.run(through, ['member', 'promote', id]);
-    await session.run(ALL, ['move-leader', id]);
-    await session.join(url);
-    await status(session, 'm4');
-    await session.run('m2', ['member', 'list', '-w', 'simple'], { sorted: true });
-    await session.run('m4', ['get', 'a']);
-    await expect
-      .poll(async () => (await session.member('m4').client.range({ key: 'a', serializable: true })).kvs.length, {
-        timeout: 15_000,
-      })
-      .toBe(1);
-    await session.run('m4', ['get', 'a', '--consistency=s']);
-    await session.run('m4', ['put', 'a', 'b']);
-    await session.run('m4', ['member', 'list']);
-    await session.run('m4', ['lease', 'grant', '10']);
-    await session.run('m4', ['alarm', 'list']);
-    await session.run('m4', ['endpoint', 'hashkv']);
-    await session.run(ALL, ['move-leader', id]);
-    await inSync(session, 'm4');
-    await session.run('m3', ['member', 'promote', id]);
-    await session.run('m3', ['member', 'promote', id]);
-    await session.run('m4', ['put', 'a', 'through the newcomer']);
-    await session.run('m4', ['member', 'list'], { sorted: true });
-  });
+  same(
+    'a learner is added and promoted',
+    ['in sync with leader', 'too many learner', 'rpc not supported', 'promoted'],
+    async (session) => {
+      const url = await announce(session, 'm2', 'm4', '--learner');
+      const other = await peerAddress(session, 'OTHER');
+      await session.run('m3', ['member', 'add', 'm5', '--learner', `--peer-urls=${other}`]);
+      // Not yet started: it cannot be in sync.
+      const id = await idOf(session, url);
+      session.name(id, 'M4');
+      await session.run('m2', ['member', 'list'], { sorted: true });
+      for (const through of ['m1', 'm2']) await session.run(through, ['member', 'promote', id]);
+      await session.run(ALL, ['move-leader', id]);
+      await session.join(url);
+      await status(session, 'm4');
+      await session.run('m2', ['member', 'list', '-w', 'simple'], { sorted: true });
+      await session.run('m4', ['get', 'a']);
+      await expect
+        .poll(async () => (await session.member('m4').client.range({ key: 'a', serializable: true })).kvs.length, {
+          timeout: 15_000,
+        })
+        .toBe(1);
+      await session.run('m4', ['get', 'a', '--consistency=s']);
+      await session.run('m4', ['put', 'a', 'b']);
+      await session.run('m4', ['member', 'list']);
+      await session.run('m4', ['lease', 'grant', '10']);
+      await session.run('m4', ['alarm', 'list']);
+      await session.run('m4', ['endpoint', 'hashkv']);
+      await session.run(ALL, ['move-leader', id]);
+      await inSync(session, 'm4');
+      await session.run('m3', ['member', 'promote', id]);
+      await session.run('m3', ['member', 'promote', id]);
+      await session.run('m4', ['put', 'a', 'through the newcomer']);
+      await session.run('m4', ['member', 'list'], { sorted: true });
+    },
+  );
 
   same('update, and removal of a member', ['updated in cluster', 'removed from cluster'], async (session) => {
     const { peerUrl } = session.member('m4');

@@ -99,23 +99,26 @@ function joiningFlags(): string[] {
 }
 
 describe('the first member loses its disk and bootstraps a second cluster', () => {
-  test.each(PEER_KINDS)('it stops when the old %s members reach it, stays stopped, and rejoins by following the error message', async (kind) => {
-    const first = await grownFromOne(kind, 2);
-    const others = cluster.members.slice(1);
-    await bootstrapAgain(first);
-    startInBackground(others);
-    expect(await first.server.exited()).toBe(2);
-    await expectLogged(first, 'start with --initial-cluster-state=existing');
-    await expect(first.server.restart()).rejects.toThrow("conflicts with another member's");
-    // Its data can still be inspected.
-    const saved = join(temporaryDirectory(), 'set-aside.db');
-    await quorateOutput('snapshot', 'save', '--data-dir', first.server.dataDir, saved);
-    expect(existsSync(saved)).toBe(true);
-    await expectValue(others[0] as ClusterMember, 'old');
-    wipe(first);
-    await first.server.restart(joiningFlags());
-    await expectValue(first, 'old');
-  });
+  test.each(PEER_KINDS)(
+    'it stops when the old %s members reach it, stays stopped, and rejoins by following the error message',
+    async (kind) => {
+      const first = await grownFromOne(kind, 2);
+      const others = cluster.members.slice(1);
+      await bootstrapAgain(first);
+      startInBackground(others);
+      expect(await first.server.exited()).toBe(2);
+      await expectLogged(first, 'start with --initial-cluster-state=existing');
+      await expect(first.server.restart()).rejects.toThrow("conflicts with another member's");
+      // Its data can still be inspected.
+      const saved = join(temporaryDirectory(), 'set-aside.db');
+      await quorateOutput('snapshot', 'save', '--data-dir', first.server.dataDir, saved);
+      expect(existsSync(saved)).toBe(true);
+      await expectValue(others[0] as ClusterMember, 'old');
+      wipe(first);
+      await first.server.restart(joiningFlags());
+      await expectValue(first, 'old');
+    },
+  );
 
   test('it stops even if only a learner of the old cluster remains', async () => {
     const first = await grownFromOne('quorate', 1, true);

@@ -33,14 +33,17 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-test.each(['verify', 'usage', 'hashkv', 'inspect'])('`%s` accepts the data directory as an argument, or through --data-dir and --wal-dir', async (command) => {
-  const expected = await quorateOutput(command, dataDir);
-  const [inside, outside] = [join(dataDir, 'member/wal'), join(dir, 'wal')];
-  renameSync(inside, outside);
-  onTestFinished(() => renameSync(outside, inside));
-  expect(await quorateOutput(command, '--data-dir', join(dataDir, 'member'), '--wal-dir', outside)).toBe(expected);
-  if (command === 'hashkv') expect(await quorateOutput(command, snapshot)).toBe(expected);
-});
+test.each(['verify', 'usage', 'hashkv', 'inspect'])(
+  '`%s` accepts the data directory as an argument, or through --data-dir and --wal-dir',
+  async (command) => {
+    const expected = await quorateOutput(command, dataDir);
+    const [inside, outside] = [join(dataDir, 'member/wal'), join(dir, 'wal')];
+    renameSync(inside, outside);
+    onTestFinished(() => renameSync(outside, inside));
+    expect(await quorateOutput(command, '--data-dir', join(dataDir, 'member'), '--wal-dir', outside)).toBe(expected);
+    if (command === 'hashkv') expect(await quorateOutput(command, snapshot)).toBe(expected);
+  },
+);
 
 test('options that have no effect cause a warning', async () => {
   const { exitCode, error } = await runQuorate('usage', snapshot, '--interval=1s', '--user=a', '--wal-dir=x');

@@ -176,7 +176,8 @@ describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane without en
     await plane.kubectl('scale statefulset/db -n running --replicas=2');
   });
 
-  test('leaves all objects as they were before the accidents, even two minutes later', () => expectRecordedState(SURVIVAL_MS));
+  test('leaves all objects as they were before the accidents, even two minutes later', () =>
+    expectRecordedState(SURVIVAL_MS));
 });
 
 describe.skipIf(NO_CONTROL_PLANE)('undo in a Kubernetes control plane with encryption at rest', OPTIONS, () => {

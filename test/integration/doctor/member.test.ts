@@ -132,36 +132,39 @@ describe('doctor', { concurrent: true }, () => {
     expect(named.authentication).toMatch(/^warning .*without any credentials/);
   });
 
-  test.for(KINDS)('changes nothing on %s, and reports quota usage, the NOSPACE alarm and logins without TLS', async (kind, context) => {
-    const { server, client } = await start(context, kind, { flags: ['--quota-backend-bytes=4000000'] });
-    // A new member appends entries of its own.
-    await vi.waitFor(async () => {
-      const { raftIndex } = await client.status();
-      expect((await examine(server, '--deep', '--skip=backup')).problems).toEqual([]);
-      expect((await client.status()).raftIndex).toBe(raftIndex);
-    }, 15_000);
+  test.for(KINDS)(
+    'changes nothing on %s, and reports quota usage, the NOSPACE alarm and logins without TLS',
+    async (kind, context) => {
+      const { server, client } = await start(context, kind, { flags: ['--quota-backend-bytes=4000000'] });
+      // A new member appends entries of its own.
+      await vi.waitFor(async () => {
+        const { raftIndex } = await client.status();
+        expect((await examine(server, '--deep', '--skip=backup')).problems).toEqual([]);
+        expect((await client.status()).raftIndex).toBe(raftIndex);
+      }, 15_000);
 
-    const fill = (bytes: number): Promise<unknown> => client.put({ key: 'k', value: 'v'.repeat(bytes) });
-    // etcd's file grows in uneven steps, so it may reject the last of these.
-    for (let i = 0; i < 33; i++) await fill(100_000).catch(() => {});
-    await expectSoon(server, 'quota', /^(?:warning|failure) .*% of 4.0 MB/);
-    await expect(fill(1_400_000)).rejects.toThrow('space exceeded');
-    await expectSoon(server, 'alarms', /^failure .*NOSPACE/);
+      const fill = (bytes: number): Promise<unknown> => client.put({ key: 'k', value: 'v'.repeat(bytes) });
+      // etcd's file grows in uneven steps, so it may reject the last of these.
+      for (let i = 0; i < 33; i++) await fill(100_000).catch(() => {});
+      await expectSoon(server, 'quota', /^(?:warning|failure) .*% of 4.0 MB/);
+      await expect(fill(1_400_000)).rejects.toThrow('space exceeded');
+      await expectSoon(server, 'alarms', /^failure .*NOSPACE/);
 
-    for (const name of ['root', 'app'])
-      await client.unary('etcdserverpb.Auth', 'UserAdd', { name, password: 'secret' });
-    await client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
-    await client.unary('etcdserverpb.Auth', 'AuthEnable', {});
-    const limited = await examine(server, '--user=app:secret');
-    expect(limited).toMatchObject({
-      members: 'ok [n1] serving',
-      authentication: 'note [n1] clients log in without TLS',
-    });
-    expect(limited.alarms).toMatch(/^(?:failure|unknown)/);
-    expect((await examine(server)).quota).toMatch(/^(?:warning|failure)/);
-    const wrong = await runQuorate('doctor', `--endpoints=${server.endpoint}`, '--user=app:wrong');
-    expect([wrong.exitCode, wrong.error]).toEqual([1, expect.stringContaining('authentication failed')]);
-  });
+      for (const name of ['root', 'app'])
+        await client.unary('etcdserverpb.Auth', 'UserAdd', { name, password: 'secret' });
+      await client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: 'root', role: 'root' });
+      await client.unary('etcdserverpb.Auth', 'AuthEnable', {});
+      const limited = await examine(server, '--user=app:secret');
+      expect(limited).toMatchObject({
+        members: 'ok [n1] serving',
+        authentication: 'note [n1] clients log in without TLS',
+      });
+      expect(limited.alarms).toMatch(/^(?:failure|unknown)/);
+      expect((await examine(server)).quota).toMatch(/^(?:warning|failure)/);
+      const wrong = await runQuorate('doctor', `--endpoints=${server.endpoint}`, '--user=app:wrong');
+      expect([wrong.exitCode, wrong.error]).toEqual([1, expect.stringContaining('authentication failed')]);
+    },
+  );
 
   test('reports missing compaction, an overdue scrub and a wrong clock', async (context) => {
     const clock = new WallClock(join(folder.dir, 'clock'));
@@ -233,7 +236,7 @@ describe('doctor', { concurrent: true }, () => {
     context.onTestFinished(async () => {
       for (const end of ends.reverse()) await end();
     });
-    const { proxy, place } = await startBucket(ends);
+    const { proxy, destination } = await startBucket(ends);
     const holdUploads = (): (() => void) => {
       const { promise, resolve } = Promise.withResolvers<void>();
       proxy.handler = async ({ method, url, forward }) => {
@@ -243,7 +246,7 @@ describe('doctor', { concurrent: true }, () => {
       return resolve;
     };
     const release = holdUploads();
-    const flags = [`--backup-to=${place.url}`, '--backup-interval=100ms'];
+    const flags = [`--backup-to=${destination.url}`, '--backup-interval=100ms'];
     const env = { NODE_OPTIONS: `--import=${new URL('skip-a-minute.mjs', import.meta.url).href}` };
     const { server, client } = await start(context, 'quorate', { flags, env });
     await expectSoon(server, 'backup', /^note .*is starting the backup/);
@@ -258,7 +261,7 @@ describe('doctor', { concurrent: true }, () => {
     await server.kill();
     proxy.handler = ({ method, forward }) =>
       method === 'GET' ? forward() : Promise.resolve({ status: 403, body: '' });
-    await server.restart([`--backup-to=${place.url.replace('?', '-empty?')}`]);
+    await server.restart([`--backup-to=${destination.url.replace('?', '-empty?')}`]);
     await expectSoon(server, 'backup', /^failure .*has no current snapshot; failed attempts/);
   });
 

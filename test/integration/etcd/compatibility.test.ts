@@ -137,12 +137,15 @@ describe("the table of etcd's tool commands", () => {
     expect(untested).toEqual([]);
   });
 
-  it.for(ETCD_SUBCOMMANDS.map(({ command }) => command))('matches quorate, which reports that `%s` is not offered', async (command) => {
-    const lines: string[] = [];
-    const output = { out: (text: string) => lines.push(text), error: (line: string) => lines.push(line) };
-    expect(await runSubcommand([command], output, () => Promise.reject(new Error('not asked for')))).toBe(1);
-    expect(lines.join('\n')).toContain('not part of quorate');
-  });
+  it.for(ETCD_SUBCOMMANDS.map(({ command }) => command))(
+    'matches quorate, which reports that `%s` is not offered',
+    async (command) => {
+      const lines: string[] = [];
+      const output = { out: (text: string) => lines.push(text), error: (line: string) => lines.push(line) };
+      expect(await runSubcommand([command], output, () => Promise.reject(new Error('not asked for')))).toBe(1);
+      expect(lines.join('\n')).toContain('not part of quorate');
+    },
+  );
 });
 
 describe('the table of RPCs', () => {

@@ -115,36 +115,39 @@ for (const isReal of [false, true]) {
   });
 }
 
-test.skipIf(!hasEtcd38)('a mixed cluster at version 3.8 supports joins, leadership transfers, conversion in both directions and a downgrade', async () => {
-  const flags = ['--snapshot-count=20', '--snapshot-catchup-entries=5', '--strict-reconfig-check=false'];
-  const cluster = await TestCluster.start(['etcd'], flags, { ...READY, quorate: quorateCommand() });
-  cleanups.push(() => cluster.stop());
-  const etcd = await cluster.leader();
-  await storageIs(etcd.client, '3.8.0');
-  await writeRichData(etcd.client, PLAIN);
-  const peerUrl = await cluster.newPeerUrl();
-  await etcd.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
-  const ours = await cluster.join('quorate', peerUrl);
-  const leads = (member: ClusterMember): Promise<void> =>
-    until(`${member.name} leads`, async () => {
-      const leader = await cluster.leader();
-      if (leader !== member) await leader.client.moveLeader(member.id);
-      return leader === member;
-    });
-  await leads(ours);
-  await etcd.client.put({ key: 'led by quorate', value: 'x' });
-  const expected = await readEverything(etcd.client, PLAIN);
-  expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
+test.skipIf(!hasEtcd38)(
+  'a mixed cluster at version 3.8 supports joins, leadership transfers, conversion in both directions and a downgrade',
+  async () => {
+    const flags = ['--snapshot-count=20', '--snapshot-catchup-entries=5', '--strict-reconfig-check=false'];
+    const cluster = await TestCluster.start(['etcd'], flags, { ...READY, quorate: quorateCommand() });
+    cleanups.push(() => cluster.stop());
+    const etcd = await cluster.leader();
+    await storageIs(etcd.client, '3.8.0');
+    await writeRichData(etcd.client, PLAIN);
+    const peerUrl = await cluster.newPeerUrl();
+    await etcd.client.unary('etcdserverpb.Cluster', 'MemberAdd', { peerURLs: [peerUrl] });
+    const ours = await cluster.join('quorate', peerUrl);
+    const leads = (member: ClusterMember): Promise<void> =>
+      until(`${member.name} leads`, async () => {
+        const leader = await cluster.leader();
+        if (leader !== member) await leader.client.moveLeader(member.id);
+        return leader === member;
+      });
+    await leads(ours);
+    await etcd.client.put({ key: 'led by quorate', value: 'x' });
+    const expected = await readEverything(etcd.client, PLAIN);
+    expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
 
-  await ours.server.replaceWith(etcdCommand(), () => quorateOutput('to-etcd', '--data-dir', ours.server.dataDir));
-  await cluster.leader(60_000);
-  expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
-  await ours.server.replaceWith(quorateCommand(), async () => removeSnapFiles(ours.server.dataDir));
-  await cluster.leader(60_000);
-  expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
+    await ours.server.replaceWith(etcdCommand(), () => quorateOutput('to-etcd', '--data-dir', ours.server.dataDir));
+    await cluster.leader(60_000);
+    expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
+    await ours.server.replaceWith(quorateCommand(), async () => removeSnapFiles(ours.server.dataDir));
+    await cluster.leader(60_000);
+    expect(await readEverything(ours.client, PLAIN)).toEqual(expected);
 
-  // An etcd leader starts a downgrade only if every member reports version 3.8.
-  await leads(etcd);
-  await etcd.client.downgrade('ENABLE', '3.7');
-  await storageIs(ours.client, '3.7.0');
-});
+    // An etcd leader starts a downgrade only if every member reports version 3.8.
+    await leads(etcd);
+    await etcd.client.downgrade('ENABLE', '3.7');
+    await storageIs(ours.client, '3.7.0');
+  },
+);

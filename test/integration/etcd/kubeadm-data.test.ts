@@ -98,34 +98,38 @@ describe.skipIf(!available)('the etcd member of a kubeadm control plane', () => 
 
   const everything = (client: RawClient): Promise<unknown> => readEverything(client, { auth: false });
 
-  test('is migrated by changing the image, and etcd still starts on the preserved original', { timeout: 180_000 }, async () => {
-    const options = { name: NODE, dataDir, isSecure: true, readyTimeoutMs: 60_000 };
-    const etcd = await startEtcd({ ...options, flags });
-    const [before, id] = await asApiServer(etcd, async (client) => {
-      await live(client);
-      return [await everything(client), (await client.status()).header.member_id] as const;
-    });
-    etcd.signal('SIGTERM');
-    await etcd.exited();
+  test(
+    'is migrated by changing the image, and etcd still starts on the preserved original',
+    { timeout: 180_000 },
+    async () => {
+      const options = { name: NODE, dataDir, isSecure: true, readyTimeoutMs: 60_000 };
+      const etcd = await startEtcd({ ...options, flags });
+      const [before, id] = await asApiServer(etcd, async (client) => {
+        await live(client);
+        return [await everything(client), (await client.status()).header.member_id] as const;
+      });
+      etcd.signal('SIGTERM');
+      await etcd.exited();
 
-    const quorate = await startQuorate({ ...options, flags: currentFlags(flags) });
-    await asApiServer(quorate, async (client) => {
-      expect(await everything(client)).toEqual(before);
-      expect((await client.status()).header.member_id).toBe(id);
-      const store = new KubeStore(client);
-      const { kv, revision } = await store.get('/registry/pods/kube-system/pod-1');
-      const watch = await store.watch('/registry/pods/', revision);
-      await store.update('/registry/pods/kube-system/pod-1', kv?.mod_revision ?? 0n, 'Succeeded');
-      const { events } = await watch.next();
-      expect(events.map((event) => [text(event.kv.value), event.kv.version])).toEqual([['Succeeded', 3n]]);
-      watch.cancel();
-    });
-    // The kubelet's probes.
-    for (const probe of ['/livez', '/readyz']) expect((await fetch(metricsUrl + probe)).status).toBe(200);
-    await quorate.stop();
+      const quorate = await startQuorate({ ...options, flags: currentFlags(flags) });
+      await asApiServer(quorate, async (client) => {
+        expect(await everything(client)).toEqual(before);
+        expect((await client.status()).header.member_id).toBe(id);
+        const store = new KubeStore(client);
+        const { kv, revision } = await store.get('/registry/pods/kube-system/pod-1');
+        const watch = await store.watch('/registry/pods/', revision);
+        await store.update('/registry/pods/kube-system/pod-1', kv?.mod_revision ?? 0n, 'Succeeded');
+        const { events } = await watch.next();
+        expect(events.map((event) => [text(event.kv.value), event.kv.version])).toEqual([['Succeeded', 3n]]);
+        watch.cancel();
+      });
+      // The kubelet's probes.
+      for (const probe of ['/livez', '/readyz']) expect((await fetch(metricsUrl + probe)).status).toBe(200);
+      await quorate.stop();
 
-    const again = await startEtcd({ ...options, flags, dataDir: join(dataDir, 'etcd-original') });
-    expect(await asApiServer(again, everything)).toEqual(before);
-    await again.stop();
-  });
+      const again = await startEtcd({ ...options, flags, dataDir: join(dataDir, 'etcd-original') });
+      expect(await asApiServer(again, everything)).toEqual(before);
+      await again.stop();
+    },
+  );
 });

@@ -129,18 +129,22 @@ describe.skipIf(!available)('the guide for migrating from etcd to quorate', () =
     );
   });
 
-  test.runIf(isLong)('replaces three members, and then moves all of them back to etcd', { timeout: TIMEOUT_MS }, async () => {
-    const [e4, e5, e6] = [etcd('e4', 4), etcd('e5', 5), etcd('e6', 6)];
-    const running = await begin({}, [e1, e2, e3, q1, q2, q3, e4, e5, e6]);
-    await exchange(e1, q1, 3);
-    await exchange(e2, q2, 3);
-    await exchange(e3, q3, 3);
-    await letEtcdIn(q3);
-    await exchange(q1, e4, 3);
-    await exchange(q2, e5, 3);
-    await exchange(q3, e6, 3);
-    await expectUnharmed(running, 6);
-  });
+  test.runIf(isLong)(
+    'replaces three members, and then moves all of them back to etcd',
+    { timeout: TIMEOUT_MS },
+    async () => {
+      const [e4, e5, e6] = [etcd('e4', 4), etcd('e5', 5), etcd('e6', 6)];
+      const running = await begin({}, [e1, e2, e3, q1, q2, q3, e4, e5, e6]);
+      await exchange(e1, q1, 3);
+      await exchange(e2, q2, 3);
+      await exchange(e3, q3, 3);
+      await letEtcdIn(q3);
+      await exchange(q1, e4, 3);
+      await exchange(q2, e5, 3);
+      await exchange(q3, e6, 3);
+      await expectUnharmed(running, 6);
+    },
+  );
 
   test.runIf(isLong)(
     'can be reversed both before and after the last etcd member is replaced',
@@ -162,36 +166,44 @@ describe.skipIf(!available)('the guide for migrating from etcd to quorate', () =
     },
   );
 
-  test.runIf(isLong)('works in both directions with members that need a Raft snapshot', { timeout: TIMEOUT_MS }, async () => {
-    const e4 = etcd('e4', 4);
-    const catchup = etcdIsAtLeast('3.6')
-      ? 'ETCD_SNAPSHOT_CATCHUP_ENTRIES'
-      : 'ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES';
-    const logsThatForget = { ETCD_SNAPSHOT_COUNT: '50', [catchup]: '5' };
-    const running = await begin(logsThatForget, [e1, e2, e3, q1, q2, q3, e4]);
-    await until('there is something to forget', async () => running.writes > 500);
-    await exchange(e1, q1, 3);
-    expect(guide.log('q1')).toContain('taking over a snapshot from the leader');
-    await exchange(e2, q2, 3);
-    await exchange(q1, e4, 3);
-    expect(guide.log('e4')).toContain('applied snapshot');
-    await exchange(e3, q3, 3);
-    await expectUnharmed(running, 4);
-  });
+  test.runIf(isLong)(
+    'works in both directions with members that need a Raft snapshot',
+    { timeout: TIMEOUT_MS },
+    async () => {
+      const e4 = etcd('e4', 4);
+      const catchup = etcdIsAtLeast('3.6')
+        ? 'ETCD_SNAPSHOT_CATCHUP_ENTRIES'
+        : 'ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES';
+      const logsThatForget = { ETCD_SNAPSHOT_COUNT: '50', [catchup]: '5' };
+      const running = await begin(logsThatForget, [e1, e2, e3, q1, q2, q3, e4]);
+      await until('there is something to forget', async () => running.writes > 500);
+      await exchange(e1, q1, 3);
+      expect(guide.log('q1')).toContain('taking over a snapshot from the leader');
+      await exchange(e2, q2, 3);
+      await exchange(q1, e4, 3);
+      expect(guide.log('e4')).toContain('applied snapshot');
+      await exchange(e3, q3, 3);
+      await expectUnharmed(running, 4);
+    },
+  );
 
-  test.runIf(isLong)('replaces a member in place, by removing it before its successor is added', { timeout: TIMEOUT_MS }, async () => {
-    const inPlace = quorate('q1', 1);
-    const running = await begin({}, [e1, e2, e3]);
-    await guide.who('e1', inPlace);
-    await guide.run('lead', (code) => code.replace('$NEW', 'e2'));
-    await guide.run('remove', (code) => code.replace('$HOST', '10.0.0.2'));
-    await until('e1 ends by itself', async () => !guide.isRunning('e1'));
-    await guide.runUntil('add');
-    await guide.start('start', inPlace);
-    await guide.run('promote');
-    await check(3);
-    await expectUnharmed(running, 1);
-  });
+  test.runIf(isLong)(
+    'replaces a member in place, by removing it before its successor is added',
+    { timeout: TIMEOUT_MS },
+    async () => {
+      const inPlace = quorate('q1', 1);
+      const running = await begin({}, [e1, e2, e3]);
+      await guide.who('e1', inPlace);
+      await guide.run('lead', (code) => code.replace('$NEW', 'e2'));
+      await guide.run('remove', (code) => code.replace('$HOST', '10.0.0.2'));
+      await until('e1 ends by itself', async () => !guide.isRunning('e1'));
+      await guide.runUntil('add');
+      await guide.start('start', inPlace);
+      await guide.run('promote');
+      await check(3);
+      await expectUnharmed(running, 1);
+    },
+  );
 });
 
 function nextMinor(series: string): string {

@@ -213,20 +213,24 @@ describe('`quorate to-etcd` after a crash', () => {
     await server.kill();
   }
 
-  test('at any step, no server starts with partial data, and a second run completes the conversion', { timeout: 240_000 }, async () => {
-    const crashed = await crashedDirectories();
-    expect(crashed.length).toBeGreaterThanOrEqual(8);
-    const released = missing === undefined ? await releasedQuorate('0.2.0') : undefined;
-    for (const dataDir of crashed) {
-      await expectServed(quorateCommand(), copyOf(dataDir));
-      if (released !== undefined) await expectAllOrNothing(released, copyOf(dataDir), /quorate\.mdb.*version/);
-      // etcd runs on the directory itself, so the second run must also keep what etcd has written.
-      if (hasEtcd) await expectAllOrNothing(etcdCommand(), dataDir, /version mismatch/);
-      await quorateOutput('to-etcd', '--data-dir', dataDir);
-      expect(snapFiles(dataDir)).toEqual(ETCD_FILES);
-      await expectServed(hasEtcd ? etcdCommand() : quorateCommand(), dataDir);
-    }
-  });
+  test(
+    'at any step, no server starts with partial data, and a second run completes the conversion',
+    { timeout: 240_000 },
+    async () => {
+      const crashed = await crashedDirectories();
+      expect(crashed.length).toBeGreaterThanOrEqual(8);
+      const released = missing === undefined ? await releasedQuorate('0.2.0') : undefined;
+      for (const dataDir of crashed) {
+        await expectServed(quorateCommand(), copyOf(dataDir));
+        if (released !== undefined) await expectAllOrNothing(released, copyOf(dataDir), /quorate\.mdb.*version/);
+        // etcd runs on the directory itself, so the second run must also keep what etcd has written.
+        if (hasEtcd) await expectAllOrNothing(etcdCommand(), dataDir, /version mismatch/);
+        await quorateOutput('to-etcd', '--data-dir', dataDir);
+        expect(snapFiles(dataDir)).toEqual(ETCD_FILES);
+        await expectServed(hasEtcd ? etcdCommand() : quorateCommand(), dataDir);
+      }
+    },
+  );
 });
 
 describe('`quorate to-etcd` refuses to run and changes nothing', () => {

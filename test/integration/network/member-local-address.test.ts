@@ -92,15 +92,18 @@ if (etcdBinDir() === undefined || !etcdIsAtLeast('3.6')) {
   kinds.push(['etcd', () => ({ kind: 'etcd', file: etcdToolPath('etcd'), args: [] })]);
 }
 
-describe.skipIf(!canUnshare).each(kinds)('%s members with peer TLS on a machine with several addresses', (_kind, command) => {
-  test('connect from their advertised address with the SetMemberLocalAddr feature gate', async () => {
-    expect(await outcome(command(), true)).toBe('served');
-  });
+describe.skipIf(!canUnshare).each(kinds)(
+  '%s members with peer TLS on a machine with several addresses',
+  (_kind, command) => {
+    test('connect from their advertised address with the SetMemberLocalAddr feature gate', async () => {
+      expect(await outcome(command(), true)).toBe('served');
+    });
 
-  test('are refused by their peers without the SetMemberLocalAddr feature gate', async () => {
-    expect(await outcome(command(), false)).toBe('refused');
-  });
-});
+    test('are refused by their peers without the SetMemberLocalAddr feature gate', async () => {
+      expect(await outcome(command(), false)).toBe('refused');
+    });
+  },
+);
 
 function canMakeNetworks(): boolean {
   try {

@@ -54,27 +54,31 @@ test(
   },
 );
 
-test('the backup starts when its member first leads, even after the installed files are removed', { timeout: 60_000 }, async () => {
-  const { dir, installed, command } = install();
-  const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
-  const child = spawn(command.file, [
-    ...command.args,
-    `--data-dir=${join(dir, 'data')}`,
-    `--listen-client-urls=${client}`,
-    `--advertise-client-urls=${client}`,
-    `--listen-peer-urls=${peer}`,
-    `--initial-advertise-peer-urls=${peer}`,
-    `--initial-cluster=default=${peer}`,
-    `--backup-to=${pathToFileURL(join(dir, 'backup')).href}`,
-  ]);
-  const exited = once(child, 'exit');
-  onTestFinished(async () => {
-    child.kill('SIGKILL');
-    await exited;
-  });
-  let log = '';
-  child.stderr.on('data', (chunk: Buffer) => (log += chunk.toString()));
-  // Remove the files at the first log line, before the server has opened its data.
-  child.stderr.once('data', () => rmSync(installed, { recursive: true }));
-  await expect.poll(() => log, { timeout: 30_000 }).toContain('wrote a snapshot into the backup');
-});
+test(
+  'the backup starts when its member first leads, even after the installed files are removed',
+  { timeout: 60_000 },
+  async () => {
+    const { dir, installed, command } = install();
+    const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+    const child = spawn(command.file, [
+      ...command.args,
+      `--data-dir=${join(dir, 'data')}`,
+      `--listen-client-urls=${client}`,
+      `--advertise-client-urls=${client}`,
+      `--listen-peer-urls=${peer}`,
+      `--initial-advertise-peer-urls=${peer}`,
+      `--initial-cluster=default=${peer}`,
+      `--backup-to=${pathToFileURL(join(dir, 'backup')).href}`,
+    ]);
+    const exited = once(child, 'exit');
+    onTestFinished(async () => {
+      child.kill('SIGKILL');
+      await exited;
+    });
+    let log = '';
+    child.stderr.on('data', (chunk: Buffer) => (log += chunk.toString()));
+    // Remove the files at the first log line, before the server has opened its data.
+    child.stderr.once('data', () => rmSync(installed, { recursive: true }));
+    await expect.poll(() => log, { timeout: 30_000 }).toContain('wrote a snapshot into the backup');
+  },
+);

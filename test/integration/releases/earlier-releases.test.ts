@@ -64,11 +64,14 @@ describe.each(releases)('data written by release %s', (release) => {
     expect(isGuard(new NodeFileSystem(), join(dataDir, 'member/snap/db'))).toBe(true);
   });
 
-  test.each(Object.entries(expected))('a snapshot saved from the %s data directory has all its data', async (name, everything) => {
-    const file = join(dir, `${release} ${name}.db`);
-    await quorateOutput('snapshot', 'save', '--data-dir', unpacked(release, name), file);
-    const restored = join(dir, `${release} ${name} from the snapshot`);
-    await quorateOutput('snapshot', 'restore', file, '--data-dir', restored, '--initial-cluster-token', name);
-    expect(await found(restored)).toEqual(everything);
-  });
+  test.each(Object.entries(expected))(
+    'a snapshot saved from the %s data directory has all its data',
+    async (name, everything) => {
+      const file = join(dir, `${release} ${name}.db`);
+      await quorateOutput('snapshot', 'save', '--data-dir', unpacked(release, name), file);
+      const restored = join(dir, `${release} ${name} from the snapshot`);
+      await quorateOutput('snapshot', 'restore', file, '--data-dir', restored, '--initial-cluster-token', name);
+      expect(await found(restored)).toEqual(everything);
+    },
+  );
 });

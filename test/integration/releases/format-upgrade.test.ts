@@ -193,23 +193,26 @@ describe.each(RELEASES)('the storage format upgrade from release %s', async (rel
   test.each([
     ['before', 'import.mdb'],
     ['after', FORMAT_1_FILE],
-  ])("an import of etcd's data that the old release abandoned %s its commit point is completed", async (_, database) => {
-    const work = mkdtempSync(join(root, 'import-'));
-    const [file, dataDir] = [join(work, 'snapshot.db'), join(work, 'data')];
-    await quorateOutput('snapshot', 'save', '--data-dir', original, file);
-    await quorateOutput('snapshot', 'restore', file, '--data-dir', dataDir);
-    const imported = copyOf(dataDir);
-    await put(imported, 'a', 'SIGTERM', old);
-    // The WAL must reach the index of the imported database.
-    if (database === FORMAT_1_FILE)
-      cpSync(join(imported, 'member/wal'), join(dataDir, 'member/wal'), { recursive: true });
-    copyFileSync(join(snapOf(imported), FORMAT_1_FILE), join(snapOf(dataDir), database));
-    writeFileSync(join(snapOf(dataDir), 'import.aside'), 'etcd-original');
-    const etcds = readFileSync(join(snapOf(dataDir), 'db'));
-    expect(await put(dataDir, 'c', 'SIGKILL')).toEqual(['a', 'b', 'c']);
-    expectOnlyFormat2(dataDir);
-    expect(readFileSync(join(dataDir, 'etcd-original/member/snap/db')).equals(etcds)).toBe(true);
-  });
+  ])(
+    "an import of etcd's data that the old release abandoned %s its commit point is completed",
+    async (_, database) => {
+      const work = mkdtempSync(join(root, 'import-'));
+      const [file, dataDir] = [join(work, 'snapshot.db'), join(work, 'data')];
+      await quorateOutput('snapshot', 'save', '--data-dir', original, file);
+      await quorateOutput('snapshot', 'restore', file, '--data-dir', dataDir);
+      const imported = copyOf(dataDir);
+      await put(imported, 'a', 'SIGTERM', old);
+      // The WAL must reach the index of the imported database.
+      if (database === FORMAT_1_FILE)
+        cpSync(join(imported, 'member/wal'), join(dataDir, 'member/wal'), { recursive: true });
+      copyFileSync(join(snapOf(imported), FORMAT_1_FILE), join(snapOf(dataDir), database));
+      writeFileSync(join(snapOf(dataDir), 'import.aside'), 'etcd-original');
+      const etcds = readFileSync(join(snapOf(dataDir), 'db'));
+      expect(await put(dataDir, 'c', 'SIGKILL')).toEqual(['a', 'b', 'c']);
+      expectOnlyFormat2(dataDir);
+      expect(readFileSync(join(dataDir, 'etcd-original/member/snap/db')).equals(etcds)).toBe(true);
+    },
+  );
 
   test('read-only commands work before and during the upgrade, and change nothing', async () => {
     const states = await interruptedUpgrades(original);

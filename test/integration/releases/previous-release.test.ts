@@ -146,12 +146,14 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     expect(inodes()).toEqual(before);
   });
 
-  test.each(['disk', 'database', 'WAL'] as const)('a member that is upgraded while it recovers its %s completes the recovery', (lost) =>
-    expectRecovery(cluster, LOSSES[lost], previous, quorateCommand()),
+  test.each(['disk', 'database', 'WAL'] as const)(
+    'a member that is upgraded while it recovers its %s completes the recovery',
+    (lost) => expectRecovery(cluster, LOSSES[lost], previous, quorateCommand()),
   );
 
-  test.each(['disk', 'database'] as const)('a member that is rolled back while it recovers its %s completes the recovery', (lost) =>
-    expectRecovery(cluster, LOSSES[lost], quorateCommand(), previous),
+  test.each(['disk', 'database'] as const)(
+    'a member that is rolled back while it recovers its %s completes the recovery',
+    (lost) => expectRecovery(cluster, LOSSES[lost], quorateCommand(), previous),
   );
 
   // This version replaces a WAL only while its peers offer theirs. So they run, but elect no leader to end the repair.
@@ -178,9 +180,12 @@ describe.skipIf(missing !== undefined)('three members of the previous release', 
     }));
 });
 
-test.skipIf(olderMissing !== undefined)('a member of 0.2.0 that is upgraded while it rejoins completes the rejoin', async () => {
-  const quorate = await releasedQuorate('0.2.0');
-  const cluster = await TestCluster.start(THREE, [], { quorate, readyTimeoutMs: SOON.timeout });
-  onTestFinished(() => cluster.stop());
-  await expectRecovery(cluster, LOSSES.disk, quorate, quorateCommand());
-});
+test.skipIf(olderMissing !== undefined)(
+  'a member of 0.2.0 that is upgraded while it rejoins completes the rejoin',
+  async () => {
+    const quorate = await releasedQuorate('0.2.0');
+    const cluster = await TestCluster.start(THREE, [], { quorate, readyTimeoutMs: SOON.timeout });
+    onTestFinished(() => cluster.stop());
+    await expectRecovery(cluster, LOSSES.disk, quorate, quorateCommand());
+  },
+);

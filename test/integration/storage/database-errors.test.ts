@@ -42,17 +42,20 @@ async function expectValue(client: RawClient): Promise<void> {
   );
 }
 
-test.each(['quota', 'broken'] as const)('a failed database write (%s) is retried, and the error never reaches LMDB', async (fault) => {
-  const { server, client } = await start(fault);
-  const logs = (text: string) => expect.poll(() => server.logTail(), { timeout: 20_000 }).toContain(text);
-  const end = disks.inject(fault, fault);
-  await client.put({ key: 'k', value });
-  await logs('cannot write the database');
-  end();
-  await logs('the disk takes the database again');
-  expect(server.logTail()).not.toContain('Attempting to write page');
-  await expectValue(client);
-});
+test.each(['quota', 'broken'] as const)(
+  'a failed database write (%s) is retried, and the error never reaches LMDB',
+  async (fault) => {
+    const { server, client } = await start(fault);
+    const logs = (text: string) => expect.poll(() => server.logTail(), { timeout: 20_000 }).toContain(text);
+    const end = disks.inject(fault, fault);
+    await client.put({ key: 'k', value });
+    await logs('cannot write the database');
+    end();
+    await logs('the disk takes the database again');
+    expect(server.logTail()).not.toContain('Attempting to write page');
+    await expectValue(client);
+  },
+);
 
 test('a failed write of a meta page ends the process with a message, and loses nothing', async () => {
   const { server, client } = await start('meta');

@@ -102,7 +102,9 @@ test("a member that started with an extra key is not repaired by majority, even 
   expect(readFileSync(join(dir, 'kept.db')).includes(ONLY_COPY)).toBe(true);
 });
 
-test("a member that started with an extra key keeps a copy of its damaged database when a peer's replaces it", async ({ skip }) => {
+test("a member that started with an extra key keeps a copy of its damaged database when a peer's replaces it", async ({
+  skip,
+}) => {
   skip(etcdBinDir() === undefined, NO_ETCD);
   const { complete } = await startDiffering();
   await terminate(complete);

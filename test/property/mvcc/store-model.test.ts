@@ -20,37 +20,43 @@ function liveKeys({ model }: StoreRig): number {
   return model.liveAt(model.revision).length;
 }
 
-test.each(seeds(MEMORY_SEEDS))('the MVCC store matches its reference model under random operations, seed %i', (seed) => {
-  const random = new SeededRandom(seed);
-  const rig = StoreRig.inMemory();
-  for (let i = 0; i < STEPS; i++) {
-    step(rig, random);
+test.each(seeds(MEMORY_SEEDS))(
+  'the MVCC store matches its reference model under random operations, seed %i',
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const rig = StoreRig.inMemory();
+    for (let i = 0; i < STEPS; i++) {
+      step(rig, random);
+      expect(rig.store.keyCount).toBe(liveKeys(rig));
+    }
+    expectSameEverywhere(rig);
+    rig.close();
+  },
+);
+
+test.each(seeds(LMDB_SEEDS))(
+  'the MVCC store on LMDB matches its reference model under random operations, seed %i',
+  async (seed) => {
+    const dir = await mkdtemp(join(tmpdir(), 'mvcc-lmdb-'));
+    const open = (): ReturnType<typeof openDatabase> => openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
+    const random = new SeededRandom(seed);
+    const rig = new StoreRig(open());
+    for (let i = 0; i < STEPS; i++) {
+      step(rig, random);
+      // Occasionally let a background flush complete.
+      if (random.below(3) === 0) await setImmediate();
+      if (random.below(30) > 0) continue;
+      await rig.flushed();
+      rig.reopen();
+    }
     expect(rig.store.keyCount).toBe(liveKeys(rig));
-  }
-  expectSameEverywhere(rig);
-  rig.close();
-});
-
-test.each(seeds(LMDB_SEEDS))('the MVCC store on LMDB matches its reference model under random operations, seed %i', async (seed) => {
-  const dir = await mkdtemp(join(tmpdir(), 'mvcc-lmdb-'));
-  const open = (): ReturnType<typeof openDatabase> => openDatabase({ path: join(dir, 'data.mdb'), noSync: true });
-  const random = new SeededRandom(seed);
-  const rig = new StoreRig(open());
-  for (let i = 0; i < STEPS; i++) {
-    step(rig, random);
-    // Occasionally let a background flush complete.
-    if (random.below(3) === 0) await setImmediate();
-    if (random.below(30) > 0) continue;
+    expectSameEverywhere(rig);
     await rig.flushed();
-    rig.reopen();
-  }
-  expect(rig.store.keyCount).toBe(liveKeys(rig));
-  expectSameEverywhere(rig);
-  await rig.flushed();
-  rig.close();
+    rig.close();
 
-  const reopened = new StoreRig(open(), rig.model);
-  expectSameEverywhere(reopened);
-  reopened.close();
-  await rm(dir, { recursive: true });
-});
+    const reopened = new StoreRig(open(), rig.model);
+    expectSameEverywhere(reopened);
+    reopened.close();
+    await rm(dir, { recursive: true });
+  },
+);

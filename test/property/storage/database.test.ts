@@ -91,39 +91,43 @@ class Rig {
   }
 }
 
-test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))('the database matches a model across random commits, refused commits and restarts, seed %i', { timeout: 120_000 }, async (seed) => {
-  const rig = new Rig(seed);
-  const { random, model } = rig;
-  const threads = new ThreadViews();
-  const held: { view: BackendView; shared: SharedPages; model: BackendModel }[] = [];
-  const release = (): void => {
-    const { view, shared, model: then } = held.shift()!;
-    for (const each of [view, threads.open(shared.pages)]) {
-      rig.compare(each, then);
-      each.close();
+test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))(
+  'the database matches a model across random commits, refused commits and restarts, seed %i',
+  { timeout: 120_000 },
+  async (seed) => {
+    const rig = new Rig(seed);
+    const { random, model } = rig;
+    const threads = new ThreadViews();
+    const held: { view: BackendView; shared: SharedPages; model: BackendModel }[] = [];
+    const release = (): void => {
+      const { view, shared, model: then } = held.shift()!;
+      for (const each of [view, threads.open(shared.pages)]) {
+        rig.compare(each, then);
+        each.close();
+      }
+      shared.close();
+    };
+    let checkpointing = 0;
+    for (let step = 0; step < COMMITS; step++) {
+      if (random.below(15) === 0) rig.generationBytes = [0, 4000, 12_000, 12_000, 40_000][random.below(5)]!;
+      if (random.below(10) === 0) await rig.refuse(rig.batch());
+      const batch = rig.batch();
+      model.apply(batch);
+      await commitBatch(rig.database, batch);
+      if (withView(rig.file, (view) => readJournal(view).older !== undefined)) checkpointing++;
+      const entry = { view: rig.database.view(), shared: rig.file.sharePages()!, model: model.clone() };
+      // A thread usually gets commits in order, but a pinned one may come late.
+      if (random.below(5) === 0) held.unshift(entry);
+      else held.push(entry);
+      while (held.length > random.below(4)) release();
+      if (random.below(25) > 0) continue;
+      while (held.length > 0) release();
+      rig.database.close();
+      rig.open();
     }
-    shared.close();
-  };
-  let checkpointing = 0;
-  for (let step = 0; step < COMMITS; step++) {
-    if (random.below(15) === 0) rig.generationBytes = [0, 4000, 12_000, 12_000, 40_000][random.below(5)]!;
-    if (random.below(10) === 0) await rig.refuse(rig.batch());
-    const batch = rig.batch();
-    model.apply(batch);
-    await commitBatch(rig.database, batch);
-    if (withView(rig.file, (view) => readJournal(view).older !== undefined)) checkpointing++;
-    const entry = { view: rig.database.view(), shared: rig.file.sharePages()!, model: model.clone() };
-    // A thread usually gets commits in order, but a pinned one may come late.
-    if (random.below(5) === 0) held.unshift(entry);
-    else held.push(entry);
-    while (held.length > random.below(4)) release();
-    if (random.below(25) > 0) continue;
     while (held.length > 0) release();
+    expect(checkpointing).toBeGreaterThan(0);
     rig.database.close();
-    rig.open();
-  }
-  while (held.length > 0) release();
-  expect(checkpointing).toBeGreaterThan(0);
-  rig.database.close();
-  rig.remove();
-});
+    rig.remove();
+  },
+);

@@ -143,10 +143,13 @@ function isLeased(key: string): boolean {
   return key.endsWith('k2');
 }
 
-test.each(Object.entries(ACCIDENTS))('undo restores exactly the keys that an accident deleted: %s', async (_, accident) => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    await new Round(seed, accident).check().catch((error: unknown) => {
-      throw new Error(`seed ${seed} failed`, { cause: error });
-    });
-  }
-});
+test.each(Object.entries(ACCIDENTS))(
+  'undo restores exactly the keys that an accident deleted: %s',
+  async (_, accident) => {
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      await new Round(seed, accident).check().catch((error: unknown) => {
+        throw new Error(`seed ${seed} failed`, { cause: error });
+      });
+    }
+  },
+);

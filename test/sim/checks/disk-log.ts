@@ -101,9 +101,11 @@ export class DiskLog {
       require(was === is, 'durable entry lost', () =>
         `${name} reads entry ${index} with term ${is}, but it was written with term ${was}`);
     }
-    require(next.#term >= this.#term, 'durable term lost', () => `${name} reads term ${next.#term}, but had stored ${this.#term}`);
+    require(next.#term >= this.#term, 'durable term lost', () =>
+      `${name} reads term ${next.#term}, but had stored ${this.#term}`);
     const [was, is] = [this.#votes.get(next.#term), next.#votes.get(next.#term)];
-    require(was === undefined || was === is, 'durable vote lost', () => `${name} reads vote ${is}, but had stored ${was}`);
+    require(was === undefined || was === is, 'durable vote lost', () =>
+      `${name} reads vote ${is}, but had stored ${was}`);
   }
 
   #push(entries: readonly Entry[]): void {

@@ -287,7 +287,8 @@ export class RaftLogs {
     }
     const isSame = known.type === type && equalBytes(known.data, data);
     const fits = known.termBefore === undefined || termBefore === undefined || known.termBefore === termBefore;
-    require(isSame && fits, 'log matching', () => `${name} has a different log at or before entry ${index} of term ${term}`);
+    require(isSame && fits, 'log matching', () =>
+      `${name} has a different log at or before entry ${index} of term ${term}`);
   }
 
   /** A sole voter may have been elected and applied a conf change within one event. */

@@ -173,7 +173,8 @@ export class Caller {
         const expected = applied.error?.message ?? applied.responseText;
         require(text === expected, 'wrong response', () => `#${tag} got "${text}", should be "${expected}"`);
         const inTime = applied.index > window.invokedIndex && applied.index <= window.respondedIndex;
-        require(inTime, 'applied outside its call', () => `#${tag} applied at ${applied.index}, ${JSON.stringify(window)}`);
+        require(inTime, 'applied outside its call', () =>
+          `#${tag} applied at ${applied.index}, ${JSON.stringify(window)}`);
         return;
       }
       case 'error': {

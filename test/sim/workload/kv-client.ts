@@ -17,7 +17,16 @@ import {
 } from '#core/gen/rpc.ts';
 import { KVService } from '#core/gen/services.ts';
 import type { RegisterOperation } from '../../support/linearizable.ts';
-import { rangeResponseText, ofCompaction, ofDelete, ofPut, ofRange, ofTxn, rangeText, revisionOf } from '../model/responses.ts';
+import {
+  rangeResponseText,
+  ofCompaction,
+  ofDelete,
+  ofPut,
+  ofRange,
+  ofTxn,
+  rangeText,
+  revisionOf,
+} from '../model/responses.ts';
 import { withTag } from '../model/tags.ts';
 import type { Action, PutAction, RangeAction, TxnAction } from '../plan.ts';
 import { require } from '../world/violation.ts';

@@ -51,7 +51,8 @@ export class LeaseClient {
       world.line(`${name} is granted lease ${response.ID} of ${response.TTL} s`);
       this.#slots.set(slot, response.ID);
       const lease = this.#during(response.ID, window).find(({ from }) => from > window.invokedIndex);
-      require(lease?.ttlSeconds === response.TTL, 'wrong response', () => `lease ${response.ID} granted, not in the log`);
+      require(lease?.ttlSeconds === response.TTL, 'wrong response', () =>
+        `lease ${response.ID} granted, not in the log`);
       return response;
     }
     if (outcome.kind !== 'error' || this.#caller.isTemporary(outcome.error)) return undefined;
@@ -122,7 +123,8 @@ export class LeaseClient {
       return;
     }
     const [lease] = this.#during(id, window);
-    require(lease?.ttlSeconds === response.grantedTTL, 'wrong response', () => `lease ${id} of ${response.grantedTTL} s`);
+    require(lease?.ttlSeconds === response.grantedTTL, 'wrong response', () =>
+      `lease ${id} of ${response.grantedTTL} s`);
     const isInTime = response.TTL <= response.grantedTTL + world.plan.knobs.electionMs / SECOND_MS;
     const leastMs = (notBeforeMs.get(lease) ?? 0) - world.nowMs;
     require(isInTime && (response.TTL + 1) * SECOND_MS > leastMs, 'lease too early', () => {

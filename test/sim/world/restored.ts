@@ -63,7 +63,9 @@ export async function restoreNode(
 }
 
 function beginningOf(roster: Roster, name: string): Bootstrap {
-  const members = roster.initialMembers().map((initialMember) => ({ name: initialMember, peerURLs: [roster.urlOf(initialMember)] }));
+  const members = roster
+    .initialMembers()
+    .map((initialMember) => ({ name: initialMember, peerURLs: [roster.urlOf(initialMember)] }));
   return bootstrap((bytes) => createHash('sha1').update(bytes).digest(), members, TOKEN, name);
 }
 

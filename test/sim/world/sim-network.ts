@@ -111,7 +111,12 @@ export class SimNetwork {
     });
   }
 
-  #contextOf(process: SimProcess, path: string, timeouts: ClientTimeouts | undefined, onGiveUp: () => void): SimContext {
+  #contextOf(
+    process: SimProcess,
+    path: string,
+    timeouts: ClientTimeouts | undefined,
+    onGiveUp: () => void,
+  ): SimContext {
     const { deadlineMs, giveUpMs } = timeouts ?? {};
     const arrivedMs = process.clock.monotonicOf(this.#scheduler.nowMs);
     const context = new SimContext(path, deadlineMs === undefined ? undefined : arrivedMs + deadlineMs);

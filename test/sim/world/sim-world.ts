@@ -109,7 +109,8 @@ export class SimWorld implements NodeHost {
     require(header !== undefined, 'header', () => 'a response without a header');
     const { memberId, revision, raftTerm } = header;
     this.#memberIds.add(memberId);
-    require(this.#memberIds.size <= this.nodes.length, 'header', () => `a response from the unknown member ${memberId}`);
+    require(this.#memberIds.size <= this.nodes.length, 'header', () =>
+      `a response from the unknown member ${memberId}`);
     require(raftTerm > 0, 'header', () => 'no term');
     const { reference } = this.log;
     require(revision <= reference.store.revision, 'header', () => `revision ${revision} is in the future`);
