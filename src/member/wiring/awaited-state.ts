@@ -10,7 +10,7 @@ import type { Logger } from '#core/ports/logger.ts';
 import type { Raft } from '#core/raft/raft.ts';
 import type { Server } from '#server/core.ts';
 import type { Restart, StateWait } from '#server/integrity/integrity.ts';
-import type { ReceivedNote } from '#server/integrity/notes.ts';
+import type { ReceivedNote } from '#server/peers/notes.ts';
 import type { PeerSources } from '#server/integrity/peer-sources.ts';
 import { StateRequest } from '#server/integrity/state-request.ts';
 import type { Verifier } from '#server/integrity/verifier.ts';

@@ -2,12 +2,13 @@
  * Compares this member's data with its peers': at start-up, and periodically on the leader. Diverged members would
  * return different results forever, so the CORRUPT alarm stops all of them until an operator intervenes.
  */
-import { composed } from '#core/apply/proposal.ts';
 import { AlarmType } from '#core/gen/rpc.ts';
 import type { HashKv } from '#core/mvcc/hash-kv.ts';
 import type { Server, ServerCore } from '../core.ts';
+import { raiseCorruptAlarm } from '../integrity/corrupt-alarm.ts';
+import { requestHash } from '../peers/peer-hashes.ts';
 import { hashKv } from '../state/worker-job.ts';
-import { compactionVerdict, differing, suspectOf, type PeerHash } from './corruption-rules.ts';
+import { UNKNOWN_MEMBER, compactionVerdict, differing, suspectOf, type PeerHash } from './corruption-rules.ts';
 
 export interface CorruptionCheckerOptions {
   /** Between two comparisons of all data; 0: never. */
@@ -139,8 +140,7 @@ export class CorruptionChecker {
     return Promise.all(
       others.map(async ({ id, peerURLs }) => {
         try {
-          const { header, ...hash } = await this.#within(timeoutMs, calls.hashKv(peerURLs, revision));
-          return { id, response: { ...hash, revision: header?.revision ?? 0 } };
+          return { id, response: await this.#within(timeoutMs, requestHash(calls, peerURLs, revision)) };
         } catch (error) {
           logger.warn('cannot compare with a member', { id: hex(id), revision, error: String(error) });
           return { id, response: undefined };
@@ -163,10 +163,10 @@ export class CorruptionChecker {
     const { alarms, logger } = this.#deps;
     if (alarms.list(AlarmType.CORRUPT).some(({ memberID }) => memberID === id)) return;
     logger.error('members hold different data; raising the CORRUPT alarm', {
-      corrupt: id === 0n ? 'unknown' : hex(id),
+      corrupt: id === UNKNOWN_MEMBER ? 'unknown' : hex(id),
       revision,
     });
-    await this.#core.proposeInternal(composed({ alarm: { action: 1, memberID: id, alarm: AlarmType.CORRUPT } }));
+    await raiseCorruptAlarm(this.#core, id);
   }
 }
 

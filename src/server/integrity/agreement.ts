@@ -23,7 +23,7 @@ import {
   type AgreementStore,
   type Baseline,
 } from './baselines.ts';
-import { sendNote, type ReceivedNote } from './notes.ts';
+import { sendNote, type ReceivedNote } from '../peers/notes.ts';
 import { describeDifference, revisionsOf, type StateSummaries, type StateSummary } from './state-summaries.ts';
 
 const BASELINES_MAX = 8;

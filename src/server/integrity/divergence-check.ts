@@ -10,12 +10,13 @@
  *    theirs, provided that it was known to agree with one of them.
  * 3. Without such a majority, the members raise the CORRUPT alarm and repair nothing.
  */
-import { composed } from '#core/apply/proposal.ts';
-import { AlarmAction, AlarmType } from '#core/gen/rpc.ts';
+import { AlarmType } from '#core/gen/rpc.ts';
+import { UNKNOWN_MEMBER } from '../background/corruption-rules.ts';
 import type { Server } from '../core.ts';
 import type { Agreement } from './agreement.ts';
 import type { ApplyDigests } from './apply-digests.ts';
-import { sendNote, type Note, type ReceivedNote } from './notes.ts';
+import { raiseCorruptAlarm } from './corrupt-alarm.ts';
+import { sendNote, type Note, type ReceivedNote } from '../peers/notes.ts';
 
 /** Reports that wait until this member has applied their entries. The oldest are dropped. */
 const WAITING_MAX = 64;
@@ -188,8 +189,7 @@ export class DivergenceCheck {
     const { core, logger } = this.#deps;
     const fields = { 'first-index': from + 1, 'last-index': to };
     logger.error('members got different results, and no majority agrees; raising the CORRUPT alarm', fields);
-    core
-      .proposeInternal(composed({ alarm: { action: AlarmAction.ACTIVATE, memberID: 0n, alarm: AlarmType.CORRUPT } }))
+    raiseCorruptAlarm(core, UNKNOWN_MEMBER)
       .catch((error: unknown) => logger.warn('failed to raise an alarm', { alarm: 'CORRUPT', error: String(error) }));
   }
 

@@ -15,7 +15,7 @@ import { may, type MemberStatus } from '../status.ts';
 import type { Agreement } from './agreement.ts';
 import type { ApplyDigests } from './apply-digests.ts';
 import { DivergenceCheck } from './divergence-check.ts';
-import { sendNote, type ReceivedNote } from './notes.ts';
+import { sendNote, type ReceivedNote } from '../peers/notes.ts';
 import type { PeerSources } from './peer-sources.ts';
 import { Scrubber, type ScrubOptions } from './scrubber.ts';
 import { UnreadableWatch } from './unreadable-watch.ts';

@@ -3,7 +3,7 @@
  * the repair needs no leader and no election. The member keeps storing entries and voting meanwhile.
  */
 import type { Server } from '../core.ts';
-import { sendNote, type ReceivedNote } from './notes.ts';
+import { sendNote, type ReceivedNote } from '../peers/notes.ts';
 
 /** A peer that accepted the request counts as working on it for this many ticks after each response. */
 const ACCEPTED_TICKS = 3;

@@ -19,6 +19,7 @@ import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { differing } from '../background/corruption-rules.ts';
 import { DataLossCheck, type Finding } from './data-loss-check.ts';
+import { requestHash } from './peer-hashes.ts';
 import type { PeerCalls } from './peer-transport.ts';
 import type { StreamQueries } from './stream-queries.ts';
 
@@ -228,8 +229,7 @@ export class PeerAdmission {
     this.#hash ??= ownHash();
     const own = await this.#hash;
     try {
-      const { header, ...hash } = await calls.hashKv(others.get(id) ?? [], own.hashRevision);
-      const response = { ...hash, revision: header?.revision ?? 0 };
+      const response = await requestHash(calls, others.get(id) ?? [], own.hashRevision);
       return differing(own, [{ id, response }]).length > 0
         ? 'the peer has different data at the same revision'
         : undefined;

@@ -1,13 +1,25 @@
-/**
- * Computes the hashes that peers request. A hash of a large store can outlast the peer's timeout, and the peer then
- * asks again. Each running hash pins a database snapshot, so repeated requests share one, and their number is limited.
- */
+/** Both sides of a HashKV request between members. etcd members serve it too. */
 import { etcdError } from '#core/base/etcd-error.ts';
 import type { HashKv } from '#core/mvcc/hash-kv.ts';
+import type { PeerCalls } from './peer-transport.ts';
 
 /** The leader's two checks, and the start-up checks of the other members of a cluster of seven. */
 export const RUNNING_MAX = 8;
 
+/** Revision 0 stands for the peer's current one. Rejects as PeerCalls.hashKv does. */
+export async function requestHash(
+  calls: Pick<PeerCalls, 'hashKv'>,
+  urls: readonly string[],
+  revision: number,
+): Promise<HashKv> {
+  const { header, hash, compactRevision, hashRevision } = await calls.hashKv(urls, revision);
+  return { hash, compactRevision, hashRevision, revision: header?.revision ?? 0 };
+}
+
+/**
+ * Computes the hashes that peers request. A hash of a large store can outlast the peer's timeout, and the peer then
+ * asks again. Each running hash pins a database snapshot, so repeated requests share one, and their number is limited.
+ */
 export class PeerHashes {
   readonly #compute: (revision: number) => Promise<HashKv>;
   /** By the requested revision. A hash of the current state is under the negated revision of that state. */

@@ -8,7 +8,7 @@ import type { Cluster } from '#core/membership/cluster.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { newMessage } from '#core/raft/messages.ts';
-import { REQUESTED_STATE } from '../integrity/notes.ts';
+import { REQUESTED_STATE } from './notes.ts';
 import type { LogBarrier } from '../raft/log-barrier.ts';
 import { encodeLegacyStore } from './legacy-store.ts';
 import type { LogFeed } from './log-feed.ts';

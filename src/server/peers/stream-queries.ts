@@ -1,17 +1,10 @@
 /**
  * GET /members over Raft's streams, for the data-loss check of an initial member whose own connections fail while its
- * peers can reach it. The messages are of type MsgSnapStatus, which etcd and earlier releases ignore.
+ * peers can reach it. The messages are notes (notes.ts), which etcd and earlier releases ignore.
  */
-import { equalBytes } from '#core/base/bytes.ts';
-import { utf8Encode } from '#core/base/utf8.ts';
-import { EntryType, MessageType, type Message } from '#core/gen/raftpb.ts';
-import { decodeMember, encodeMember } from '#core/membership/member.ts';
-import { newMessage } from '#core/raft/messages.ts';
 import type { KnownMembers } from './known-members.ts';
+import { encodeNote, type MembersNote, type ReceivedMembersNote } from './notes.ts';
 import type { PeerHandler, PeerTransport } from './peer-transport.ts';
-
-const QUERY = utf8Encode('members query');
-const RESPONSE = utf8Encode('members response');
 
 export interface StreamQueriesDeps {
   readonly memberId: bigint;
@@ -36,40 +29,23 @@ export class StreamQueries {
     this.#responses.clear();
     for (const id of ids) {
       this.#responses.set(id, undefined);
-      this.#send(id, { context: QUERY, rejectHint: this.#deps.runId });
+      this.#send(id, { kind: 'members query', runId: this.#deps.runId });
     }
     return arrived;
   }
 
-  /** Returns false if the message is neither a query nor a response. */
-  receive(message: Message, own: Pick<PeerHandler, 'members' | 'progress'>): boolean {
-    const { type, from, context, rejectHint } = message;
-    if (type !== MessageType.MsgSnapStatus) return false;
-    if (equalBytes(context, QUERY)) {
-      const { logTerm, lastIndex = 0, appliedIndex } = own.progress();
-      const entries = own
-        .members()
-        .map((member) => ({ type: EntryType.EntryNormal, term: 0, index: 0, data: encodeMember(member) }));
-      this.#send(from, { context: RESPONSE, rejectHint, entries, logTerm, index: lastIndex, commit: appliedIndex });
-      return true;
-    }
-    if (!equalBytes(context, RESPONSE)) return false;
-    if (rejectHint === this.#deps.runId && this.#responses.has(from)) this.#responses.set(from, responseIn(message));
-    return true;
+  receive(note: ReceivedMembersNote, own: Pick<PeerHandler, 'members' | 'progress'>): void {
+    const { sender, runId } = note;
+    if (note.kind === 'members query')
+      return this.#send(sender, { kind: 'members response', runId, members: own.members(), progress: own.progress() });
+    const { members, progress } = note;
+    // A malformed response counts as none.
+    if (runId === this.#deps.runId && this.#responses.has(sender))
+      this.#responses.set(sender, members && { members, progress });
   }
 
-  #send(to: bigint, fields: Partial<Message>): void {
+  #send(to: bigint, note: MembersNote): void {
     const { memberId, transport } = this.#deps;
-    transport.send([{ ...newMessage(MessageType.MsgSnapStatus, to), from: memberId, ...fields }]);
-  }
-}
-
-/** A malformed response counts as none. */
-function responseIn({ entries, logTerm, index, commit }: Message): KnownMembers | undefined {
-  try {
-    const members = entries.map(({ data }) => decodeMember(data));
-    return { members, progress: { logTerm, lastIndex: index, appliedIndex: commit } };
-  } catch {
-    return undefined;
+    transport.send([encodeNote(memberId, to, note)]);
   }
 }

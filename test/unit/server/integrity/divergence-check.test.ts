@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { utf8Encode } from '#core/base/utf8.ts';
 import { MessageType } from '#core/gen/raftpb.ts';
 import { newMessage } from '#core/raft/messages.ts';
-import { noteIn } from '#server/integrity/notes.ts';
+import { decodeNote, type ReceivedNote } from '#server/peers/notes.ts';
 import { ComparedCluster, type ComparedMember } from '../support/compared-members.ts';
 
 function three(): [ComparedCluster, ComparedMember, ComparedMember, ComparedMember] {
@@ -127,7 +127,7 @@ test.each(['', 'null', '{"baselines":7}', '{"baselines":[],"summary":{"index":1,
   'the malformed digest attachment %j is ignored',
   (text) => {
     const entries = [{ type: 0, term: 0, index: 0, data: utf8Encode(text) }];
-    const note = noteIn({ ...newMessage(MessageType.MsgSnapStatus, 1n), context: utf8Encode('digest'), entries });
+    const note = decodeNote({ ...newMessage(MessageType.MsgSnapStatus, 1n), context: utf8Encode('digest'), entries }) as ReceivedNote | undefined;
     expect([note?.kind, note?.baselines, note?.summary]).toEqual(['digest', undefined, undefined]);
   },
 );

@@ -1,8 +1,9 @@
 /** The data-loss check of a member that cannot dial gets the same facts over its peers' streams. */
-import { expect, test } from 'vitest';
+import { assert, expect, test } from 'vitest';
 import type { Message } from '#core/gen/raftpb.ts';
 import { DataLossCheck } from '#server/peers/data-loss-check.ts';
 import { NO_PEERS } from '#server/peers/no-peers.ts';
+import { decodeNote, isMembersNote } from '#server/peers/notes.ts';
 import { StreamQueries } from '#server/peers/stream-queries.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
@@ -15,7 +16,10 @@ async function findingOf(hasRun: boolean, alter = (message: Message): Message | 
   const send = (messages: readonly Message[]): void => {
     for (const sent of messages) {
       const message = sent.to === 1n ? alter(sent) : sent;
-      if (message !== undefined) expect(streams[Number(message.to) - 1]?.receive(message, own)).toBe(true);
+      if (message === undefined) continue;
+      const note = decodeNote(message);
+      assert(note !== undefined && isMembersNote(note));
+      streams[Number(message.to) - 1]?.receive(note, own);
     }
   };
   const transport = { send };

@@ -7,7 +7,7 @@ import { Agreement } from '#server/integrity/agreement.ts';
 import { ApplyDigests } from '#server/integrity/apply-digests.ts';
 import { decodeAgreement, encodeAgreement } from '#server/integrity/baselines.ts';
 import { DivergenceCheck } from '#server/integrity/divergence-check.ts';
-import { noteIn, type ReceivedNote } from '#server/integrity/notes.ts';
+import { decodeNote, type ReceivedNote } from '#server/peers/notes.ts';
 
 export class ComparedMember {
   readonly id: bigint;
@@ -128,7 +128,7 @@ export class ComparedCluster {
 
   #deliver(): void {
     for (let message = this.inFlight.shift(); message !== undefined; message = this.inFlight.shift()) {
-      const [member, note] = [this.members[Number(message.to) - 1] as ComparedMember, noteIn(message) as ReceivedNote];
+      const [member, note] = [this.members[Number(message.to) - 1] as ComparedMember, decodeNote(message) as ReceivedNote];
       member.received.push(note);
       if (!member.isSilent) member.check.receive(note);
     }
