@@ -3,7 +3,8 @@ import type { BlockPool } from '../base/block-pool.ts';
 import type { ValueVisitor, Reader } from '../mvcc/backend.ts';
 import { rangeTaskJob, type RangeTask } from '../mvcc/range-task.ts';
 import { type ChunkCut, ChunkTaker } from '../mvcc/range-chunk.ts';
-import type { KeyValueTaker, RangeJob } from '../mvcc/range.ts';
+import type { KeyValueTaker } from '../mvcc/range.ts';
+import type { RangeJob } from '../mvcc/range-job.ts';
 import type { Job } from '../ports/job.ts';
 import { RangeBlocksBuilder } from './range-response-builder.ts';
 

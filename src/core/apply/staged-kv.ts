@@ -14,7 +14,7 @@ import {
   type TxnRequest,
 } from '../gen/rpc.ts';
 import { BYTES_PER_UNIT } from '../mvcc/visitors.ts';
-import { RangeJob } from '../mvcc/range.ts';
+import { RangeJob } from '../mvcc/range-job.ts';
 import type { StagedTxn } from '../mvcc/staged-txn.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import { type Work, workOf } from '../ports/job.ts';

@@ -10,7 +10,8 @@ import type { ValueVisitor } from './backend.ts';
 import { offloadRange, type RangeTask, type OffloadingStore } from './range-task.ts';
 import { wholeOf } from './parts.ts';
 import { type ChunkCut, ChunkTaker } from './range-chunk.ts';
-import { RangeJob, type RangeQuery, type RangeSource } from './range.ts';
+import type { RangeQuery, RangeSource } from './range.ts';
+import { RangeJob } from './range-job.ts';
 
 export interface RangeChunk {
   /** Whether it is the last: only then `count` and `more` mean anything. */

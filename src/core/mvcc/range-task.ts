@@ -9,7 +9,8 @@ import { histLowerBound, histMain, histSub, pointerRevisionKey } from './key-ind
 import { MapLayer, type Layer } from './layer.ts';
 import { packLayer, type PackedLayer, packedState } from './packed-layer.ts';
 import { countParts, type Part } from './parts.ts';
-import { RangeJob, readRevision, type RangeOptions, type RangeQuery, type RangeSource } from './range.ts';
+import { readRevision, type RangeQuery, type RangeSource } from './range.ts';
+import { RangeJob, type RangeOptions } from './range-job.ts';
 import { encodeRevision } from './revision.ts';
 import { DELETED } from './row-bytes.ts';
 

@@ -7,14 +7,8 @@ import { type KeyVersion, POINTERS, encodeHist, encodeHistTombstone, encodePoint
 import { encodeDeleted, encodeKeyValue, encodeTombstone, keyOf } from './key-value.ts';
 import { leaseKeyRow } from './lease-keys.ts';
 import { END, liveScan, scanEnd } from './live-scan.ts';
-import {
-  type RangeQuery,
-  type RangeResult,
-  type RangeSource,
-  fetchKeyValue,
-  visitKeyValue,
-  rangeNow,
-} from './range.ts';
+import { type RangeQuery, type RangeResult, type RangeSource, fetchKeyValue, visitKeyValue } from './range.ts';
+import { rangeNow } from './range-job.ts';
 import type { StoreObserver } from './observer.ts';
 import type { OperationTally, OperationTotals } from './operation-totals.ts';
 import { encodeRevision } from './revision.ts';

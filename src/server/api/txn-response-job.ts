@@ -8,7 +8,7 @@ import { must } from '#core/base/assert.ts';
 import { FIELD_PREFIX_BYTES_MAX, putFieldPrefix } from '#core/base/wire.ts';
 import { encodeTxnResponse, type RangeRequest, type ResponseHeaderInit, type TxnRequest } from '#core/gen/rpc.ts';
 import { PinnedSource } from '#core/mvcc/pinned-source.ts';
-import { RangeJob } from '#core/mvcc/range.ts';
+import { RangeJob } from '#core/mvcc/range-job.ts';
 import type { MvccStore } from '#core/mvcc/store.ts';
 
 export interface TxnResult {
