@@ -6,14 +6,12 @@ import { asError } from '#core/base/thrown.ts';
 import { etcdError } from '#core/base/etcd-error.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { Job } from '#core/ports/job.ts';
+import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
 
 /** How long one slice may block the event loop while no requests are pending. */
 const SLICE_MS = 1;
-/** The slice while requests are pending. A put needs several event-loop iterations, and waits for a slice in each. */
-const SHARED_SLICE_MS = 0.25;
-/** Under overload an iteration is long, so a slice grows to this share of the time that it waited, up to a limit. */
-const SHARE_MIN = 1 / 8;
-const GROWN_SLICE_MS_MAX = 3;
+/** The slice while requests are pending, unless overload makes it grow. */
+const SHARED_SLICE_MS = SLICE_GROWTH.job.min;
 /** A step is as long as the shortest slice. */
 const STEP_MS = SHARED_SLICE_MS;
 /** New jobs run their first slice synchronously until this long after the first one in the event-loop iteration. */
@@ -141,7 +139,7 @@ export class JobRunner {
   /** Steps for one slice; true when the job is over. `hasWaited`: a job has been runnable since the last slice. */
   #slice(running: Running, hasWaited = false): boolean {
     const startMs = this.#clock.monotonicMs();
-    const sliceMsMin = hasWaited ? Math.min((startMs - this.#steppedMs) * SHARE_MIN, GROWN_SLICE_MS_MAX) : 0;
+    const sliceMsMin = hasWaited ? grownSlice(SLICE_GROWTH.job, startMs - this.#steppedMs) : 0;
     this.#steppedMs = startMs;
     let stepStartMs = startMs;
     for (;;) {

@@ -7,16 +7,13 @@ import type { EntryOrigin } from '#core/apply/auth-command.ts';
 import type { Command } from '#core/apply/command.ts';
 import { EntryType, type Entry } from '#core/gen/raftpb.ts';
 import type { Clock } from '#core/ports/clock.ts';
+import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
 import type { Proposals } from '../raft/proposals.ts';
 import type { Prefetcher } from './prefetcher.ts';
 import { readEntry } from './read-entry.ts';
 
 /** How long applying may block the event loop before it yields. */
-const SLICE_MS = 5;
-/** The slice while a watch stream starves. Its events fit into the smallest flow-control window. */
-const SHORT_SLICE_MS = 0.25;
-/** The minimum write rate: a short slice takes this share of the time since the previous one. */
-const SHORT_SHARE_MIN = 1 / 4;
+const SLICE_MS = SLICE_GROWTH.apply.max;
 /** With a longer backlog, the member is falling behind its peers, and slices are not shortened. */
 const SHORT_BACKLOG_MAX = 2500;
 /** Entries applied between two checks for a full write buffer. */
@@ -238,7 +235,7 @@ export class ApplyLoop {
 
   #sliceMs(startMs: number): number {
     if (this.backlog > SHORT_BACKLOG_MAX || this.#running().isWatchStarving?.(startMs) !== true) return SLICE_MS;
-    return Math.min(Math.max((startMs - this.#nowMs) * SHORT_SHARE_MIN, SHORT_SLICE_MS), SLICE_MS);
+    return grownSlice(SLICE_GROWTH.apply, startMs - this.#nowMs);
   }
 
   #scheduleNext(): void {

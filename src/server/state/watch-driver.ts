@@ -2,6 +2,7 @@
 import type { Random } from '#core/base/random.ts';
 import type { Clock } from '#core/ports/clock.ts';
 import type { WatchHub } from '#core/watch/watch-hub.ts';
+import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
 
 /**
  * Work units per event-loop iteration: about 1 ms. Slices are measured in units because their socket writes happen
@@ -12,13 +13,8 @@ const SLICE_UNITS = 512;
  * While writes are pending, slices are shorter and each is preceded by a pause. A put needs several event-loop
  * iterations, and would otherwise wait for a slice in each.
  */
-const SHARED_SLICE_UNITS = 128;
+const SHARED_SLICE_UNITS = SLICE_GROWTH.watchCatchUp.min;
 const YIELD_MS = 1;
-/**
- * A slice grows with the writes made during that pause. Otherwise watchers would fall ever further behind many writers.
- */
-const UNITS_PER_WRITE = 8;
-const SLICE_UNITS_MAX = 2048;
 const PROGRESS_INTERVAL_MIN_MS = 100;
 /** Jitter, so that members and streams do not all send at once. */
 const PROGRESS_JITTER = 0.1;
@@ -75,7 +71,7 @@ export class WatchDriver {
     this.#clock.after(YIELD_MS, () => {
       const written = (this.#hub?.currentRev ?? 0) - revision;
       this.#sawWritesInPause = written > 0;
-      this.#slice(Math.min(Math.max(SHARED_SLICE_UNITS, written * UNITS_PER_WRITE), SLICE_UNITS_MAX));
+      this.#slice(grownSlice(SLICE_GROWTH.watchCatchUp, written));
     });
   }
 

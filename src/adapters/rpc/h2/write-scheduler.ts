@@ -7,15 +7,9 @@
  */
 
 import type { Clock } from '#core/ports/clock.ts';
+import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
 import type { MemoryBudget } from '#server/callers/memory-budget.ts';
 
-/** Minimum time budget per iteration for writing chunks. */
-const CHUNKS_MS_MIN = 0.05;
-/**
- * Maximum time budget. Within these bounds, chunks get as much time as all other work took since the previous chunks,
- * so that many small calls cannot starve large responses.
- */
-const CHUNKS_MS_MAX = 4;
 /** More small calls are expected for this long after a small response. */
 const QUIET_MS = 20;
 
@@ -77,7 +71,7 @@ export class WriteScheduler {
 
   #sendChunks(startMs: number): void {
     const othersMs = startMs - (this.#leftMs ?? startMs);
-    const endMs = startMs + Math.min(Math.max(othersMs, CHUNKS_MS_MIN), CHUNKS_MS_MAX);
+    const endMs = startMs + grownSlice(SLICE_GROWTH.send, othersMs);
     // When the memory budget is full, a connection that makes no progress may be closed. So every waiting writer
     // must send a chunk in this iteration.
     let owed = this.#budget.isFull ? this.#waiting.size : 0;

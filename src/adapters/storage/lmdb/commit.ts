@@ -1,19 +1,16 @@
 /** Turns a batch into one durable transaction, without holding the event loop for long. */
 import { assert } from '#core/base/assert.ts';
 import type { Batch, Operations, Table } from '#core/mvcc/backend.ts';
+import { SLICE_GROWTH, grownSlice } from '#core/ports/slice-growth.ts';
 import type { Environment } from './environment.ts';
 import { LongKeyWriter, isLongKey, nextNodeId } from './long-keys.ts';
 import { WriteInstructions } from './native/write-instructions.ts';
 
-/** Slices are timed, because a batch may compute its operations as they are read. */
-const SLICE_MS = 0.35;
 /**
- * A large request takes about 100 event-loop iterations, with one slice in each. If there is other work, a slice takes
- * about a third of the time that this work took since the previous slice, but at least this fraction of a full slice.
+ * The slice while there is no other work, and the longest one unless a caller waits for the commit. Slices are timed,
+ * because a batch may compute its operations as they are read.
  */
-const SLICE_SHARE_MIN = 1 / 16;
-/** While a caller waits for the commit, slices grow with the other work up to this many full slices. */
-const SLICE_SHARE_MAX = 8;
+const SLICE_MS = 0.35;
 /** A shorter gap between two slices means that there was no other work. */
 const IDLE_ITERATION_MS = 0.02;
 /**
@@ -54,7 +51,7 @@ export class Committer {
     const isAwaited = batch.isAwaited?.() ?? true;
     let isOver: boolean;
     try {
-      isOver = this.#prepareSlice(operations, isAwaited ? SLICE_SHARE_MAX : 1);
+      isOver = this.#prepareSlice(operations, isAwaited ? Infinity : SLICE_MS);
     } catch (error) {
       queueMicrotask(() => ready(error as Error));
       return;
@@ -66,14 +63,14 @@ export class Committer {
   }
 
   /** Returns true once all operations are prepared. */
-  #prepareSlice(operations: Operations, shareMax: number): boolean {
+  #prepareSlice(operations: Operations, sliceMsMax: number): boolean {
     const startMs = performance.now();
     const othersMs = startMs - this.#sliceEndMs;
-    const share = othersMs < IDLE_ITERATION_MS ? 1 : Math.min(shareMax, Math.max(SLICE_SHARE_MIN, othersMs));
+    const sliceMs = othersMs < IDLE_ITERATION_MS ? SLICE_MS : Math.min(grownSlice(SLICE_GROWTH.commit, othersMs), sliceMsMax);
     while (operations.next()) {
       this.#prepare(operations.table, operations.key, operations.value);
       this.#sliceEndMs = performance.now();
-      if (this.#sliceEndMs - startMs >= share * SLICE_MS) return false;
+      if (this.#sliceEndMs - startMs >= sliceMs) return false;
     }
     return true;
   }

@@ -1,0 +1,29 @@
+/**
+ * How the main thread is shared under load. Five components cut their work into slices, one per event-loop iteration. A
+ * slice of fixed size would starve its component once iterations are long, so each grows with the other work since the
+ * component's last slice. Each component schedules itself: a common scheduler would add latency to all of them.
+ */
+
+export interface SliceGrowth {
+  /** The slice's size per unit of other work. Both are in milliseconds, unless the rule says otherwise. */
+  readonly share: number;
+  readonly min: number;
+  readonly max: number;
+}
+
+export const SLICE_GROWTH = {
+  /** ApplyLoop, while a watch stream starves. The events of the shortest slice fit into the smallest flow-control window. */
+  apply: { share: 1 / 4, min: 0.25, max: 5 },
+  /** JobRunner. A put needs several iterations, and waits for a slice in each. */
+  job: { share: 1 / 8, min: 0.25, max: 3 },
+  /** Committer. A large request takes about 100 iterations, with one slice in each. */
+  commit: { share: 0.35, min: 0.35 / 16, max: 0.35 * 8 },
+  /** WriteScheduler, for the chunks of large responses. */
+  send: { share: 1, min: 0.05, max: 4 },
+  /** WatchDriver, in work units per write. Otherwise unsynced watchers would fall ever further behind many writers. */
+  watchCatchUp: { share: 8, min: 128, max: 2048 },
+} as const satisfies Record<string, SliceGrowth>;
+
+export function grownSlice({ share, min, max }: SliceGrowth, otherWork: number): number {
+  return Math.min(Math.max(otherWork * share, min), max);
+}
