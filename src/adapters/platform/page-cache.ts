@@ -23,7 +23,7 @@ const PROCESS_GAUGES: PageCacheGauges = {
   availableBytes: availableMemoryBytes,
 };
 
-export class PageCache {
+export class PageCacheMonitor {
   readonly #fileBytes: () => number;
   readonly #gauges: PageCacheGauges;
   #readBytes: number;

@@ -10,7 +10,7 @@ import type { RpcMetrics } from './rpc-metrics.ts';
 import type { RpcTracer } from './rpc-tracer.ts';
 
 /** The member state that the admission checks read. */
-export interface MemberState {
+export interface AdmissionState {
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Whether the member refuses clients because its disk is stalled. Default: never. */
@@ -26,7 +26,7 @@ export interface CallEnvironment {
   readonly metrics: RpcMetrics;
   /** undefined: calls are not traced. */
   readonly tracer: RpcTracer | undefined;
-  readonly member: MemberState;
+  readonly member: AdmissionState;
   readonly deadlines: DeadlineWheel;
   readonly leaderMonitor: LeaderMonitor;
   /** Unary calls that take longer are logged; Infinity = never. */

@@ -9,7 +9,7 @@ import { Code, diskStalled, EtcdError, etcdError } from '#core/base/etcd-error.t
 import type { Clock } from '#core/ports/clock.ts';
 import type { Logger } from '#core/ports/logger.ts';
 import { SERVED_WHILE_STALLED } from './admission.ts';
-import type { CallEnvironment, MemberState } from './call-environment.ts';
+import type { CallEnvironment, AdmissionState } from './call-environment.ts';
 import { DeadlineWheel } from './deadline-wheel.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
 import type { MethodMetrics, RpcMetrics } from './rpc-metrics.ts';
@@ -32,7 +32,7 @@ export interface DispatcherOptions {
   readonly tracer?: RpcTracer | undefined;
   /** Default: refusals are only logged. */
   readonly refusals?: Refusals;
-  readonly member: MemberState;
+  readonly member: AdmissionState;
   /** --max-request-bytes. */
   readonly maxRequestBytes: number;
   readonly electionTimeoutMs: number;

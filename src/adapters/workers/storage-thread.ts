@@ -5,7 +5,7 @@ import { must } from '#core/base/assert.ts';
 import { messageOf } from '#core/base/thrown.ts';
 import type { StoredBackend } from '#core/mvcc/backend.ts';
 import { memoryLimitBytes } from '../platform/memory-limit.ts';
-import { PageCache } from '../platform/page-cache.ts';
+import { PageCacheMonitor } from '../platform/page-cache.ts';
 import { WorkerClient } from '../platform/worker-client.ts';
 import { workerUrl } from '../platform/worker-url.ts';
 import type { Logger } from '#core/ports/logger.ts';
@@ -42,7 +42,7 @@ export class StorageThread implements TaskThread {
   readonly nextIteration = nextIteration;
   readonly #file: LmdbBackend;
   readonly #logger: Logger;
-  readonly #cache = new PageCache(() => this.#file.sizeInUseBytes());
+  readonly #cache = new PageCacheMonitor(() => this.#file.sizeInUseBytes());
   /** Each holds a view of the file. */
   readonly #running = new Set<Promise<unknown>>();
   #worker: WorkerClient<StorageApi> | undefined;

@@ -66,7 +66,7 @@ function requestVotes(state: RaftState, type: number, term: number, context: Uin
 
 /**
  * The uncommitted entries that add a voter. If one of them has committed elsewhere, the larger cluster may have
- * continued without this candidate, and a rejoining member must refuse its vote (Rejoining.mayVoteFor). etcd members
+ * continued without this candidate, and a rejoining member must refuse its vote (RejoiningRules.mayVoteFor). etcd members
  * neither send nor read entries in a vote request.
  */
 function pendingVoters({ log }: RaftState): Entry[] {

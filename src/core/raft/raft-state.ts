@@ -16,7 +16,7 @@ import { hexIdLogger } from './hex-id-logger.ts';
 import { isForwardedRequest } from './messages.ts';
 import { RaftLog, payloadBytes } from './raft-log.ts';
 import { ReadOnly, type PendingRead } from './read-only.ts';
-import { Rejoining } from './rejoining.ts';
+import { RejoiningRules } from './rejoining.ts';
 import { Tracker } from './tracker.ts';
 import { NONE, type DiskHealth, type RaftOptions, type ReadState, type RejoiningOptions, type Role } from './types.ts';
 
@@ -75,7 +75,7 @@ export class RaftState {
   mayLead = true;
   diskHealth: DiskHealth = 'healthy';
   /** Set while this member is known to have lost data and has not caught up (rejoining.ts). */
-  rejoining: Rejoining | undefined;
+  rejoining: RejoiningRules | undefined;
   /** Set while a member that joined as new has not caught up. It may still turn out to have lost data. */
   newcomer: RejoiningOptions | undefined;
   readonly onRollback: RaftOptions['onRollback'];
@@ -117,7 +117,7 @@ export class RaftState {
       inflightBytesMax,
     });
     const { rejoining } = options;
-    if (rejoining?.isCertain === true) this.rejoining = new Rejoining(rejoining);
+    if (rejoining?.isCertain === true) this.rejoining = new RejoiningRules(rejoining);
     else this.newcomer = rejoining;
     this.onRollback = options.onRollback;
     this.drawElectionTimeout();

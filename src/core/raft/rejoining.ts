@@ -45,12 +45,12 @@ interface RejoiningState extends AcknowledgedState {
 }
 
 interface LossState {
-  rejoining: Rejoining | undefined;
+  rejoining: RejoiningRules | undefined;
   newcomer: RejoiningOptions | undefined;
   readonly onRollback: ((term: number) => void) | undefined;
 }
 
-export class Rejoining {
+export class RejoiningRules {
   #otherOfTwo: bigint | undefined;
   #isLearner = false;
   /** See RejoiningOptions.rollbackTerm; 0 for a member that started empty. */
@@ -153,7 +153,7 @@ export function noticeLoss(state: RejoiningState & LossState, message: Message):
   if (newcomer === undefined) state.onRollback?.(term);
   else newcomer.onCertain?.();
   // Until the peers report this member's role, assume the most restricted one: a voter among more than two voters.
-  state.rejoining = new Rejoining(newcomer ?? { isLearner: false, otherOfTwo: undefined, rollbackTerm: term });
+  state.rejoining = new RejoiningRules(newcomer ?? { isLearner: false, otherOfTwo: undefined, rollbackTerm: term });
   state.newcomer = undefined;
 }
 

@@ -51,7 +51,7 @@ export interface MemberFacts {
   /** Its advertised client URLs at which it did not. */
   readonly deadUrls: readonly StrayEndpoint[];
   readonly peerPorts: readonly PeerPort[];
-  readonly state: Observed<MemberState>;
+  readonly state: Observed<ReportedState>;
   readonly scrape: Observed<Scrape>;
   /** How many entries it has not applied CATCH_UP_MS after another member had committed them. */
   readonly entriesBehind: Observed<number>;
@@ -83,7 +83,7 @@ export interface StrayEndpoint extends Pick<ClientPort, 'url' | 'certificates' |
 }
 
 /** From the Status RPC or, where that is denied, from the metrics. */
-export interface MemberState {
+export interface ReportedState {
   readonly version: string;
   readonly isLeader: boolean;
   readonly isLearner: boolean;

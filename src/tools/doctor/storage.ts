@@ -9,7 +9,7 @@ import {
   Missing,
   type ClusterFacts,
   type MemberFacts,
-  type MemberState,
+  type ReportedState,
   type Scrape,
 } from './facts.ts';
 import {
@@ -52,7 +52,7 @@ export function checkQuota(facts: ClusterFacts): Findings {
   );
 }
 
-function quotaFinding({ quotaBytes, usedBytes, fileBytes }: MemberState, { scrape }: MemberFacts): Finding {
+function quotaFinding({ quotaBytes, usedBytes, fileBytes }: ReportedState, { scrape }: MemberFacts): Finding {
   if (quotaBytes instanceof Missing) return unknown(quotaBytes.reason, ADD_METRICS);
   if (quotaBytes <= 0) return note(`uses ${humanSize(usedBytes)}, and has no quota`, 'set --quota-backend-bytes');
   // etcd counts free pages against the quota, and quorate does not.

@@ -1,6 +1,6 @@
 /** Opens views on a worker thread, which reads the file's pages without LMDB. */
 import type { BackendView } from '#core/mvcc/backend.ts';
-import { PageCache } from '../lmdb/reader/page-cache.ts';
+import { ThreadPageCache } from '../lmdb/reader/page-cache.ts';
 import { PageView } from '../lmdb/reader/page-view.ts';
 import type { StoredPages } from '../lmdb/shared-pages.ts';
 import { BlockCache } from './block-cache.ts';
@@ -8,7 +8,7 @@ import { DatabaseView } from './database-view.ts';
 import { type Journal, readJournal } from './journal.ts';
 
 export class ThreadViews {
-  readonly #pages = new PageCache();
+  readonly #pages = new ThreadPageCache();
   /** The journal of the last view. The next view reads only the segments that were added since. */
   #last: { readonly file: number; readonly journal: Journal } | undefined;
   #blocks: { readonly commit: string; readonly cache: BlockCache } | undefined;

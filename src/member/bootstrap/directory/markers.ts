@@ -12,7 +12,7 @@ import { PEERS_CODEC, type KnownCluster } from '../repair/known-peers.ts';
 import { REPAIRS_CODEC, type Stored as StoredRepairs } from '../repair/repair-record.ts';
 import type { MarkerCodec } from './marker.ts';
 
-export type Rejoining = Omit<RejoiningOptions, 'onCertain'>;
+export type RejoiningMark = Omit<RejoiningOptions, 'onCertain'>;
 export type Compared = 'whole' | 'lacking';
 
 /** An operator chose this data over whatever the backup holds. The next listing replaces this with names. */
@@ -20,7 +20,7 @@ export const ALL = 'all';
 
 export interface MarkerValues {
   /** The member has or may have lost its log, and has not caught up (docs/raft.md, "Members without data"). */
-  readonly rejoining: Rejoining;
+  readonly rejoining: RejoiningMark;
   /** The result of compared-data.ts. */
   readonly compared: Compared;
   /** What is known about the equality of this member's data and its peers'. */
@@ -71,7 +71,7 @@ export const MARKERS: MarkerTable = {
 const ROLE = /^(new )?(?:(learner)$|voter beside ([0-9a-f]+)$)?/;
 const ROLLED_BACK = /^rolled back in term (\d+)(?:, from entry (\d+) of term (\d+))?$/;
 
-function encodeRejoining({ isCertain, isLearner, otherOfTwo, rollbackTerm, discardedEnd }: Rejoining): string {
+function encodeRejoining({ isCertain, isLearner, otherOfTwo, rollbackTerm, discardedEnd }: RejoiningMark): string {
   if (rollbackTerm !== undefined) {
     const from = discardedEnd === undefined ? '' : `, from entry ${discardedEnd.index} of term ${discardedEnd.term}`;
     return `rolled back in term ${rollbackTerm}${from}`;
@@ -81,7 +81,7 @@ function encodeRejoining({ isCertain, isLearner, otherOfTwo, rollbackTerm, disca
 }
 
 /** Unknown text means a voter that has lost its log, which grants no vote. Earlier releases stored a voter count. */
-function decodeRejoining(text: string): Rejoining {
+function decodeRejoining(text: string): RejoiningMark {
   const [, term, endIndex, endTerm] = ROLLED_BACK.exec(text) ?? [];
   if (term !== undefined) {
     const discardedEnd = endIndex === undefined ? undefined : { index: Number(endIndex), term: Number(endTerm) };

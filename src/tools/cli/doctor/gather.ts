@@ -15,7 +15,7 @@ import {
   Missing,
   type ClusterFacts,
   type MemberFacts,
-  type MemberState,
+  type ReportedState,
   type Observed,
   type PeerPort,
   type StrayEndpoint,
@@ -176,7 +176,7 @@ function scrapeOf({ scraped, reached }: Sources): MemberFacts['scrape'] {
   return (scraped ?? failed)?.scrape ?? new Missing('its metrics were not reached');
 }
 
-function firstState(sources: Sources): Observed<MemberState> {
+function firstState(sources: Sources): Observed<ReportedState> {
   return stateOf(sources.rpc?.status ?? NOT_REACHED, scrapeOf(sources));
 }
 
@@ -246,7 +246,7 @@ async function awaitCatchUp(
 async function currentState(
   { id, rpc, scraped }: Sources,
   settings: ConnectionSettings,
-): Promise<Observed<MemberState>> {
+): Promise<Observed<ReportedState>> {
   if (rpc !== undefined && !(rpc.status instanceof Missing)) return stateOf(await readStatus(rpc.call), NOT_REACHED);
   const scrape = scraped && known(await readScrape(scraped.route, settings));
   return stateOf(NOT_REACHED, scrape?.memberId === id ? scrape : NOT_REACHED);

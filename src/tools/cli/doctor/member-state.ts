@@ -2,12 +2,12 @@
  * A member's state from its Status response, or else from its metrics. Status needs a login, which needs a quorum, and
  * etcd 3.5 reserves it for root.
  */
-import { isQuorate, metric, Missing, type MemberState, type Observed, type Scrape } from '../../doctor/facts.ts';
+import { isQuorate, metric, Missing, type ReportedState, type Observed, type Scrape } from '../../doctor/facts.ts';
 import type { StatusResponse } from '#core/gen/rpc.ts';
 
 const QUOTA = 'etcd_server_quota_backend_bytes';
 
-export function stateOf(status: Observed<StatusResponse>, scrape: Observed<Scrape>): Observed<MemberState> {
+export function stateOf(status: Observed<StatusResponse>, scrape: Observed<Scrape>): Observed<ReportedState> {
   if (status instanceof Missing) return scrape instanceof Missing ? status : stateInMetrics(scrape, status);
   return {
     version: status.version,
@@ -23,7 +23,7 @@ export function stateOf(status: Observed<StatusResponse>, scrape: Observed<Scrap
   };
 }
 
-function stateInMetrics(scrape: Scrape, status: Missing): MemberState {
+function stateInMetrics(scrape: Scrape, status: Missing): ReportedState {
   const version = scrape.metrics.get('etcd_server_version')?.[0]?.labels['server_version'] ?? '';
   const alarms = (scrape.metrics.get('etcd_debugging_server_alarms') ?? [])
     .filter(({ value }) => value > 0)

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { PageCache } from '#adapters/platform/page-cache.ts';
+import { PageCacheMonitor } from '#adapters/platform/page-cache.ts';
 
 const MB = 1024 ** 2;
 
 function setUp(fileBytes: number, availableBytes: number) {
   const state = { nowMs: 0, readBytes: 0, fileBytes, availableBytes };
-  const cache = new PageCache(() => state.fileBytes, {
+  const cache = new PageCacheMonitor(() => state.fileBytes, {
     nowMs: () => state.nowMs,
     diskReadBytes: () => state.readBytes,
     availableBytes: () => state.availableBytes,

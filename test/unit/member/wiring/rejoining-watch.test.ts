@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { MessageType } from '#core/gen/raftpb.ts';
 import { RejoiningWatch, type RejoiningWatchDeps } from '#member/wiring/rejoining-watch.ts';
 import { newMessage } from '#core/raft/messages.ts';
-import { Rejoining } from '#core/raft/rejoining.ts';
+import { RejoiningRules } from '#core/raft/rejoining.ts';
 import type { RejoiningRole } from '#core/raft/types.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
@@ -72,7 +72,7 @@ it("does not decide its role from the member list of the vote request's sender a
 });
 
 it('makes each new other voter wait two terms for the vote', () => {
-  const rejoining = new Rejoining({ isLearner: false, otherOfTwo: REMOVED });
+  const rejoining = new RejoiningRules({ isLearner: false, otherOfTwo: REMOVED });
   const isTooEarly = (from: bigint, term: number): boolean =>
     rejoining.isTooEarly({ ...newMessage(MessageType.MsgVote, SELF), from, term });
   expect(isTooEarly(REMOVED, 3)).toBe(true);

@@ -39,7 +39,7 @@ export class KnownPages {
   }
 }
 
-export class PageCache {
+export class ThreadPageCache {
   /** Buffers of evicted blocks, kept because allocation costs more than a read. */
   readonly spareBlocks: Uint8Array[] = [];
   #newest: KnownPages | undefined;

@@ -4,7 +4,7 @@
  *
  * The file is read, not mapped. If it has been truncated, a read fails, whereas access to a map would kill the process.
  */
-import type { KnownPages, PageCache } from './page-cache.ts';
+import type { KnownPages, ThreadPageCache } from './page-cache.ts';
 import { readFully } from '../page-format.ts';
 
 /** Pages read at once (read-ahead) when access is sequential. */
@@ -58,10 +58,10 @@ export class PageFile {
   readonly #fd: number;
   /** Shared with other views of the same commit. */
   readonly known: KnownPages;
-  readonly #cache: PageCache;
+  readonly #cache: ThreadPageCache;
 
-  /** `commit`: see PageCache.open. */
-  constructor(fd: number, pageBytes: number, cache: PageCache, commit: string) {
+  /** `commit`: see ThreadPageCache.open. */
+  constructor(fd: number, pageBytes: number, cache: ThreadPageCache, commit: string) {
     this.#fd = fd;
     this.pageBytes = pageBytes;
     this.#cache = cache;

@@ -9,7 +9,7 @@ import { LmdbCursor } from '../cursor.ts';
 import type { StoredTable } from '../environment.ts';
 import { lastRow } from '../last-row.ts';
 import { getLong, isLongKey } from '../long-keys.ts';
-import { PageCache } from './page-cache.ts';
+import { ThreadPageCache } from './page-cache.ts';
 import { PageFile } from './page-file.ts';
 import { DB_PAGE_COUNTS, DB_ROOT, NO_PAGE_MIN } from '../page-format.ts';
 import type { StoredPages } from '../shared-pages.ts';
@@ -23,7 +23,7 @@ class TreeRows implements StoredRows {
   readonly #roots = new Map<string, number>();
   readonly #scratch = new Map<StoredTable, TreeCursor>();
 
-  constructor({ fd, file, txn, pageBytes, mainRoot }: StoredPages, cache: PageCache) {
+  constructor({ fd, file, txn, pageBytes, mainRoot }: StoredPages, cache: ThreadPageCache) {
     this.#file = new PageFile(fd, pageBytes, cache, `${file}/${txn}`);
     const tables = new TreeCursor(this.#file, rootOf(mainRoot));
     for (let isRow = tables.seek(new Uint8Array(1)); isRow; isRow = tables.next()) {
@@ -69,7 +69,7 @@ function rootOf(page: number): number | undefined {
 export class PageView implements BackendView {
   readonly #rows: TreeRows;
 
-  constructor(pages: StoredPages, cache = new PageCache()) {
+  constructor(pages: StoredPages, cache = new ThreadPageCache()) {
     this.#rows = new TreeRows(pages, cache);
   }
 

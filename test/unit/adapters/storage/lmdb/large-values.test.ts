@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { LargeValues } from '#adapters/storage/lmdb/reader/large-values.ts';
-import { PageCache } from '#adapters/storage/lmdb/reader/page-cache.ts';
+import { ThreadPageCache } from '#adapters/storage/lmdb/reader/page-cache.ts';
 import { PageFile } from '#adapters/storage/lmdb/reader/page-file.ts';
 import { LARGE_VALUE_START } from '#adapters/storage/lmdb/tree-pages.ts';
 
@@ -12,7 +12,7 @@ function setUp() {
   const random = new SeededRandom(1);
   const content = Buffer.alloc(PAGES * PAGE_BYTES).map(() => random.below(256));
   const reads: number[] = [];
-  const file = new PageFile(-1, PAGE_BYTES, new PageCache(), '');
+  const file = new PageFile(-1, PAGE_BYTES, new ThreadPageCache(), '');
   file.readBytes = (into, length, page) => {
     const bytes = content.subarray(page * PAGE_BYTES, page * PAGE_BYTES + length);
     into.set(bytes);

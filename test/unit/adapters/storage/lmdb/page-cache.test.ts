@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type LmdbBackend, openLmdbBackend } from '#adapters/storage/lmdb/backend.ts';
-import { PageCache } from '#adapters/storage/lmdb/reader/page-cache.ts';
+import { ThreadPageCache } from '#adapters/storage/lmdb/reader/page-cache.ts';
 import { PageView } from '#adapters/storage/lmdb/reader/page-view.ts';
 import { PageFile } from '#adapters/storage/lmdb/reader/page-file.ts';
 import { commit, defragment } from '../../../../conformance/backend/support.ts';
@@ -15,11 +15,11 @@ const keyOf = (row: number): Buffer => Buffer.from(`key ${row}`);
 
 let dir: string;
 let backend: LmdbBackend;
-let cache: PageCache;
+let cache: ThreadPageCache;
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'quorate-page-cache-'));
   backend = openLmdbBackend({ path: join(dir, 'data.mdb'), noSync: true });
-  cache = new PageCache();
+  cache = new ThreadPageCache();
 });
 afterEach(() => {
   vi.restoreAllMocks();
