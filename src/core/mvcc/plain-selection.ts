@@ -3,7 +3,18 @@ import { unreachable } from '../base/assert.ts';
 import { EMPTY } from '../base/bytes.ts';
 import type { Reader } from './backend.ts';
 import type { LiveScan } from './live-scan.ts';
-import { fetchKeyValue, hasFilters, passes, visitKeyValue, withoutValue, type Demand, type KeyValueTaker, type RangeQuery, type SelectedKey, type Selection } from './range.ts';
+import {
+  fetchKeyValue,
+  hasFilters,
+  passes,
+  visitKeyValue,
+  withoutValue,
+  type Demand,
+  type KeyValueTaker,
+  type RangeQuery,
+  type SelectedKey,
+  type Selection,
+} from './range.ts';
 import { REVISION_BYTES, revisionMain } from './revision.ts';
 
 /** Values are fetched in bursts of this many keys, because each switch between index and values makes LMDB seek again. */

@@ -8,7 +8,19 @@ import { DEAD, END, type LiveScan } from './live-scan.ts';
 import type { ScanReader } from './overlay.ts';
 import { type Part, countParts, scanParts, wholeOf } from './parts.ts';
 import { PlainSelection } from './plain-selection.ts';
-import { fetchKeyValue, hasFilters, readRevision, visitKeyValue, withoutValue, type KeyValueTaker, type RangeQuery, type RangeResult, type RangeSource, type RemainingWork, type Selection } from './range.ts';
+import {
+  fetchKeyValue,
+  hasFilters,
+  readRevision,
+  visitKeyValue,
+  withoutValue,
+  type KeyValueTaker,
+  type RangeQuery,
+  type RangeResult,
+  type RangeSource,
+  type RemainingWork,
+  type Selection,
+} from './range.ts';
 import type { Snapshot } from './snapshot.ts';
 import { SortedSelection, isInScanOrder } from './sorted-selection.ts';
 

@@ -9,7 +9,18 @@ import type { Reader, ValueVisitor } from './backend.ts';
 import type { KeyVersion } from './key-index.ts';
 import type { LiveScan } from './live-scan.ts';
 import type { Part } from './parts.ts';
-import { hasFilters, passes, visitKeyValue, withoutValue, type Demand, type RangeQuery, type RangeSource, type RemainingWork, type SelectedKey, type Selection } from './range.ts';
+import {
+  hasFilters,
+  passes,
+  visitKeyValue,
+  withoutValue,
+  type Demand,
+  type RangeQuery,
+  type RangeSource,
+  type RemainingWork,
+  type SelectedKey,
+  type Selection,
+} from './range.ts';
 import { SlicedSort } from './sliced-sort.ts';
 import { ValueOrder } from './value-order.ts';
 import { WorkMeter } from './visitors.ts';

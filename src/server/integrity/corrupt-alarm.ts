@@ -5,5 +5,7 @@ import type { ServerCore } from '../core.ts';
 
 /** Once the alarm is applied, no member applies writes until an operator clears it. */
 export function raiseCorruptAlarm(core: Pick<ServerCore, 'proposeInternal'>, memberID: bigint): Promise<unknown> {
-  return core.proposeInternal(composed({ alarm: { action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.CORRUPT } }));
+  return core.proposeInternal(
+    composed({ alarm: { action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.CORRUPT } }),
+  );
 }

@@ -189,8 +189,9 @@ export class DivergenceCheck {
     const { core, logger } = this.#deps;
     const fields = { 'first-index': from + 1, 'last-index': to };
     logger.error('members got different results, and no majority agrees; raising the CORRUPT alarm', fields);
-    raiseCorruptAlarm(core, UNKNOWN_MEMBER)
-      .catch((error: unknown) => logger.warn('failed to raise an alarm', { alarm: 'CORRUPT', error: String(error) }));
+    raiseCorruptAlarm(core, UNKNOWN_MEMBER).catch((error: unknown) =>
+      logger.warn('failed to raise an alarm', { alarm: 'CORRUPT', error: String(error) }),
+    );
   }
 
   #broadcast(note: Note): void {

@@ -66,7 +66,8 @@ export class Committer {
   #prepareSlice(operations: Operations, sliceMsMax: number): boolean {
     const startMs = performance.now();
     const othersMs = startMs - this.#sliceEndMs;
-    const sliceMs = othersMs < IDLE_ITERATION_MS ? SLICE_MS : Math.min(grownSlice(SLICE_GROWTH.commit, othersMs), sliceMsMax);
+    const sliceMs =
+      othersMs < IDLE_ITERATION_MS ? SLICE_MS : Math.min(grownSlice(SLICE_GROWTH.commit, othersMs), sliceMsMax);
     while (operations.next()) {
       this.#prepare(operations.table, operations.key, operations.value);
       this.#sliceEndMs = performance.now();

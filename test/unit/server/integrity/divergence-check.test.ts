@@ -127,7 +127,11 @@ test.each(['', 'null', '{"baselines":7}', '{"baselines":[],"summary":{"index":1,
   'the malformed digest attachment %j is ignored',
   (text) => {
     const entries = [{ type: 0, term: 0, index: 0, data: utf8Encode(text) }];
-    const note = decodeNote({ ...newMessage(MessageType.MsgSnapStatus, 1n), context: utf8Encode('digest'), entries }) as ReceivedNote | undefined;
+    const note = decodeNote({
+      ...newMessage(MessageType.MsgSnapStatus, 1n),
+      context: utf8Encode('digest'),
+      entries,
+    }) as ReceivedNote | undefined;
     expect([note?.kind, note?.baselines, note?.summary]).toEqual(['digest', undefined, undefined]);
   },
 );

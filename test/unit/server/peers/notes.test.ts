@@ -25,7 +25,12 @@ test.each<Readonly<{ note: Note | MembersNote; hex: string }>>([
     hex: '080b10021801200028003000400050005863620d6d656d626572732071756572796800',
   },
   {
-    note: { kind: 'members response', runId: 99, members: [MEMBER], progress: { logTerm: 2, lastIndex: 9, appliedIndex: 8 } },
+    note: {
+      kind: 'members response',
+      runId: 99,
+      members: [MEMBER],
+      progress: { logTerm: 2, lastIndex: 9, appliedIndex: 8 },
+    },
     hex: '080b100218012000280230093a3f08001000180022377b226964223a312c227065657255524c73223a5b2270225d2c226e616d65223a2261222c22636c69656e7455524c73223a5b2263225d7d40085000586362106d656d6265727320726573706f6e73656800',
   },
 ])('a $note.kind keeps its encoding', ({ note, hex }) => {

@@ -128,7 +128,10 @@ export class ComparedCluster {
 
   #deliver(): void {
     for (let message = this.inFlight.shift(); message !== undefined; message = this.inFlight.shift()) {
-      const [member, note] = [this.members[Number(message.to) - 1] as ComparedMember, decodeNote(message) as ReceivedNote];
+      const [member, note] = [
+        this.members[Number(message.to) - 1] as ComparedMember,
+        decodeNote(message) as ReceivedNote,
+      ];
       member.received.push(note);
       if (!member.isSilent) member.check.receive(note);
     }
