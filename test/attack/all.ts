@@ -15,9 +15,9 @@ export const ALL_ATTACKS: readonly Attack[] = [
   ...TLS_ATTACKS,
 ];
 
-/** Throws for a name that there is not. */
+/** Throws for an unknown name. */
 export function attackNamed(name: string): Attack {
   const found = ALL_ATTACKS.find((attack) => attack.name === name);
-  if (found === undefined) throw new Error(`no attack ${name}; there are ${ALL_ATTACKS.map((a) => a.name).join(', ')}`);
+  if (found === undefined) throw new Error(`unknown attack ${name}; choose from: ${ALL_ATTACKS.map((a) => a.name).join(', ')}`);
   return found;
 }

@@ -1,15 +1,15 @@
-/** What an attack is: something that one process does to a server while a well-behaved client goes on working with it. */
+/** An attack is hostile traffic that one process sends to a test server, while a well-behaved client keeps using it. */
 
 export interface AttackTarget {
   readonly clientPort: number;
   readonly peerPort: number;
-  /** In hexadecimal, as members tell each other. */
+  /** In hexadecimal, as in the peer protocol's headers. */
   readonly clusterId: string;
   readonly memberId: string;
   readonly version: string;
 }
 
-/** What the attacker counted; printed beside what the server made of it. */
+/** The attacker's counters, printed next to the server's results. */
 export class Tally {
   readonly counts: Record<string, number> = {};
 
@@ -21,41 +21,41 @@ export class Tally {
 export interface AttackRun {
   readonly target: AttackTarget;
   readonly tally: Tally;
-  /** Its time runs from the first call on. */
+  /** Starts the attack's timer on the first call. */
   begin(): void;
   isOver(): boolean;
-  /** Resolves when it is. */
+  /** Resolves when the attack's time is up. */
   readonly over: Promise<void>;
 }
 
 export interface Limits {
-  /** How far anonymous memory may rise above what it was before, in MB. */
+  /** The maximum growth of the server's anonymous memory, in MB. */
   readonly memoryMb: number;
-  /** The longest that a request of the well-behaved client may take. */
+  /** The maximum latency of a request of the well-behaved client. */
   readonly worstMs: number;
 }
 
 export interface Attack {
   readonly name: string;
-  /** One line for the table. */
+  /** A one-line description for the report. */
   readonly what: string;
   readonly limits?: Partial<Limits>;
-  /** Servers with TLS on the client port. */
+  /** The server has TLS on the client port. */
   readonly isTls?: boolean;
-  /** Flags beyond those that every server gets; attacks with the same flags share a server. */
+  /** Additional server flags. Attacks with the same flags share a server. */
   readonly flags?: readonly string[];
-  /** Keys of 1 MB that are there before. */
+  /** The number of 1 MB keys to write beforehand. */
   readonly largeKeys?: number;
   /** Authentication is on, with user root and password `right`. */
   readonly isAuth?: boolean;
-  /** Why there is nothing to compare it with in etcd. */
+  /** Why the attack does not run against etcd. */
   readonly notOnEtcd?: string;
-  /** Takes until `isOver`, or less. */
+  /** Runs until `isOver` at the latest. */
   run(run: AttackRun): Promise<void>;
 }
 
 /**
- * For servers under test, which may share two slow cores with other tests, and with their attacker. Node lets garbage grow for a
- * while where there is memory; what would grow without an end passes this limit within a second or two.
+ * The limits are generous, because the server may share two slow cores with the attacker and other tests, and Node
+ * collects garbage lazily. Unbounded growth still exceeds the memory limit within two seconds.
  */
 export const DEFAULT_LIMITS: Limits = { memoryMb: 600, worstMs: 8000 };

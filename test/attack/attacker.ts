@@ -1,4 +1,7 @@
-/** The process that attacks. Started with the name of the attack, how long it takes in ms, and its target as JSON; prints its tally. */
+/**
+ * The attacker process. Its arguments are the attack's name, the duration in ms and the target as JSON. It prints its
+ * counters.
+ */
 import { attackNamed } from './all.ts';
 import { Tally, type AttackTarget } from './attack.ts';
 
@@ -8,7 +11,7 @@ const tally = new Tally();
 const durationMs = Number(durationText);
 let untilMs = Infinity;
 const { promise: over, resolve: end } = Promise.withResolvers<void>();
-// What an attack needs it may make first, however long that takes.
+// An attack may do its setup before the timer starts.
 const begin = (): void => {
   if (untilMs !== Infinity) return;
   untilMs = performance.now() + durationMs;

@@ -1,4 +1,6 @@
-/** Attacks as tests: each a second long, against quorate alone; `npm run attack` takes longer, and has all of them. */
+/**
+ * Runs attacks as tests, for one second each and only against quorate. `npm run attack` runs all of them for longer.
+ */
 import { afterAll, describe, expect, it } from 'vitest';
 import { attackNamed } from './all.ts';
 import { table } from './report.ts';
@@ -9,7 +11,7 @@ const DURATION_MS = 1000;
 const TEST_TIMEOUT_MS = 90_000;
 
 export function describeAttacks(title: string, names: readonly string[]): void {
-  describe(`attacks ${title}: memory stays bounded, others are served`, () => {
+  describe(`memory stays bounded and other clients are served under attacks ${title}`, () => {
     const series = new Series('quorate', DURATION_MS);
     const outcomes: Outcome[] = [];
 

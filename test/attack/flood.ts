@@ -1,4 +1,4 @@
-/** Connections that an attacker opens, writes to as fast as they take it, and opens again when they are closed. */
+/** An attacker's connections: each is written to at the maximum rate, and reopened when the server closes it. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,9 +8,9 @@ export interface FloodOptions {
   readonly connections: number;
   /** Written once to each connection. */
   readonly greeting?: Uint8Array;
-  /** What is written next, again and again; undefined: nothing more, the connection stays. */
+  /** Returns the next bytes to write, or undefined to keep the connection open without writing. */
   readonly next?: (step: number) => Uint8Array | undefined;
-  /** Whether the attacker takes what the server answers. */
+  /** Whether the attacker reads the server's responses. */
   readonly reads?: boolean;
   readonly port?: number;
   /** Pause between two writes. */
@@ -30,7 +30,7 @@ async function one(run: AttackRun, options: FloodOptions): Promise<void> {
   }
 }
 
-/** undefined: refused. */
+/** Resolves to undefined if the connection is refused. */
 export async function connect(
   run: AttackRun,
   { port = run.target.clientPort, reads = false, from }: Pick<FloodOptions, 'port' | 'reads' | 'from'>,
@@ -60,7 +60,7 @@ async function work(run: AttackRun, options: FloodOptions, socket: net.Socket): 
       isGone = true;
       resolve();
     };
-    // One that reads nothing does not see the end: it notices when it writes.
+    // An attacker that does not read only notices the close when it writes.
     socket.on('close', done).on('end', done);
   });
   if (greeting !== undefined) socket.write(greeting);
@@ -77,6 +77,6 @@ async function work(run: AttackRun, options: FloodOptions, socket: net.Socket): 
   }
   if (isGone) tally.add('closed');
   socket.destroy();
-  // One that is thrown out does not come back at once.
+  // Pause before reconnecting.
   if (isGone) await sleep(5);
 }

@@ -1,4 +1,4 @@
-/** The client that is to be served whatever others do: puts a key, reads it and lists keys, one request after the other. */
+/** The client that must be served during an attack. It puts a key, reads it and lists keys, sequentially. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
 import { RawClient } from '../support/raw-client.ts';
@@ -15,13 +15,13 @@ export interface Served {
   readonly failed: readonly string[];
   readonly worstMs: number;
   readonly medianMs: number;
-  /** Of requests on a connection of their own, with what it takes to make one. */
+  /** The worst latency of a request on a new connection, including the connection setup. */
   readonly worstNewMs: number;
 }
 
 export interface GoodClientOptions {
   readonly endpoint: string;
-  /** The authority of the server's certificate. */
+  /** The CA of the server's certificate. */
   readonly ca?: string | undefined;
   readonly token?: string | undefined;
 }
@@ -41,7 +41,7 @@ export class GoodClient {
     this.#client = this.#connect();
   }
 
-  /** Forgets what it has measured so far. */
+  /** Resets the measurements. */
   restart(): void {
     this.#took = [];
     this.#tookNew = [];
@@ -94,7 +94,7 @@ export class GoodClient {
       await this.#timed(this.#took, async () => {
         const { kvs } = await this.#client.range({ key: 'good' }, { timeoutMs: TIMEOUT_MS });
         const value = Buffer.from(kvs[0]?.value ?? '').toString();
-        if (value !== String(n)) throw new Error(`read ${value} where ${n} was written`);
+        if (value !== String(n)) throw new Error(`read ${value} after writing ${n}`);
       });
       await this.#timed(this.#took, async () => {
         const { kvs } = await this.#client.range({ key: 'listed/', range_end: 'listed0' }, { timeoutMs: TIMEOUT_MS });

@@ -1,4 +1,4 @@
-/** gRPC calls as frames, for attackers who do not follow the rules of a client library. */
+/** gRPC calls as raw frames, for attacks that a client library would not send. */
 import { F, PREFACE, T, block, data, frame, headers, message, settings, uint32 } from '../support/h2-frames.ts';
 
 export const RANGE = '/etcdserverpb.KV/Range';
@@ -8,10 +8,10 @@ export const WATCH = '/etcdserverpb.Watch/Watch';
 
 export const GREETING = Buffer.concat([PREFACE, settings()]);
 
-/** The client takes no byte of any answer. */
+/** A zero window, so that the server cannot send any response data. */
 export const GREETING_WITHOUT_WINDOW = Buffer.concat([PREFACE, settings([4, 0])]);
 
-/** As wide as it can be: only the socket holds the server back. */
+/** Maximal windows, so that only the socket applies backpressure. */
 export const GREETING_WITH_ALL_WINDOWS = Buffer.concat([
   PREFACE,
   settings([4, 0x7fff_ffff]),
@@ -28,7 +28,7 @@ export function call(n: number, path: string, request: Uint8Array): Buffer {
   return Buffer.concat([headers(id, block(path)), data(id, message(request))]);
 }
 
-/** A call whose client still has something to say. */
+/** A call whose request stream stays open. */
 export function openCall(n: number, path: string, ...requests: Uint8Array[]): Buffer {
   const id = streamId(n);
   return Buffer.concat([headers(id, block(path)), ...requests.flatMap((bytes) => dataFrames(id, message(bytes)))]);
@@ -36,7 +36,7 @@ export function openCall(n: number, path: string, ...requests: Uint8Array[]): Bu
 
 const FRAME_BYTES = 16_384;
 
-/** The bytes in DATA frames of the largest size that a server must take. */
+/** Splits the bytes into DATA frames of the largest size that a server must accept. */
 export function dataFrames(id: number, bytes: Uint8Array, lastFlags = 0): Buffer[] {
   const out: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += FRAME_BYTES) {
@@ -50,7 +50,7 @@ export function reset(n: number): Buffer {
   return frame(T.RstStream, 0, streamId(n), uint32(8));
 }
 
-/** `count` pieces made by `make`, numbered on from `step` rounds of the same size. */
+/** Concatenates `count` results of `make`, numbered from `step * count`. */
 export function batch(step: number, count: number, make: (n: number) => Uint8Array): Buffer {
   return Buffer.concat(Array.from({ length: count }, (_, i) => make(step * count + i)));
 }

@@ -1,6 +1,6 @@
 import { describeAttacks } from './declare.ts';
 
-describeAttacks('by plain HTTP over HTTP/2', [
+describeAttacks('with plain HTTP over HTTP/2', [
   'h2-metrics',
   'h2-metrics-unread',
   'h2-health-resets',

@@ -1,6 +1,6 @@
 import { describeAttacks } from './declare.ts';
 
-describeAttacks('by HTTP/1.1, TLS and on the peer port', [
+describeAttacks('on HTTP/1.1, TLS and the peer port', [
   'slow-headers',
   'idle-connections',
   'pipelined-metrics',

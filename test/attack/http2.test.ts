@@ -1,6 +1,6 @@
 import { describeAttacks } from './declare.ts';
 
-describeAttacks('by HTTP/2 and gRPC', [
+describeAttacks('on HTTP/2 and gRPC', [
   'rapid-reset',
   'made-you-reset',
   'continuation-flood',

@@ -1,4 +1,4 @@
-/** `npm run attack`: every attack against quorate and a real etcd, longer than the tests do it. */
+/** `npm run attack`: runs every attack against quorate and etcd, for longer than the tests do. */
 import { parseArgs } from 'node:util';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';
@@ -42,7 +42,7 @@ async function main(): Promise<number> {
         const outcome = await series.run(attack);
         outcomes.push(outcome);
         console.log(table([outcome]));
-        // What etcd makes of it is for comparison only.
+        // etcd's results are for comparison only.
         if (kind === 'quorate') faults.push(...faultsOf(outcome).map((fault) => `${attack.name}: ${fault}`));
       } catch (error) {
         console.log(String(error));

@@ -1,4 +1,4 @@
-/** Outcomes as lines for people. */
+/** Formats outcomes as a table. */
 import Table from 'cli-table3';
 import type { Outcome } from './run.ts';
 

@@ -1,4 +1,4 @@
-/** A server that is attacked: started as its attacks need it, and asked afterwards whether it is well. */
+/** A server under attack: started with the attack's configuration, and health-checked afterwards. */
 import * as grpc from '@grpc/grpc-js';
 import { AuthClient } from '../support/auth-client.ts';
 import { type Authority, CertificateFolder } from '../support/certificates.ts';
@@ -36,7 +36,7 @@ export class Rig {
     this.token = token;
   }
 
-  /** For attacks of the same kind as this one: see keyOf. */
+  /** The server can be reused for attacks with the same keyOf(). */
   static async start(kind: ServerKind, attack: Attack): Promise<Rig> {
     const folder = attack.isTls === true ? new CertificateFolder() : undefined;
     const authority = await folder?.authority('attack');
@@ -73,14 +73,14 @@ export class Rig {
     client.close();
   }
 
-  /** Rejects unless /health says so, soon: what the attacker left behind may have to be cleared away first. */
+  /** Rejects unless /health succeeds soon. The server may first have to clean up after the attacker. */
   async healthy(): Promise<void> {
     const url = `${this.server.clientUrl}/health`;
     const deadlineMs = Date.now() + HEALTHY_AGAIN_MS;
     for (;;) {
       const { status, body } = this.ca === undefined ? await http(url) : await secureGet(url, { ca: this.ca });
       if (status === 200) return;
-      if (Date.now() > deadlineMs) throw new Error(`/health answered ${status} ${body}`);
+      if (Date.now() > deadlineMs) throw new Error(`/health returned ${status} ${body}`);
     }
   }
 
@@ -101,7 +101,7 @@ async function tlsFlags(authority: Authority | undefined): Promise<string[]> {
   return [`--cert-file=${certFile}`, `--key-file=${keyFile}`];
 }
 
-/** Resolves with a token of root. */
+/** Resolves to a token for root. */
 async function turnAuthOn(client: RawClient): Promise<string> {
   const auth = new AuthClient(client);
   await auth.addUser('root', ROOT_PASSWORD);

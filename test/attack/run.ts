@@ -1,4 +1,4 @@
-/** One attack on one server, and what became of the server and of its well-behaved client. */
+/** Runs one attack on one server, and measures the server's memory and the well-behaved client's latency. */
 import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import type { Rig } from './rig.ts';
 
 const MEMORY_EVERY_MS = 25;
 const SETTLE_MS = 300;
-/** For an attacker that does not end when it should. */
+/** How long an attacker may overrun before it is killed. */
 const ATTACKER_GRACE_MS = 20_000;
 const FATAL_MB = 3000;
 
@@ -46,17 +46,17 @@ export async function runAttack(attack: Attack, rig: Rig, durationMs: number): P
   } catch (error) {
     await memory.stop().catch(() => 0);
     await client.stop();
-    const reason = memory.peakMb > FATAL_MB ? `killed, for it passed ${FATAL_MB} MB` : String(error);
+    const reason = memory.peakMb > FATAL_MB ? `killed after exceeding ${FATAL_MB} MB` : String(error);
     throw new Error(`${attack.name} on ${server.kind}: ${reason}\n${server.logTail(20)}`, { cause: error });
   }
 }
 
-/** What an outcome has against it; empty: nothing. */
+/** The limits that an outcome violates. Empty if it passes. */
 export function faultsOf({ limits, baselineMb, peakMb, served, tally }: Outcome): string[] {
   const faults = (tally['connections'] ?? 0) > 0 ? [] : ['the attacker did nothing'];
   const roseMb = peakMb - baselineMb;
   if (roseMb > limits.memoryMb) faults.push(`memory rose by ${roseMb.toFixed(0)} MB, limit ${limits.memoryMb}`);
-  if (served.requests < 2) faults.push(`only ${served.requests} requests of the good client were answered`);
+  if (served.requests < 2) faults.push(`only ${served.requests} requests of the good client got a response`);
   const [failure] = served.failed;
   if (failure !== undefined) faults.push(`${served.failed.length} requests of the good client failed: ${failure}`);
   const worstMs = Math.max(served.worstMs, served.worstNewMs);
@@ -77,7 +77,7 @@ function watchMemory(server: ServerProcess): { stop(): Promise<number>; readonly
   const watch = async (): Promise<number> => {
     for (;;) {
       peakMb = Math.max(peakMb, await anonymousMb(server));
-      // Before it takes the memory of everything else on this machine.
+      // Kill the server before it exhausts the machine's memory.
       if (peakMb > FATAL_MB) await server.kill();
       if (isOver) return peakMb;
       await sleep(MEMORY_EVERY_MS);
@@ -109,7 +109,7 @@ function attacker(attack: Attack, target: AttackTarget, durationMs: number): Pro
     child.once('close', (code, signal) => {
       clearTimeout(timer);
       if (code === 0) resolve(JSON.parse(out) as Record<string, number>);
-      else reject(new Error(`the attacker ended with ${code ?? signal}: ${problems.slice(-2000)}`));
+      else reject(new Error(`the attacker exited with ${code ?? signal}: ${problems.slice(-2000)}`));
     });
   });
 }

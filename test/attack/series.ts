@@ -1,4 +1,4 @@
-/** Several attacks in a row, with as few servers as they can share. */
+/** Runs several attacks in sequence, reusing servers where possible. */
 import type { ServerKind } from '../support/server-process.ts';
 import type { Attack } from './attack.ts';
 import { Rig } from './rig.ts';
@@ -20,7 +20,7 @@ export class Series {
     return runAttack(attack, rig, this.#durationMs);
   }
 
-  /** The server is not used for the attacks to come. */
+  /** Stops the current server. Later attacks start a new one. */
   async stop(): Promise<void> {
     await this.#rig?.rig.stop();
     this.#rig = undefined;

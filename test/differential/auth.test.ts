@@ -1,4 +1,7 @@
-/** Random changes of users, roles and permissions, and requests of these users, on etcd and on quorate: every outcome is the same. */
+/**
+ * Random changes to users, roles and permissions, and requests by those users, must have the same outcomes on etcd and
+ * quorate.
+ */
 import { afterEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '#core/base/random.ts';
 import { AuthClient, type Permission } from '../support/auth-client.ts';
@@ -7,7 +10,7 @@ import { RawClient, RpcError } from '../support/raw-client.ts';
 import { etcdBinDir, NO_ETCD, startEtcd } from '../support/real-etcd.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
-/** AUTH_SEED and AUTH_OPS choose another run. */
+/** AUTH_SEED and AUTH_OPS select a different run. */
 const RUNS = process.env['AUTH_SEED'] === undefined ? [1, 2] : [Number(process.env['AUTH_SEED'])];
 const OPERATIONS = Number(process.env['AUTH_OPS'] ?? 400);
 const USERS = ['u0', 'u1', 'u2', 'root'];
@@ -15,14 +18,14 @@ const ROLES = ['r0', 'r1', 'r2', 'root'];
 const PASSWORDS = ['p0', 'p1'];
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 /**
- * For etcd: until it next commits to its database, up to 100 ms later, it now and then lets a user do what he could do long ago
- * (seen on 3.5.30 in every other run of 3000 operations of seed 1, never with this).
+ * Until its next backend commit, up to 100 ms later, etcd sometimes grants a permission that was revoked long ago. On
+ * 3.5.30 this affects half of the runs of seed 1 with 3,000 operations, and none with this flag.
  */
 const SOON = '--backend-batch-interval=1ms';
 const PERMISSIONS_MAX = 12;
 const LEASES = [11, 12, 13];
 
-/** What is asked for: of which service, by whom (undefined: nobody). */
+/** One request: its service, method and user (undefined for an anonymous request). */
 interface Step {
   readonly service: string;
   readonly method: string;
@@ -32,7 +35,7 @@ interface Step {
 
 class Generator {
   readonly #random: SeededRandom;
-  /** How many permissions a role may have by now. */
+  /** An upper bound on each role's number of permissions. */
   readonly #granted = new Map<string, number>();
 
   constructor(seed: number) {
@@ -44,15 +47,15 @@ class Generator {
     const as = kind % 20 === 0 ? undefined : this.#pick(USERS);
     if (kind < 45) return { service: 'KV', ...this.#kv(), as };
     if (kind < 55) return { service: 'Lease', ...this.#lease(), as };
-    // Mostly by root, so that there are changes.
+    // Mostly as root, so that the changes succeed.
     const administrator = this.#random.below(8) === 0 ? as : 'root';
     const step = { service: 'Auth', ...this.#admin(), as: administrator };
     return step.method === 'RoleGrantPermission' ? this.#within(step) : step;
   }
 
   /**
-   * Go sorts more than twelve permissions in a way that leaves open how those of the same key stand: before a role has so many
-   * it is deleted.
+   * Go's sort is unstable above 12 elements, which leaves the order of permissions on one key undefined. A role is
+   * therefore deleted before it has that many.
    */
   #within(step: Step): Step {
     const { name } = step.request as { name: string };
@@ -126,7 +129,7 @@ class Generator {
       [1, 'UserList', {}],
       [2, 'RoleAdd', { name: role }],
       [1, 'RoleDelete', { role }],
-      // What it shows of root differs between the versions.
+      // RoleGet of root differs between etcd versions.
       [2, 'RoleGet', { role: role === 'root' ? 'r0' : role }],
       [1, 'RoleList', {}],
       [8, 'RoleGrantPermission', { name: role === 'root' ? 'r1' : role, perm }],
@@ -141,7 +144,7 @@ class Generator {
   }
 }
 
-/** One of the two servers, and who is logged in there. */
+/** One of the two servers, and its users' tokens. */
 class Side {
   readonly server: ServerProcess;
   readonly #client: RawClient;
@@ -163,7 +166,7 @@ class Side {
     await auth.call('AuthEnable');
   }
 
-  /** What came of it, as text: without what differs between the servers anyhow. */
+  /** Returns the outcome as text, without the fields that always differ between servers. */
   async step({ service, method, request, as }: Step): Promise<string> {
     const token = as === undefined ? undefined : await this.#tokenOf(as);
     if (as !== undefined && token === undefined) return 'not logged in';
@@ -173,7 +176,7 @@ class Side {
     return outcome;
   }
 
-  /** For the message of a failure. */
+  /** For failure messages. */
   async permissionsOf(name: string): Promise<string> {
     const root = new AuthClient(this.#client, await this.#tokenOf('root'));
     const { roles } = await root.call<{ roles: string[] }>('UserGet', { name });
@@ -199,7 +202,7 @@ class Side {
     await this.server.stop();
   }
 
-  /** With whichever password is the right one now; undefined: with none. */
+  /** Logs in with the user's current password. Undefined if no password works. */
   async #tokenOf(name: string): Promise<string | undefined> {
     for (const password of PASSWORDS) {
       if (this.#tokens.has(name)) break;
@@ -229,16 +232,16 @@ async function shownOf(call: Promise<object>): Promise<string> {
   }
 }
 
-/** Keys of a lease come in any order. */
+/** The keys of a lease are unordered. */
 function withoutHeaders({ keys, ...rest }: Record<string, unknown>): object {
   const sorted = (keys as Uint8Array[] | undefined)?.map((key) => Buffer.from(key).toString('latin1')).sort();
   return { ...rest, keys: sorted };
 }
 
 const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
-if (reason !== undefined) console.info(`skipped: authentication on both: ${reason}`);
+if (reason !== undefined) console.info(`skipped: comparison of authentication with etcd: ${reason}`);
 
-describe.skipIf(reason !== undefined)('authentication on both', () => {
+describe.skipIf(reason !== undefined)('random auth changes and requests', () => {
   let sides: Side[] = [];
 
   afterEach(async () => {
@@ -246,7 +249,7 @@ describe.skipIf(reason !== undefined)('authentication on both', () => {
     sides = [];
   });
 
-  test.each(RUNS)('seed %i', { timeout: 600_000 }, async (seed) => {
+  test.each(RUNS)('have the same outcomes on etcd and quorate (seed %i)', { timeout: 600_000 }, async (seed) => {
     const flags = ['--bcrypt-cost=4'];
     const servers = await Promise.all([startEtcd({ flags: [...flags, SOON] }), startQuorate({ flags })]);
     sides = servers.map((server) => new Side(server));
@@ -264,7 +267,7 @@ describe.skipIf(reason !== undefined)('authentication on both', () => {
       seen.set(what, (seen.get(what) ?? 0) + 1);
     }
     expect(await quorate.hash()).toBe(await etcd.hash());
-    // It was about something.
+    // The run must have exercised both successes and denials.
     expect(seen.get('OK')).toBeGreaterThan(OPERATIONS / 4);
     expect(seen.get('7 etcdserver: permission denied')).toBeGreaterThan(OPERATIONS / 40);
   });

@@ -6,7 +6,9 @@ import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { Operation } from './operation.ts';
 import { caseText, generate, type Pair, replay, shrinkFailure } from './session.ts';
 
-/** The short run; `node test/differential/main.ts --ops 100000` is the long one. SEED and OPS choose another. */
+/**
+ * The short run. `node test/differential/main.ts --ops 100000` is the long one. SEED and OPS select a different run.
+ */
 const SEED = Number(process.env['SEED'] ?? 1);
 const OPS = Number(process.env['OPS'] ?? 2_000);
 const REGRESSIONS = join(import.meta.dirname, 'regressions');
@@ -21,30 +23,31 @@ const SLICED_QUORATE = [
   join(ROOT, 'src/main.ts'),
 ];
 
-async function expectNoDifference(pair: Pair, count: number, restarts: boolean): Promise<void> {
-  const failure = await generate({ pair, seed: SEED, count, restarts, onProgress: () => {} });
-  if (!failure) return;
+/** Fails with a shrunk case at the first difference. Otherwise resolves to the number of compared operations. */
+async function expectNoDifference(pair: Pair, count: number, restarts: boolean): Promise<number> {
+  expect(count, 'OPS').toBeGreaterThan(0);
+  let compared = 0;
+  const failure = await generate({ pair, seed: SEED, count, restarts, onProgress: (done) => void (compared = done) });
+  if (!failure) return compared;
   const small = await shrinkFailure(pair, failure, 60_000);
-  expect.fail(`seed ${SEED}: ${small.error.message}\n${caseText(`seed ${SEED}`, small.operations)}`);
+  return expect.fail(`seed ${SEED}: ${small.error.message}\n${caseText(`seed ${SEED}`, small.operations)}`);
 }
 
-describe.skipIf(reason !== undefined)('the same operations', () => {
-  it('give the same on two real etcds, which proves the comparison', { timeout: 120_000 }, async () => {
-    await expectNoDifference(['etcd', 'etcd'], Math.min(OPS, 500), false);
-    expect(SEED).toBeGreaterThanOrEqual(0);
+describe.skipIf(reason !== undefined)('the same random operations', () => {
+  it('give the same results on two etcd servers, so the comparison has no false positives', { timeout: 120_000 }, async () => {
+    const count = Math.min(OPS, 500);
+    expect(await expectNoDifference(['etcd', 'etcd'], count, false)).toBe(count);
   });
 
-  it('give the same on etcd and quorate', { timeout: 600_000 }, async () => {
-    await withBundle(() => expectNoDifference(['etcd', 'quorate'], OPS, true));
-    expect(OPS).toBeGreaterThan(0);
+  it('give the same results on etcd and quorate', { timeout: 600_000 }, async () => {
+    expect(await withBundle(() => expectNoDifference(['etcd', 'quorate'], OPS, true))).toBe(OPS);
   });
 
-  it('and where quorate carries out each write in slices', { timeout: 600_000 }, async () => {
+  it('give the same results when quorate applies each write in several time slices', { timeout: 600_000 }, async () => {
     const before = process.env['QUORATE_COMMAND'];
     process.env['QUORATE_COMMAND'] = JSON.stringify(SLICED_QUORATE);
     try {
-      await expectNoDifference(['etcd', 'quorate'], OPS, false);
-      expect(OPS).toBeGreaterThan(0);
+      expect(await expectNoDifference(['etcd', 'quorate'], OPS, false)).toBe(OPS);
     } finally {
       if (before === undefined) delete process.env['QUORATE_COMMAND'];
       else process.env['QUORATE_COMMAND'] = before;
@@ -52,7 +55,7 @@ describe.skipIf(reason !== undefined)('the same operations', () => {
   });
 
   for (const file of readdirSync(REGRESSIONS).filter((name) => name.endsWith('.json'))) {
-    it(`gave a difference once: ${file}`, { timeout: 60_000 }, async () => {
+    it(`give the same results on etcd and quorate in the stored regression ${file}`, { timeout: 60_000 }, async () => {
       const { operations } = JSON.parse(readFileSync(join(REGRESSIONS, file), 'utf8')) as { operations: Operation[] };
       expect(operations.length).toBeGreaterThan(0);
       expect((await replay(['etcd', 'quorate'], operations))?.error.message).toBeUndefined();

@@ -1,11 +1,11 @@
 import { SeededRandom } from '#core/base/random.ts';
 import type { JsonMessage, JsonValue, Operation, RevisionRef } from './operation.ts';
 
-/** Bytes that keys are made of: few, so that operations meet; the extremes, because they are special in ranges. */
+/** Keys use few distinct bytes, so that operations collide. 0x00 and 0xff are special in ranges. */
 const KEY_BYTES = ['\x00', 'a', 'b', 'c', '\x7f', '\xff'];
 const STREAMS = 3;
 const LEASES = 6;
-/** Never ends during a run: expiry would come at a different moment on each side. */
+/** No lease expires during a run, because it would expire at a different time on each side. */
 const LEASE_TTL = 100_000;
 
 /** Random operations; the same seed gives the same sequence. */
@@ -60,7 +60,7 @@ export class Generator {
   }
 
   #key(): string {
-    // An empty key now and then: it must be refused.
+    // Occasionally an empty key, which must be refused.
     if (this.#chance(0.005)) return '';
     const length = this.#pick([1, 1, 2, 2, 2, 3]);
     return Array.from({ length }, () => this.#pick(KEY_BYTES)).join('');
@@ -72,7 +72,7 @@ export class Generator {
     return `v${this.#values++}`;
   }
 
-  /** Mostly a usable end; sometimes one that makes the range empty. */
+  /** Usually a valid range end, and sometimes one that makes the range empty. */
   #rangeEnd(): string | undefined {
     const kind = this.#random.below(10);
     if (kind < 4) return undefined;
@@ -140,7 +140,7 @@ export class Generator {
   }
 
   #deleteRange(): JsonMessage {
-    // Whole-keyspace deletes stay rare, or there would be nothing to work on.
+    // Deletes of the entire keyspace stay rare, so that the store has data.
     const range_end = this.#chance(0.6) ? undefined : this.#rangeEnd();
     return {
       key: this.#key(),
@@ -210,8 +210,8 @@ export class Generator {
 }
 
 /**
- * A txn that deletes all keys from one on and keeps the value or the lease of a key that it puts: etcd does not see the two as
- * a duplicate, and panics if the delete comes first. Such puts keep nothing here.
+ * Removes ignore_value and ignore_lease from the puts of a txn that has an open-ended delete. etcd does not detect the
+ * overlap as a duplicate key, and panics if the delete comes first.
  */
 function withoutEtcdsEnd(txn: JsonMessage): JsonMessage {
   const ops: JsonMessage[] = [];

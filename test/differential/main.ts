@@ -8,12 +8,12 @@ import type { Operation } from './operation.ts';
 import { caseText, type Failure, generate, type Pair, replay, shrinkFailure } from './session.ts';
 
 /**
- * Sends random operations to two servers at the same time and compares every answer, every watch event and HashKV.
+ * Sends random operations to two servers at the same time and compares every response, every watch event and HashKV.
  *
  *   node test/differential/main.ts --ops 100000 --seed 7              etcd and quorate
- *   node test/differential/main.ts --ops 20000 --second etcd          etcd and etcd: is the comparison itself sound?
+ *   node test/differential/main.ts --ops 20000 --second etcd          etcd and etcd, to validate the comparison
  *   node test/differential/main.ts --ops 2000 --round-trip 40         at a follower of three members, 40 ms apart
- *   node test/differential/main.ts --replay case.json                 a case that was printed before
+ *   node test/differential/main.ts --replay case.json                 a stored failing case
  */
 const { values } = parseArgs({
   options: {

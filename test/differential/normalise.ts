@@ -13,16 +13,16 @@ import { etcdBinDir, etcdIsAtLeast } from '../support/real-etcd.ts';
 import { show } from '../support/stream-inbox.ts';
 import { RPCS, type RpcName } from './operation.ts';
 
-/** Since 3.7 etcd leaves the lease out where only keys are asked for. */
+/** Since 3.7 etcd omits the lease from keys_only responses. */
 const KEYS_LACK_LEASES = etcdBinDir() !== undefined && etcdIsAtLeast('3.7');
 
-/** An answer in a form that must be equal on both sides. */
+/** A normalised response, which must be equal on both sides. */
 export type Answer =
   { readonly error: string } | { readonly bytes: string; readonly shown: string } | { readonly value: string };
 
 /**
- * The answer without what may differ: the ids of cluster and member and the raft term, remaining times, the order where etcd
- * leaves it open. Where nothing else may differ the bytes are compared, otherwise the decoded message.
+ * Removes what may differ between servers: cluster and member IDs, the Raft term, remaining TTLs, and any order that
+ * etcd leaves undefined. If nothing else may differ, the bytes are compared, and otherwise the decoded message.
  */
 export function normaliseAnswer(rpc: RpcName, request: Plain, bytes: Uint8Array): Answer {
   const { response } = methodShape(RPCS[rpc], rpc);
@@ -38,7 +38,7 @@ export function normaliseAnswer(rpc: RpcName, request: Plain, bytes: Uint8Array)
     return { value: show({ revision: header.revision, ids }) };
   }
   if (rpc === 'HashKV') {
-    // hash_revision came with 3.6.
+    // hash_revision was added in 3.6.
     const { hash, compact_revision, header } = decode(response, bytes) as {
       hash: number;
       compact_revision: bigint;
@@ -49,12 +49,12 @@ export function normaliseAnswer(rpc: RpcName, request: Plain, bytes: Uint8Array)
   return { bytes: Buffer.from(withoutIds(bytes)).toString('hex'), shown: show(decode(response, bytes)) };
 }
 
-/** KEY is the only sort target without equal neighbours: even revisions repeat within one txn. */
+/** KEY is the only sort target without ties: even revisions repeat within one txn. */
 function hasTies(request: RangeRequest): boolean {
   return request.sort_target !== undefined && request.sort_target !== 0;
 }
 
-/** Where more than the ids may differ. */
+/** Whether more than the IDs may differ. */
 function isLoose(request: RangeRequest): boolean {
   return hasTies(request) || (KEYS_LACK_LEASES && request.keys_only === true);
 }
@@ -82,7 +82,7 @@ function untieTxn(request: TxnRequest, response: TxnResponse): void {
   }
 }
 
-/** Brings equal neighbours into key order; of a group that the limit cut, only the number can be compared. */
+/** Puts tied entries into key order. For a tie that the limit truncated, only the number of entries is compared. */
 function untieRange(request: RangeRequest, response: RangeResponse): void {
   if (KEYS_LACK_LEASES && request.keys_only === true) response.kvs = response.kvs.map((kv) => ({ ...kv, lease: 0n }));
   if (!hasTies(request)) return;
@@ -148,7 +148,7 @@ export function withoutIds(bytes: Uint8Array): Uint8Array {
 interface WireField {
   readonly number: number;
   readonly whole: Uint8Array;
-  /** Of a length-delimited field. */
+  /** Set for a length-delimited field. */
   readonly content: Uint8Array | undefined;
 }
 

@@ -2,15 +2,15 @@ import protobuf from 'protobufjs';
 import type { Plain } from '../support/proto-codec.ts';
 
 /**
- * One step of a run, as JSON: it can be printed, stored and replayed. Keys and values are latin1 strings, one character per
- * byte. Revisions are written relative to the state they meet, so that a shrunk run still means something.
+ * One step of a run, as JSON, so that it can be printed, stored and replayed. Keys and values are latin1 strings.
+ * Revisions are relative to the store's state, so that they stay meaningful in a shrunk run.
  */
 export type Operation =
   | { readonly rpc: RpcName; readonly request: JsonMessage }
   | { readonly watch: 'create'; readonly stream: number; readonly request: JsonMessage }
   | { readonly watch: 'cancel'; readonly stream: number; readonly watch_id: number }
   | { readonly watch: 'progress'; readonly stream: number }
-  /** Waits until every watch has got all its events, and compares them. */
+  /** Waits until every watch has received all its events, and compares them. */
   | { readonly step: 'sync' }
   /** Kills both servers and starts them again. */
   | { readonly step: 'restart' };
@@ -38,7 +38,7 @@ export interface JsonMessage {
   readonly [field: string]: JsonValue;
 }
 
-/** What revisions are relative to. */
+/** The base revisions for a RevisionRef. */
 export interface Revisions {
   readonly current: bigint;
   readonly compacted: bigint;

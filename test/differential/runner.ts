@@ -40,34 +40,34 @@ interface OpenWatch {
   /** Empty for a single key, `\x00` for no upper bound. */
   readonly rangeEnd: string;
   readonly dropped: ReadonlySet<TrackedEvent['type']>;
-  /** Events from here on have not been compared yet. */
+  /** Events from this revision on have not been compared yet. */
   from: bigint;
-  /** Cancelled by a compaction: its id stays taken until the client cancels it as well. */
+  /** Cancelled by a compaction. Its ID stays reserved until the client also cancels it. */
   dead: boolean;
 }
 
-/** The stream of the observer: everything that happens, as the first side tells it. */
+/** The stream of the observer, a watch on all keys of the first side. */
 const OBSERVER = -1;
 const WAIT_MS = 10_000;
-/** Longer than etcd takes to move a watch that begins in the past to those that are up to date. */
+/** Longer than etcd takes to sync an unsynced watcher. */
 const CATCH_UP_MS = 250;
-/** Longer than either takes to write to its database what it holds in memory. */
+/** Longer than either server takes to flush buffered writes to its database. */
 const FLUSHED_MS = 1_200;
 const WATCH_CREATE = messageType('etcdserverpb.WatchCreateRequest');
 
-/** Sends operations to two servers, one after the other and each to both at once, and compares what comes back. */
+/** Sends each operation to both servers concurrently, one operation at a time, and compares the responses. */
 export class Runner {
   readonly #a: Side;
   readonly #b: Side;
   readonly #watches: OpenWatch[] = [];
   #current = 1n;
   #compacted = 0n;
-  /** What the observer saw and a watch may still be compared with. */
+  /** The observer's events that a watch may still be compared with. */
   #history: TrackedEvent[] = [];
   #observed = 1n;
   #pastWatchCreatedAt = 0;
   #softCompactionAt = 0;
-  /** The last compaction that was waited for. */
+  /** The last compaction known to be complete. */
   #compactionDoneAt = 0n;
 
   constructor(a: Side, b: Side) {
@@ -91,7 +91,7 @@ export class Runner {
     else await this.#progress(operation.stream);
   }
 
-  /** Compares all that the servers hold at the end: watches, the keys at many revisions, HashKV at many revisions. */
+  /** Compares the final state: watches, and the keys and HashKV at many revisions. */
   async finish(): Promise<void> {
     await this.#sync();
     const first = this.#compacted > 0n ? this.#compacted : 1n;
@@ -114,7 +114,7 @@ export class Runner {
     if (rpc === 'Compact') await this.#beforeCompaction();
     const request = resolveMessage(methodShape(RPCS[rpc], rpc).request, json, this.#revisions);
     let [a, b] = await Promise.all([this.#a.call(rpc, request), this.#b.call(rpc, request)]);
-    // Until the background work of a compaction is done, etcd's hash may differ from what it is afterwards.
+    // etcd's hash may change until the compaction's background work is done.
     for (
       let wait = 0;
       rpc === 'HashKV' && !equal(a, b) && Date.now() < this.#softCompactionAt + 3_000 && wait < 30;
@@ -158,7 +158,7 @@ export class Runner {
       this.#a.stream(stream).control(WAIT_MS),
       this.#b.stream(stream).control(WAIT_MS),
     ]);
-    if (!a && !b) throw new Error(`${what}: neither side answered`);
+    if (!a && !b) throw new Error(`${what}: neither side responded`);
     if (a?.text !== b?.text || !a || !b) throw new Difference(what, a?.text ?? 'nothing', b?.text ?? 'nothing');
     return [a, b];
   }
@@ -205,7 +205,7 @@ export class Runner {
     for (const side of [this.#a, this.#b]) {
       const track = side.stream(stream);
       track.send({ progress_request: {} });
-      // An answer where none may come is found by the next sync.
+      // The next sync detects an unexpected response.
       if (!answered) continue;
       let answer: Control | undefined;
       for (let attempt = 0; !answer && attempt < 20; attempt++) {
@@ -227,7 +227,7 @@ export class Runner {
   async #sync(): Promise<void> {
     const observer = this.#a.stream(OBSERVER);
     const seen = (): readonly TrackedEvent[] => observer.events(0n);
-    // The newest revision is that of the newest event: nothing else makes revisions.
+    // Only events create revisions, so the latest event has the latest revision.
     const newest = (): bigint => seen().at(-1)?.revision ?? this.#observed;
     if (!(await observer.until(() => newest() >= this.#current, WAIT_MS))) {
       throw new Error(`the observer is at ${newest()}, the store at ${this.#current}`);
@@ -240,12 +240,13 @@ export class Runner {
       const [a, b] = [this.#a.stream(stream).pendingControls(), this.#b.stream(stream).pendingControls()];
       if (a.length + b.length > 0)
         throw new Difference(
-          `unexpected answers on stream ${stream}`,
+          `unexpected responses on stream ${stream}`,
           a.map((c) => c.text),
           b.map((c) => c.text),
         );
     }
-    // What no watch can still be waiting for goes; watches that begin in the past are compared from what they were sent.
+    // Drop the events that no watch can still need. Watches with a past start revision are compared on what they
+    // received.
     const needed = this.#compacted;
     this.#history = this.#history.filter((event) => event.revision >= needed);
   }
@@ -274,8 +275,8 @@ export class Runner {
   }
 
   /**
-   * Waits until both have carried out the last compaction, and that is on their disks: one that is resumed at a start answers its hash
-   * at that revision from then on, one that was done before has forgotten it.
+   * Waits until both servers have completed and persisted the last compaction. A compaction that is resumed after a
+   * restart keeps its hash for that revision, whereas one that completed before the restart does not.
    */
   async #compactionsDone(): Promise<void> {
     const revision = this.#compacted;
@@ -294,8 +295,8 @@ export class Runner {
 
   async #restart(): Promise<void> {
     await this.#sync();
-    // A real etcd that dies before its next commit, every 100 ms, may apply the tail of its log with another outcome than it
-    // answered (a put with an unknown lease that has been granted since). Crashes in the middle are another test's business.
+    // If etcd is killed before its next backend commit (every 100 ms), it may replay the tail of its log with a
+    // different outcome, for example a put on a lease that was granted later. Other tests cover crashes in that window.
     await sleep(300);
     await this.#compactionsDone();
     this.#watches.length = 0;
@@ -312,7 +313,7 @@ function covers(watch: OpenWatch, event: TrackedEvent): boolean {
   return event.key >= watch.key && (watch.rangeEnd === '\x00' || event.key < watch.rangeEnd);
 }
 
-/** What etcd up to 3.5 looks for in all puts of a txn before it looks at the ranges, and since 3.6 in their order. */
+/** Errors that etcd up to 3.5 checks for all puts of a txn before any range. Since 3.6 it checks in request order. */
 const PUT_ERROR = /requested lease not found|key not found/;
 const RANGE_ERROR = /required revision (is a future revision|has been compacted)/;
 
@@ -324,7 +325,7 @@ function equal(a: Answer, b: Answer): boolean {
 
 function equalErrors(a: string, b: string): boolean {
   if (a === b) return true;
-  // Of two things that are wrong with a put in a txn, etcd names the lease first since 3.7.
+  // If a put in a txn has both errors, etcd 3.7 reports the lease first.
   if (PUT_ERROR.test(a) && PUT_ERROR.test(b)) return true;
   return (PUT_ERROR.test(a) && RANGE_ERROR.test(b)) || (RANGE_ERROR.test(a) && PUT_ERROR.test(b));
 }

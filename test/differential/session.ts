@@ -13,7 +13,7 @@ export interface Failure {
   readonly error: Error;
 }
 
-/** Runs the operations on a fresh pair of servers; undefined when they agree to the end. */
+/** Runs the operations on a new pair of servers. Resolves to undefined if they agree throughout. */
 export async function replay(pair: Pair, operations: readonly Operation[]): Promise<Failure | undefined> {
   return run(
     pair,
@@ -70,7 +70,7 @@ async function run(
   }
 }
 
-/** A short sequence with the same kind of failure, and what it looks like. */
+/** Finds a shorter sequence that causes the same kind of failure. */
 export async function shrinkFailure(pair: Pair, failure: Failure, budgetMs: number): Promise<Failure> {
   let best = failure;
   await shrink(
@@ -86,7 +86,7 @@ export async function shrinkFailure(pair: Pair, failure: Failure, budgetMs: numb
   return best;
 }
 
-/** The form in which a case is kept: one operation per line. */
+/** The stored form of a case, with one operation per line. */
 export function caseText(name: string, operations: readonly Operation[]): string {
   return `{\n  "name": ${JSON.stringify(name)},\n  "operations": [\n    ${operations.map((op) => JSON.stringify(op)).join(',\n    ')}\n  ]\n}\n`;
 }

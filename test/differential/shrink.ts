@@ -4,8 +4,8 @@ import type { JsonMessage, JsonValue, Operation } from './operation.ts';
 export type Fails = (operations: readonly Operation[]) => Promise<boolean>;
 
 /**
- * A short sequence that still fails: whole operations are left out in ever smaller groups, then the parts of those that are
- * left. Stops at `deadline` (Date.now() time) with the best so far.
+ * Finds a short sequence that still fails, by removing ever smaller groups of operations, and then fields of the
+ * remaining ones. Returns the best result so far at `deadline` (a Date.now() time).
  */
 export async function shrink(
   operations: readonly Operation[],
@@ -25,7 +25,7 @@ async function leaveOutGroups(
   let size = Math.ceil(operations.length / 2);
   while (size >= 1 && Date.now() < deadline) {
     let reduced = false;
-    // From the back: what a failure needs tends to be just before it.
+    // Iterate backwards, because the operations that cause a failure tend to be just before it.
     for (let end = operations.length; end > 0 && Date.now() < deadline; end -= size) {
       const candidate = [...operations.slice(0, Math.max(0, end - size)), ...operations.slice(end)];
       if (candidate.length === 0 || !(await fails(candidate))) continue;

@@ -8,7 +8,7 @@ import { type Answer, normaliseAnswer } from './normalise.ts';
 import { RPCS, type RpcName } from './operation.ts';
 import { WatchTrack } from './watch-track.ts';
 
-/** One of the two servers that are compared, with the watch streams that are open on it. */
+/** One of the two compared servers, and its open watch streams. */
 export class Side {
   readonly server: ServerProcess;
   readonly #streams = new Map<number, WatchTrack>();
@@ -21,7 +21,7 @@ export class Side {
     this.#client = new RawClient(server.endpoint);
   }
 
-  /** With a round trip, the side is a follower among three members that are so far apart. */
+  /** With `roundTripMs`, the side is a follower in a three-member cluster with that latency. */
   static async start(kind: ServerKind, roundTripMs?: number): Promise<Side> {
     if (roundTripMs === undefined) return new Side(await (kind === 'etcd' ? startEtcd() : startQuorate()));
     const cluster = await TestCluster.start([kind, kind, kind], [], { link: { roundTripMs } });

@@ -19,7 +19,7 @@ export interface TrackedEvent {
   readonly text: string;
 }
 
-/** One side's watch stream, taken apart into control responses in order and events by watch id. */
+/** One side's watch stream, split into ordered control responses and events by watch ID. */
 export class WatchTrack {
   readonly #stream: WatchStream;
   readonly #events = new Map<bigint, TrackedEvent[]>();
@@ -47,12 +47,12 @@ export class WatchTrack {
     return this.#events.get(watchId) ?? [];
   }
 
-  /** Forgets the events of a watch that were compared, so that a long run does not grow. */
+  /** Drops a watch's compared events, to bound the memory of a long run. */
   forget(watchId: bigint): void {
     this.#events.delete(watchId);
   }
 
-  /** Forgets everything about a watch id: the next watch with it is another one. */
+  /** Drops all state of a watch ID, so that a new watch can reuse it. */
   release(watchId: bigint): void {
     this.#events.delete(watchId);
     this.#lastRevision.delete(watchId);
@@ -62,13 +62,13 @@ export class WatchTrack {
     return this.#controls;
   }
 
-  /** The next control response, or undefined when none came in time. */
+  /** The next control response, or undefined after the timeout. */
   async control(timeoutMs: number): Promise<Control | undefined> {
     await this.until(() => this.#controls.length > 0, timeoutMs);
     return this.#controls.shift();
   }
 
-  /** Waits until `condition` holds, looking again after each response; false when it did not come to that in time. */
+  /** Waits until `condition` holds, checking after each response. Resolves to false after the timeout. */
   async until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     const deadline = Date.now() + timeoutMs;
     while (!condition()) {

@@ -1,4 +1,7 @@
-/** Controllers that elect a leader among themselves on three members in containers: one holder, hand-over, and never two. */
+/**
+ * Controllers that elect a leader through three members in containers: there is one leader, it fails over, and there
+ * are never two.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RawClient } from '../support/raw-client.ts';
@@ -8,15 +11,15 @@ import { type Contender, ElectionContender, KUBERNETES_TIMES, LeaseContender } f
 import { image, isLong, NO_ENGINE } from './support/engine.ts';
 import { Holders } from './support/holders.ts';
 
-/** With the proportions of Kubernetes', which the long tests take. */
+/** The proportions of Kubernetes' defaults, which the long tests use. */
 const TIMES = isLong ? KUBERNETES_TIMES : { leaseMs: 6000, renewDeadlineMs: 4000, retryMs: 800 };
 const TTL_S = isLong ? 15 : 5;
-/** When the holder stops in order. */
+/** The time limit for a failover after a graceful stop. */
 const HAND_OVER_MS = 15_000;
-/** What a busy machine, an election among the members and a contender's pause between two looks add to a lease. */
+/** A margin on top of the lease for a busy machine, a Raft election and a contender's retry interval. */
 const SLACK_MS = 8000;
 
-describe.skipIf(NO_ENGINE !== undefined)('contenders on three members', { timeout: isLong ? 600_000 : 180_000 }, () => {
+describe.skipIf(NO_ENGINE !== undefined)('client leader election on three members in containers', { timeout: isLong ? 600_000 : 180_000 }, () => {
   let cluster: ContainerCluster;
 
   beforeAll(async () => {
@@ -36,12 +39,12 @@ describe.skipIf(NO_ENGINE !== undefined)('contenders on three members', { timeou
   test.for([
     { kind: 'coordination Leases', start: byLease, leaseMs: TIMES.leaseMs },
     { kind: 'the election service', start: byElection, leaseMs: TTL_S * 1000 },
-  ])('by $kind', async ({ start, leaseMs }) => {
+  ])('with $kind fails over after a stop, a crash and a partition, and never has two leaders', async ({ start, leaseMs }) => {
     const contest = new Contest(cluster, start);
     try {
       await contest.newHolder(undefined, leaseMs + SLACK_MS);
       await sleep(2 * leaseMs);
-      // On a machine without a moment to spare it may once be too late to renew.
+      // On an overloaded machine, one renewal may be late.
       expect(contest.holders.terms.length).toBeLessThanOrEqual(2);
 
       const stopped = await contest.newHolder(undefined, leaseMs + SLACK_MS);
@@ -63,7 +66,7 @@ describe.skipIf(NO_ENGINE !== undefined)('contenders on three members', { timeou
     }
   });
 
-  /** The holder is cut off with the member it talks to, which is made the leader before. */
+  /** Makes the holder's member the Raft leader, and then partitions it together with the holder. */
   async function splitBrain(contest: Contest, holder: string, leaseMs: number): Promise<void> {
     const member = cluster.member(contest.memberOf(holder));
     const others = cluster.others(member);
@@ -73,14 +76,14 @@ describe.skipIf(NO_ENGINE !== undefined)('contenders on three members', { timeou
     await cluster.leader(others);
     await expect.poll(() => leadersOf(cluster.members), { timeout: 30_000 }).toBe(1);
     await sleep(leaseMs);
-    // Whoever is cut off does not come to hold it, however often it asks.
+    // The partitioned contender must never become the holder, however often it retries.
     const next = await contest.newHolder(holder, leaseMs + SLACK_MS);
     expect(contest.memberOf(next)).not.toBe(member.name);
 
     await member.rejoin();
     await cluster.leader();
     await until(
-      'it answers',
+      'the member responds',
       async () => (await member.client.range({ key: 'any' }, { timeoutMs: 1000 })).count === 0n,
     );
     await sleep(leaseMs);
@@ -89,7 +92,7 @@ describe.skipIf(NO_ENGINE !== undefined)('contenders on three members', { timeou
   }
 });
 
-/** How many of them take themselves for the leader. */
+/** The number of members that report themselves as leader. */
 async function leadersOf(members: readonly ContainerMember[]): Promise<number> {
   const each = await Promise.all(members.map((one) => one.metric('etcd_server_is_leader')));
   return each.reduce((sum, one) => sum + one, 0);
@@ -102,7 +105,7 @@ async function moveLeader(cluster: ContainerCluster, to: ContainerMember): Promi
   expect((await cluster.leader()).name).toBe(to.name);
 }
 
-/** Three contenders, each with a member of its own to talk to. */
+/** Three contenders, each connected to a different member. */
 class Contest {
   readonly holders = new Holders();
   readonly #start: (name: string, client: RawClient, holders: Holders) => Contender;
@@ -133,17 +136,17 @@ class Contest {
     return contender;
   }
 
-  /** A new one of its name. */
+  /** Starts a new contender with the same name. */
   restart(name: string): void {
     const client = this.#clients.get(name);
     if (client === undefined) throw new Error(`no ${name}`);
     this.#contenders.set(name, this.#start(name, client, this.holders));
   }
 
-  /** Waits for another one than `old` to hold it. */
+  /** Waits for a holder other than `old`. */
   async newHolder(old: string | undefined, timeoutMs: number): Promise<string> {
     const isNew = (holder: string | undefined): boolean => holder !== undefined && holder !== old;
-    await until(`another holder than ${old}`, () => Promise.resolve(isNew(this.holders.holder)), timeoutMs);
+    await until(`a holder other than ${old}`, () => Promise.resolve(isNew(this.holders.holder)), timeoutMs);
     return this.holders.holder ?? '';
   }
 

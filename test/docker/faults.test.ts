@@ -1,4 +1,4 @@
-/** Three members as containers under load: cut off, paused, killed, deleted, and all of it at once. */
+/** Three members in containers under load, which are partitioned, paused, killed and deleted. */
 import { availableParallelism, loadavg } from 'node:os';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ContinuousLoad } from '../support/continuous-load.ts';
@@ -10,7 +10,7 @@ import { image, isLong, NO_ENGINE } from './support/engine.ts';
 
 const KEYS = 10_000;
 const CYCLES = isLong ? 25 : 5;
-/** A deleted member serves again within this. */
+/** The time within which a deleted member must serve again. */
 const RECOVERY_MS = 5000;
 
 describe.skipIf(NO_ENGINE !== undefined)(
@@ -32,7 +32,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       await cluster.stop();
     });
 
-    test('are cut off one after the other: the others go on, and it catches up', async () => {
+    test('keep serving while the leader and then a follower are partitioned, and each catches up afterwards', async () => {
       const leader = await cluster.leader();
       for (const member of [leader, ...cluster.others(leader).slice(0, 1)]) {
         await member.isolate();
@@ -40,7 +40,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
         await cluster.leader(others);
         await writes(load, 20);
         await expect.poll(() => metricSum(others, 'etcd_server_is_leader'), { timeout: 30_000 }).toBe(1);
-        // It does not take itself for the leader, nor serves what may be old.
+        // The partitioned member steps down, and serves no linearizable read.
         await expect.poll(() => member.metric('etcd_server_is_leader'), { timeout: 30_000 }).toBe(0);
         await expect(member.client.range({ key: 'a' }, { timeoutMs: 1000 })).rejects.toThrow();
         await member.rejoin();
@@ -49,7 +49,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       }
     });
 
-    test('the leader stands still for a while: another one takes over, and it follows', async () => {
+    test('elect a new leader while the leader is paused, and the old leader follows when it resumes', async () => {
       const old = await cluster.leader();
       const others = cluster.others(old);
       const changes = await metricSum(others, 'etcd_server_leader_changes_seen_total');
@@ -66,7 +66,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       await expect.poll(() => metricSum(cluster.members, 'etcd_server_is_leader'), { timeout: 30_000 }).toBe(1);
     });
 
-    test('are killed and started again, the leader among them', async () => {
+    test('keep serving while each member, including the leader, is killed and restarted', async () => {
       for (const member of [await cluster.leader(), cluster.members[0], cluster.members[2]] as ContainerMember[]) {
         await member.kill();
         await cluster.leader(cluster.others(member));
@@ -77,7 +77,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       }
     });
 
-    test(`are deleted and come back on their volumes, ${CYCLES} times, and serve within ${RECOVERY_MS} ms`, async () => {
+    test(`serve within ${RECOVERY_MS} ms when a container is recreated on its volume, ${CYCLES} times`, async () => {
       const times: number[] = [];
       for (let i = 0; i < CYCLES; i++) {
         const member = cluster.members[i % 3] as ContainerMember;
@@ -94,7 +94,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       expect(Math.max(...times) / share).toBeLessThan(RECOVERY_MS);
     });
 
-    test('are all killed at once and started again', async () => {
+    test('recover after all are killed at once and restarted', async () => {
       await Promise.all(cluster.members.map((member) => member.kill()));
       await Promise.all(cluster.members.map((member) => member.start()));
       await cluster.leader();
@@ -103,7 +103,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       await expect.poll(() => metricSum(cluster.members, 'etcd_server_has_leader'), { timeout: 30_000 }).toBe(3);
     });
 
-    test('one loses its volume and is replaced', async () => {
+    test('replicate all data to the replacement of a member that lost its volume', async () => {
       const member = cluster.others(await cluster.leader())[0] as ContainerMember;
       await cluster.replace(member);
       await untilAnswers(member);
@@ -111,7 +111,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       expect(count).toBe(BigInt(KEYS));
     });
 
-    test('after all of it: nothing acknowledged was lost, no read was stale, no watch missed a revision, hashes are equal', async () => {
+    test('after all faults, have equal hashes and no lost write, stale read or missed watch event', async () => {
       await cluster.leader();
       const { violations, writes: written, reads, events, longestGapMs } = await load.stop();
       expect(violations).toEqual([]);
@@ -132,20 +132,20 @@ async function fill(client: RawClient | undefined): Promise<void> {
   }
 }
 
-/** How many times longer everything takes, as more want to run than there are processors; 1 on a machine of one's own. */
+/** The slowdown from other runnable processes per CPU. It is 1 on an idle machine. */
 function shareOfOthers(): number {
   return Math.max(1, (loadavg()[0] ?? 0) / availableParallelism());
 }
 
-/** Until so many more writes were acknowledged. */
+/** Waits until `more` further writes are acknowledged. */
 async function writes(load: ContinuousLoad, more: number): Promise<void> {
   const enough = load.writes + more;
   await until(`${more} more writes are acknowledged`, () => Promise.resolve(load.writes >= enough), 60_000);
 }
 
-/** Linearizable: it has a leader and is not behind. */
+/** Waits for a linearizable read, which shows that the member has a leader and has caught up. */
 async function untilAnswers({ name, client }: ContainerMember): Promise<void> {
-  await until(`${name} answers`, async () => {
+  await until(`${name} responds`, async () => {
     await client.range({ key: 'filled/000000' }, { timeoutMs: 1000 });
     return true;
   });

@@ -1,4 +1,4 @@
-/** The image by itself: what is in it, how it runs, and that it takes the place of etcd's. */
+/** The container image: its contents, how it runs, and its use in place of etcd's image. */
 import { randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { docker, image, inspect, NO_ENGINE } from './support/engine.ts';
 const SIZE_MAX_MB = 170;
 const HEALTHY_MS = 60_000;
 
-describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () => {
+describe.skipIf(NO_ENGINE !== undefined)('the container image', { timeout: 120_000 }, () => {
   let tag = '';
 
   beforeAll(async () => {
@@ -24,7 +24,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
 
   const version = (...entrypoint: string[]): Promise<string> => docker('run', '--rm', ...entrypoint, tag, '--version');
 
-  test('answers --version as quorate and as etcd', async () => {
+  test('prints the same --version output as `quorate` and as `etcd`', async () => {
     const manifest = JSON.parse(await readFile(join(import.meta.dirname, '../../package.json'), 'utf8')) as {
       version: string;
     };
@@ -44,7 +44,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
     }
   });
 
-  describe('without arguments', () => {
+  describe('run without arguments', () => {
     let container: StartedTestContainer;
     let url = '';
 
@@ -72,7 +72,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       expect((await http(`${url}/version`)).body).toMatch(/"etcdserver":"3\.7\.\d+"/);
     });
 
-    test('runs as a user without rights, whose data are in the volume', async () => {
+    test('runs as an unprivileged user, with its data in the volume', async () => {
       const id = container.getId();
       expect(await inspect(id, '{{.Config.User}}')).toBe('65532:65532');
       expect(await inspect(id, '{{range .Mounts}}{{.Type}} {{.Destination}}{{end}}')).toBe('volume /var/lib/quorate');
@@ -80,7 +80,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       expect(status).toBe('65532');
     });
 
-    test('is found healthy by its own check', async () => {
+    test('passes its own Docker HEALTHCHECK', async () => {
       const id = container.getId();
       expect(await docker('exec', id, 'quorate', 'health', '--of-process', '1')).toBe('ok');
       await expect
@@ -91,7 +91,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       );
     });
 
-    test('ends at SIGTERM by itself, with exit code 0', async () => {
+    test('shuts down on SIGTERM with exit code 0', async () => {
       const id = container.getId();
       await docker('stop', '--time', '20', id);
       expect(await inspect(id, '{{.State.ExitCode}}')).toBe('0');
@@ -99,7 +99,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
     });
   });
 
-  test('serves its dashboard where that is asked for', async () => {
+  test('serves the dashboard with --enable-ui', async () => {
     const name = `quorate-ui-${randomUUID()}`;
     try {
       await docker('run', '--detach', '--name', name, tag, '--enable-ui');
@@ -113,7 +113,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
   const hasEtcd = etcdBinDir() !== undefined;
   if (!hasEtcd) console.warn(`skipped: ${NO_ETCD}`);
 
-  describe.skipIf(!hasEtcd)('for kubeadm', () => {
+  describe.skipIf(!hasEtcd)("in place of kubeadm's etcd", () => {
     const name = `quorate-kubeadm-${randomUUID()}`;
     let dir = '';
 
@@ -127,7 +127,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       await rm(dir, { recursive: true });
     });
 
-    /** As the kubelet would, from kubeadm's manifest. */
+    /** Starts the container as the kubelet would from kubeadm's manifest. */
     async function start(): Promise<void> {
       const pki = join(dir, 'pki', 'node-etcd-1');
       const volumes = ['--volume', `${dir}/data:/var/lib/etcd`, '--volume', `${pki}:/etc/kubernetes/pki/etcd:ro`];
@@ -137,7 +137,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       await expect.poll(() => docker(...ready), { timeout: 60_000, interval: 500 }).toBe('ok');
     }
 
-    /** With a certificate, or without. */
+    /** Reads a key, with or without a client certificate. */
     const get = (key: string, withCertificate = true): Promise<string> => {
       const program = `
         const file = (name) => require('node:fs').readFileSync('/etc/kubernetes/pki/etcd/' + name);
@@ -150,20 +150,20 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
       return docker('exec', name, 'node', '--eval', program);
     };
 
-    test('it runs with the command line of its static pod, on a directory of root', async () => {
+    test("runs with the static pod's command line, on a data directory owned by root", async () => {
       await start();
       expect(await docker('exec', name, 'quorate', 'health', '--url', 'http://127.0.0.1:2381/livez')).toBe('ok');
       expect(await docker('exec', name, 'quorate', 'health', '--of-process', '1')).toBe('ok');
       await docker('rm', '--force', name);
     });
 
-    test.each(['etcdctl', 'etcdutl'])("it has etcd's %s, and its etcd is still quorate", async (tool) => {
+    test.each(['etcdctl', 'etcdutl'])("the kubeadm variant includes etcd's %s, while its `etcd` command is quorate", async (tool) => {
       const kubeadm = await image('kubeadm');
       expect(await docker('run', '--rm', '--entrypoint', tool, kubeadm, 'version')).toContain(`${tool} version: 3.`);
       expect(await docker('run', '--rm', '--entrypoint', 'etcd', kubeadm, '--version')).toContain('quorate Version');
     });
 
-    test('and goes on with the data of the etcd that was there', async () => {
+    test('migrates and serves the data directory of the previous etcd', async () => {
       await rm(join(dir, 'data'), { recursive: true });
       const etcd = await startEtcd({ name: 'node-1', dataDir: join(dir, 'data') });
       const client = new RawClient(etcd.endpoint);
@@ -180,7 +180,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the image', { timeout: 120_000 }, () =
   });
 });
 
-/** Its certificates; the image gets those of the one member. */
+/** The certificate plan for the single member. */
 const PKI_PLAN = { name: 'node', size: 1, tls: true, network: '', image: '' };
 
 const PKI = '/etc/kubernetes/pki/etcd';

@@ -1,6 +1,6 @@
 /**
- * scripts/kind-up and kind-down with the real engine, and with stand-ins for kind and kubectl that only note how they were called:
- * everything up to the Kind cluster itself, which test/kind covers.
+ * scripts/kind-up and kind-down with a real Docker engine, and with stubs for kind and kubectl that record their
+ * arguments. test/kind covers the Kind cluster itself.
  */
 import { execFile } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -70,7 +70,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
   const containers = async (): Promise<string[]> =>
     (await docker('ps', '--all', '--filter', `name=${NAME}-etcd`, '--format', '{{.Names}}')).split('\n').sort();
 
-  test('up: three members with certificates, then the cluster, then its nodes', async () => {
+  test('kind-up starts three members with TLS, creates the Kind cluster and waits for its nodes', async () => {
     const said = await script('kind-up', '--tls', '--members', '3', '--image', tag);
     expect(said).toContain('done.');
     expect(await containers()).toEqual([1, 2, 3].map((i) => `${NAME}-etcd-${i}`));
@@ -85,7 +85,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     expect(parse(readFileSync(`${calls}.config`, 'utf8'))).toMatchObject({ kind: 'Cluster', name: NAME });
   });
 
-  /** As the API server would: by the certificate that Kind's node gets. */
+  /** Connects like the API server, with the certificate that the Kind node gets. */
   async function client(withCertificate: boolean): Promise<RawClient> {
     const pki = (file: string): Buffer => readFileSync(join(REPO, '.cache/kind', NAME, 'api-server', file));
     const address = await inspect(
@@ -97,7 +97,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     return new RawClient(`${address}:2379`, options, grpc.credentials.createSsl(pki('ca.crt'), ...own));
   }
 
-  test('the members form a cluster that only the certificate opens', async () => {
+  test('the members form a cluster that requires a client certificate', async () => {
     const apiServer = await client(true);
     await apiServer.put({ key: '/registry/x', value: 'x' });
     const { members } = await apiServer.memberList();
@@ -114,7 +114,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     stranger.close();
   });
 
-  test('up again, with the cluster there, leaves it as it is', async () => {
+  test('a second kind-up keeps the existing cluster and its data', async () => {
     const before = called().length;
     await docker('stop', `${NAME}-etcd-1`);
     await script('kind-up', '--tls', '--members', '3', '--image', tag);
@@ -133,12 +133,12 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
       options: ['--tls', '--members', '3', '--config', 'deploy/kind/mutual-tls.yaml', '--', '--enable-ui'],
       reason: 'runs without --enable-ui',
     },
-  ])('up $options refuses the existing cluster', async ({ options, reason }) => {
+  ])('kind-up $options refuses an existing cluster that was created with other options', async ({ options, reason }) => {
     await expect(script('kind-up', ...options)).rejects.toThrow(reason);
     expect(await containers()).toHaveLength(3);
   });
 
-  test('up replaces a removed container, but not a removed volume', async () => {
+  test('kind-up recreates a removed container, but fails if its volume is gone', async () => {
     const up = (): Promise<string> => script('kind-up', '--tls', '--members', '3', '--image', tag);
     await docker('rm', '--force', `${NAME}-etcd-3`);
     expect(await up()).toContain('done.');
@@ -147,7 +147,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     await expect(up()).rejects.toThrow(`the volume of ${NAME}-etcd-3 is gone`);
   });
 
-  test('down removes containers, volumes and files', async () => {
+  test('kind-down removes containers, volumes and files', async () => {
     await script('kind-down');
     expect(called().at(-1)).toBe(`kind delete cluster --name ${NAME}`);
     expect(await containers()).toEqual(['']);
@@ -155,7 +155,7 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     expect(() => readFileSync(join(REPO, '.cache/kind', NAME, 'kind-config.yaml'))).toThrow('ENOENT');
   });
 
-  test('a program that is missing is named', async () => {
+  test('kind-up names a missing program and its download URL', async () => {
     const bin = join(dir, 'bin');
     await mkdir(bin);
     for (const program of ['bash', 'dirname', 'node', 'docker']) {

@@ -1,4 +1,7 @@
-/** The pods of deploy/kubernetes/statefulset.yaml as containers: its command lines, its user, its restrictions, names as in Kubernetes. */
+/**
+ * Runs the pods of deploy/kubernetes/statefulset.yaml as containers, with the same command lines, user, restrictions
+ * and host names.
+ */
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { docker, image, NO_ENGINE } from './support/engine.ts';
@@ -34,7 +37,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the pods of the StatefulSet', { timeou
     await docker('network', 'rm', network);
   });
 
-  test('become ready by the probes, and one cluster', async () => {
+  test('pass their probes and form one cluster', async () => {
     for (const pod of PODS) {
       for (const path of ['livez', 'readyz']) {
         const probe = ['exec', containerOf(pod), 'quorate', 'health', '--url', `http://127.0.0.1:2381/${path}`];

@@ -1,4 +1,7 @@
-/** The pod of deploy/kubernetes/without-volume.yaml as a container, whose data vanish with it again and again; its bucket is a folder here. */
+/**
+ * Runs the pod of deploy/kubernetes/without-volume.yaml as a container that repeatedly loses its data. A directory
+ * replaces the S3 bucket.
+ */
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { docker, image, NO_ENGINE } from './support/engine.ts';
@@ -29,7 +32,7 @@ describe.skipIf(NO_ENGINE !== undefined)('a pod without a volume', { timeout: 18
       .then((answer) => answer.text()).then(console.log)`);
   const inBase64 = (text: string): string => Buffer.from(text).toString('base64');
 
-  test('has its data again after each end', async () => {
+  test('restores its data from the backup each time its container is deleted', async () => {
     const args = podArguments('without-volume.yaml', 'quorate-small-0').map((arg) =>
       arg.replace(/s3:.*/, 'file:///backup/quorate'),
     );
@@ -48,7 +51,7 @@ describe.skipIf(NO_ENGINE !== undefined)('a pod without a volume', { timeout: 18
         .then((text) => console.log(text.match(/^quorate_backup_(is_writer|behind_seconds) .*$/gm).sort().join()))`;
       const isWritten = 'quorate_backup_behind_seconds 0,quorate_backup_is_writer 1';
       await expect.poll(() => inside(state), { timeout: 30_000, interval: 200 }).toBe(isWritten);
-      // Without a word, and its anonymous volume with it.
+      // Kills the container, and deletes its anonymous volume.
       await docker('rm', '--force', '--volumes', container);
     }
   });

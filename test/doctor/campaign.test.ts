@@ -28,14 +28,14 @@ test.concurrent.for<[ServerKind, FaultName[], RegExp[]]>([
   for (const finding of expected) expect(findings).toContainEqual(expect.stringMatching(finding));
 });
 
-test.concurrent('doctor finds a split although its token is valid on one side only', async () => {
+test.concurrent('doctor detects a split cluster although its auth token is valid on only one side', async () => {
   const plan = { ...planOf(three('quorate'), ['split']), access: 'login' } as const;
   const { outcome, detail, findings } = await runRound(plan, { hasLongTimeouts: true });
   expect(outcome, detail).toBe('passed');
   expect(findings).toContainEqual(expect.stringContaining('form different clusters'));
 });
 
-test.concurrent('every claim about a healthy cluster holds', async () => {
+test.concurrent('every claim of doctor about a healthy cluster is confirmed by experiment', async () => {
   const { outcome, detail, findings, trials } = await runRound(planOf(three('quorate'), []));
   expect(outcome, [detail, ...findings].join('\n')).toBe('passed');
   expect(trials).toEqual(
@@ -46,7 +46,7 @@ test.concurrent('every claim about a healthy cluster holds', async () => {
 test.concurrent.for<[FaultName, CheckName[], RegExp]>([
   ['certificate-without-key', ['certificates', 'restart'], /ended before it was ready/],
   ['plaintext-client-port', ['authentication'], /served a key without credentials/],
-])('the trials refute a report that passes %s', async ([fault, passed, refutation]) => {
+])('the campaign detects a falsified doctor report that hides the fault %s', async ([fault, passed, refutation]) => {
   const findings = [{ status: 'ok', members: ['m0'], evidence: 'fine' }] as const;
   const tamper = (report: Report): Report => ({
     ...report,

@@ -7,7 +7,7 @@ import type { RawClient } from '../support/raw-client.ts';
 import type { Cluster, Member } from './cluster.ts';
 import type { FaultName } from './plan.ts';
 
-/** What the faults leave for the trials to know. */
+/** The state of the injected faults that the trials need. */
 export interface Injected {
   /** Members that run but do not respond. */
   readonly hanging: Member[];
@@ -15,7 +15,7 @@ export interface Injected {
   endSlowDisks?: () => Promise<number>;
 }
 
-/** Enough to keep the slow syncs of one examination below 1% of all. */
+/** Enough fast writes to keep the slow syncs during one doctor run below 1% of all syncs. */
 const FAST_WRITES = 2500;
 const FAST_MS_MAX = 120_000;
 

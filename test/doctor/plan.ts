@@ -38,7 +38,7 @@ export interface Plan extends Shape {
   readonly seed: number;
   /** The index of the member that each fault affects. Member 0 leads when the faults begin. */
   readonly faults: ReadonlyMap<FaultName, number>;
-  /** Which trial goes first if only one can be made. */
+  /** Which trial runs if restarts and the fault-tolerance trial exclude each other. */
   readonly prefersRestarts: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** One round: starts a cluster, injects the faults, runs doctor, and tries its claims. */
+/** One round: starts a cluster, injects the faults, runs doctor, and tests its claims. */
 import { messageOf } from '#core/base/thrown.ts';
 import type { Report } from '#tools/doctor/checks.ts';
 import { quorateCommand } from '../support/quorate-process.ts';
@@ -19,7 +19,7 @@ export interface RoundOptions {
   readonly doctor?: readonly string[] | undefined;
   /** For faults that leave every member responding, if the round must yield certain findings. */
   readonly hasLongTimeouts?: boolean;
-  /** Alters the report before it is tried, to test the trials themselves. */
+  /** Alters the report before its claims are tested, to test the trials themselves. */
   readonly tamper?: (report: Report) => Report;
 }
 
@@ -28,7 +28,7 @@ export interface RoundResult {
   readonly outcome: 'passed' | 'false claim' | 'false alarm' | 'error';
   readonly detail: string;
   readonly trials: readonly string[];
-  /** Doctor's findings from notes upwards. */
+  /** Doctor's findings with severity `note` or higher. */
   readonly findings: readonly string[];
 }
 

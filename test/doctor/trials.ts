@@ -1,6 +1,6 @@
 /**
- * Tries what a report claims. Only the report decides which trials are made, and only their outcomes decide whether a
- * claim was false, so a trial also catches unforeseen combinations of faults.
+ * Tests a report's claims by experiment. Only the report decides which trials run, and only their outcomes decide
+ * whether a claim was false, so the trials also catch unforeseen combinations of faults.
  */
 import { join } from 'node:path';
 import { messageOf } from '#core/base/thrown.ts';

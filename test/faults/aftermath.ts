@@ -12,7 +12,7 @@ import { LOCKS } from './traffic/locks.ts';
 const EVERYTHING = { key: '\0', range_end: Uint8Array.of(0) };
 const POLL_MS = 50;
 
-/** Every member serves a linearizable read and says that it is healthy. Returns the newest revision. */
+/** Waits until every member serves a linearizable read and reports itself healthy. Returns the latest revision. */
 export async function expectHealthy(cluster: FaultCluster, history: History, timeoutMs: number): Promise<number> {
   const revisions = await Promise.all(
     cluster.members.map((member) =>
@@ -30,7 +30,7 @@ export async function expectHealthy(cluster: FaultCluster, history: History, tim
 
 /** Clears the NOSPACE alarms that a full disk has raised. */
 export async function disarm(cluster: FaultCluster, timeoutMs: number): Promise<void> {
-  await within(timeoutMs, 'an alarm cannot be taken back', async () => {
+  await within(timeoutMs, 'an alarm cannot be cleared', async () => {
     for (const { client } of cluster.members) {
       const { alarms } = await client.alarm({ action: 'GET', alarm: 'NOSPACE' }, { timeoutMs: 1000 });
       for (const { memberID } of alarms) {
@@ -75,7 +75,7 @@ export async function agreedLedger(
   const hashes = await Promise.all(members.map(({ client }) => client.hashKv(revision, { timeoutMs: 10_000 })));
   const told = hashes.map(({ hash, compact_revision }) => `${hash}, compacted at ${compact_revision}`);
   hold(new Set(told).size === 1, 'HashKV', () => `at ${revision}: ${told.join('; ')}`);
-  // -1: never.
+  // -1 means that nothing was compacted.
   const compacted = Math.max(0, Number(hashes[0]?.compact_revision));
   expectCompacted(compacted, history);
   const histories = await Promise.all(members.map((member) => historyOf(member, compacted + 1, revision)));
@@ -85,7 +85,7 @@ export async function agreedLedger(
   for (const [i, own] of histories.entries()) {
     const longer = own.length > kept.length ? own : kept;
     const at = longer.findIndex((_, n) => shown(own[n]) !== shown(kept[n]));
-    hold(at < 0, 'all members hold the same', () => `${members[i]?.name}: ${shown(own[at])}, not ${shown(kept[at])}`);
+    hold(at < 0, 'members have identical histories', () => `${members[i]?.name}: ${shown(own[at])}, not ${shown(kept[at])}`);
   }
   const ledger = new Ledger(events, revision);
   if (compacted > 0) await Promise.all(members.map((member) => expectContents(member, ledger, compacted)));
@@ -95,16 +95,16 @@ export async function agreedLedger(
 /** The compaction revision was requested by a client, and no acknowledged compaction is lost. */
 function expectCompacted(compacted: number, { compactions }: History): void {
   const isAsked = compacted === 0 || compactions.some(({ revision }) => revision === compacted);
-  hold(isAsked, 'compacted without being asked', () => `at ${compacted}`);
+  hold(isAsked, 'unrequested compaction', () => `at ${compacted}`);
   const lost = compactions.find(({ revision, returnMs }) => returnMs < Infinity && revision > compacted);
-  hold(lost === undefined, 'a compaction acknowledged and lost', () => `${shown(lost)}, but it is at ${compacted}`);
+  hold(lost === undefined, 'acknowledged compaction lost', () => `${shown(lost)}, but it is at ${compacted}`);
 }
 
 /** A compaction preserves the state at its revision. */
 async function expectContents({ client, name }: Member, ledger: Ledger, revision: number): Promise<void> {
   const { kvs } = await client.range({ ...EVERYTHING, revision }, { timeoutMs: 10_000 });
   const [own, expected] = [kvs.map(entryOf), ledger.range('', '\uffff', revision)].map(shown);
-  hold(own === expected, 'what there was at the compaction', () => `${name} at ${revision}: ${own}, not ${expected}`);
+  hold(own === expected, 'state at the compaction revision', () => `${name} at ${revision}: ${own}, not ${expected}`);
 }
 
 async function revisionOf({ client }: Member): Promise<number> {
@@ -118,7 +118,7 @@ async function historyOf({ client }: Member, from: number, revision: number): Pr
   const events: WatchedEvent[] = [];
   while ((events.at(-1)?.entry.mod ?? Math.max(1, from - 1)) < revision) {
     const response = await stream.next(20_000);
-    if (response.canceled) throw new Error(`the history is not to be had: ${response.cancel_reason}`);
+    if (response.canceled) throw new Error(`cannot read the history: ${response.cancel_reason}`);
     for (const { type, kv, prev_kv } of response.events) {
       events.push({ type, entry: entryOf(kv), prev: prev_kv && entryOf(prev_kv) });
     }

@@ -19,7 +19,7 @@ export interface ClusterOptions {
   readonly network: Network;
   readonly heartbeatMs: number;
   readonly electionMs: number;
-  /** Logs go here, a file for each member. */
+  /** The directory for the logs, one file per member. */
   readonly directory: string;
   readonly flags?: readonly string[];
   /** The first member's data is on a volume that can be filled, if this machine can mount one. */
@@ -108,7 +108,7 @@ export class FaultCluster extends Cluster<Member> {
     return new Member(name, address, volume === undefined ? dataDir : join(dataDir, 'data'), volume);
   }
 
-  /** Starts a member for the first time; resolves when it serves. */
+  /** Starts a member for the first time, and resolves when it is ready. */
   async launch(member: Member, state: 'new' | 'existing'): Promise<void> {
     const { mixed, heartbeatMs, electionMs, flags = [], directory } = this.options;
     const { listenPeerUrl, peerUrl, listenClientUrl } = member.address;
@@ -133,7 +133,7 @@ export class FaultCluster extends Cluster<Member> {
     member.id = header.member_id;
   }
 
-  /** Resolves when it serves; it must have ended. */
+  /** Restarts a member that has exited, and resolves when it is ready. */
   async restart(member: Member): Promise<void> {
     member.paused = false;
     await member.server?.restart();
@@ -154,7 +154,7 @@ export class FaultCluster extends Cluster<Member> {
     member.server?.signal('SIGCONT');
   }
 
-  /** Ends a member for good. */
+  /** Stops a member permanently. */
   async drop(member: Member): Promise<void> {
     this.members.splice(this.members.indexOf(member), 1);
     await member.stop();

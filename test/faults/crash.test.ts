@@ -6,7 +6,7 @@ import { CrashFaults } from './crash/round.ts';
 const ROUNDS = Number(process.env['ROUNDS'] ?? 15);
 const SEED = Number(process.env['SEED'] ?? 1);
 
-it('kill -9 under load loses nothing that was acknowledged', { timeout: 30_000 + ROUNDS * 8_000 }, async () => {
+it('kill -9 under load loses no acknowledged write', { timeout: 30_000 + ROUNDS * 8_000 }, async () => {
   const faults = new CrashFaults('quorate');
   expect(await runCampaign(faults, { seed: SEED, rounds: ROUNDS })).toEqual([]);
   console.info(faults.summary());

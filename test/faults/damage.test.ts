@@ -9,7 +9,7 @@ beforeEach(({ skip }) => {
 });
 
 test(
-  '20 faults yield no wrong response and lose no write, and clusters repair themselves',
+  '20 disk faults cause no wrong response or lost write, and the clusters repair themselves',
   { timeout: 900_000 },
   async () => {
     const faults = new DamageFaults({ kind: 'quorate', faults: 20, scenarios: ['damage'] });
@@ -19,10 +19,10 @@ test(
   },
 );
 
-test('a cluster serves all its data again after reads have failed on all members', { timeout: 200_000 }, async () => {
+test('a cluster serves all its data again after disk reads have temporarily failed on all members', { timeout: 200_000 }, async () => {
   const faults = new DamageFaults({ kind: 'quorate', faults: 1, scenarios: ['unreadable'] });
   expect(await runCampaign(faults, { seed: 97, rounds: 1 })).toEqual([]);
-  // This fault once made all three members set their intact databases aside.
+  // Under this fault, no member may discard its intact database.
   expect(faults.outcomes[0]?.description).toMatch(/^EIO on read of database from 8192 for 1\d{4} ms.* on m1\+m2\+m3/);
   expect(faults.outcomes[0]?.isMiss).toBe(false);
 });

@@ -8,7 +8,7 @@ export interface HandOver {
   readonly nextTermMs: number;
   /** The longest time without an acknowledged write. */
   readonly gapMs: number;
-  /** How long after the signal the last write was begun that failed; undefined when none did. */
+  /** The time from the signal to the start of the last failed write. Undefined if none failed. */
   readonly lastFailureMs: number | undefined;
   readonly failures: readonly string[];
 }
@@ -103,7 +103,7 @@ export async function measureHandOver(cluster: FaultCluster, signal: 'SIGTERM' |
   await leader.server?.exited();
   await cluster.restart(leader);
   await cluster.leader();
-  if (next === undefined) throw new Error(`no write was answered ${NEXT_TERM_MAX_MS} ms after ${signal} of the leader`);
+  if (next === undefined) throw new Error(`no write was acknowledged within ${NEXT_TERM_MAX_MS} ms after ${signal} of the leader`);
   const answers = writers.answered.map(({ atMs }) => atMs).toSorted((a, b) => a - b);
   const times = answers.filter((atMs) => atMs > beganMs - BEFORE_MS);
   const gaps = times.slice(1).map((atMs, i) => atMs - (times[i] ?? atMs));
@@ -125,7 +125,7 @@ export function shownHandOvers(handOvers: readonly HandOver[]): string {
   const list = (pick: (handOver: HandOver) => number): string =>
     handOvers.map((each) => pick(each).toFixed(0)).join(' ');
   return (
-    `without an answer for ${list((each) => each.gapMs)} ms (median ${median(handOvers.map((each) => each.gapMs)).toFixed(0)}), ` +
-    `next term after ${list((each) => each.nextTermMs)} ms, last failed write begun after ${list((each) => each.lastFailureMs ?? 0)} ms`
+    `no write acknowledged for ${list((each) => each.gapMs)} ms (median ${median(handOvers.map((each) => each.gapMs)).toFixed(0)}), ` +
+    `next term after ${list((each) => each.nextTermMs)} ms, last failed write started after ${list((each) => each.lastFailureMs ?? 0)} ms`
   );
 }

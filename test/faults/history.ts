@@ -23,12 +23,12 @@ export function entryOf(kv: KeyValue): Entry {
   };
 }
 
-/** All values that are put are different from each other. */
+/** Every put has a unique value. */
 export type Change =
   | { readonly kind: 'put'; readonly key: string; readonly value: string; readonly lease?: bigint }
   | { readonly kind: 'delete'; readonly key: string };
 
-/** The condition of a transaction: 0 for a key that is not there. */
+/** The compare of a transaction. 0 stands for a missing key. */
 export interface Guard {
   readonly key: string;
   readonly target: 'mod' | 'create';
@@ -37,7 +37,7 @@ export interface Guard {
 
 export interface RangeQuestion {
   readonly key: string;
-  /** Up to this key; undefined: that key only. */
+  /** The exclusive range end. Undefined for a single key. */
   readonly end?: string;
   readonly limit?: number;
   readonly revision?: number;
@@ -46,7 +46,7 @@ export interface RangeQuestion {
 
 export type Request =
   | { readonly kind: 'change'; readonly change: Change }
-  /** The change if the guard holds; else the key of the change is read. */
+  /** Applies the change if the guard holds, and otherwise reads the change's key. */
   | { readonly kind: 'guarded'; readonly guard: Guard; readonly change: Change }
   | ({ readonly kind: 'range' } & RangeQuestion)
   /** May delete any key that is attached to the lease. */
@@ -96,7 +96,7 @@ export interface LeaseRecord {
   protectedFromMs: number;
   /** Each renewal that was granted. */
   readonly renewals: { readonly callMs: number; readonly returnMs: number; readonly member: string }[];
-  /** When its revocation was asked for; Infinity: never. */
+  /** When the revocation was sent, or Infinity if it never was. */
   revokedMs: number;
 }
 
@@ -116,7 +116,7 @@ export interface WatchedEvent {
   readonly prev: Entry | undefined;
 }
 
-/** What a watch got, over all its connections. */
+/** Everything that a watch received, across reconnects. */
 export interface WatchRecord {
   readonly name: string;
   readonly key: string;
@@ -134,7 +134,7 @@ export type Delivery =
       readonly member: string;
     }
   | { readonly kind: 'progress'; readonly revision: number; readonly member: string }
-  /** Another connection, from this revision on. */
+  /** The watch resumed on a new connection at this revision. */
   | { readonly kind: 'resumed'; readonly revision: number; readonly member: string };
 
 export class History {

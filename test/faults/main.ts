@@ -85,7 +85,7 @@ const TYPES: Readonly<Record<(typeof TYPE_NAMES)[number], TypeEntry>> = {
 
 function scenarioNamed(name: string): Scenario {
   const scenario = SCENARIOS.find((each) => each === name);
-  if (scenario === undefined) throw new Error(`no scenario "${name}"; there are ${SCENARIOS.join(', ')}`);
+  if (scenario === undefined) throw new Error(`unknown scenario "${name}"; choose from: ${SCENARIOS.join(', ')}`);
   return scenario;
 }
 

@@ -1,5 +1,5 @@
 /**
- * How long clusters take no writes when their leader goes, quorate's and a real etcd's in turn.
+ * Measures the write outage after the leader is stopped or killed, for quorate and for etcd.
  *
  *   node test/faults/measure.ts [--rounds 10] [--members 3] [--target quorate|etcd|both] [--election-timeout 1000]
  */

@@ -3,7 +3,7 @@ import { runCampaign } from './campaign.ts';
 import { OperatorFaults } from './operators/round.ts';
 
 test(
-  'a restored cluster replaces a member and refills an emptied one, while members are killed',
+  'a restored cluster survives replacing one member and wiping another while members are randomly killed',
   { timeout: 240_000 },
   async () => {
     const faults = new OperatorFaults({ megabytes: 4, steps: ['replace', 'empty'] });

@@ -55,7 +55,7 @@ class Pack {
   #rest: Fault[] = [];
 
   constructor(seed: number, faults: readonly Fault[]) {
-    if (faults.length === 0) throw new Error('no fault can be made');
+    if (faults.length === 0) throw new Error('no fault can be injected');
     this.#random = new SeededRandom(seed);
     this.#faults = faults;
   }

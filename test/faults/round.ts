@@ -107,18 +107,18 @@ async function play(
     cluster.heal();
     note('the faults have ended');
     await cluster.leader(RECOVERY_MS);
-    note('all have the same leader');
+    note('all members have the same leader');
     await traffic.stopWorkers();
     await disarm(cluster, RECOVERY_MS);
     const revision = await expectHealthy(cluster, history, RECOVERY_MS);
-    note('all are healthy');
+    note('all members are healthy');
     const last = await leasesEnded(cluster, history, revision);
     note('all leases have expired');
     await traffic.watchedTo(last, RECOVERY_MS);
     note('all watches are complete');
     await traffic.stop();
     const ledger = await agreedLedger(cluster, history, traffic.chronicle());
-    note('all have the same data');
+    note('all members have the same data');
     return ledger;
   } finally {
     await traffic.stop();

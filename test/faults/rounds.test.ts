@@ -23,7 +23,7 @@ function expectWork({ ok, checked }: RoundReport): void {
   for (const what of ['effects', 'operations', 'events']) expect(checked[what], what).toBeGreaterThan(10);
 }
 
-test('the same seed makes the same plan, and rounds deal out all faults in turn', () => {
+test('the same seed gives the same fault plan, and every fault occurs before any repeats', () => {
   const faults = ['kill', 'pause', 'isolate', 'delay', 'loss', 'cuts'].map(faultNamed);
   const plans = [1, 2, 3].map((round) => planRound(7, round, faults, 2));
   expect([1, 2, 3].map((round) => planRound(7, round, faults, 2))).toEqual(plans);
@@ -31,12 +31,12 @@ test('the same seed makes the same plan, and rounds deal out all faults in turn'
   expect(dealt.toSorted()).toEqual(faults.map(({ name }) => name).toSorted());
 });
 
-describe('three members', { timeout: 120_000 }, () => {
-  test('a killed member, and links that are cut in one direction', async () => {
+describe('a three-member cluster stays linearizable and recovers', { timeout: 120_000 }, () => {
+  test('after a killed member and one-way link failures', async () => {
     expectWork(await run(1, ['kill', 'one-way']));
   });
 
-  test('a member that is replaced, while a client compacts', async () => {
+  test('after a member is replaced while a client compacts', async () => {
     const report = await run(2, ['replace-member']);
     expectWork(report);
     // On a busy machine there are fewer.
@@ -44,13 +44,13 @@ describe('three members', { timeout: 120_000 }, () => {
     expect(report.checked['past']).toBeGreaterThan(10);
   });
 
-  test('a member that is added again at its address, with peer TLS behind proxies', async () => {
+  test('after a member is re-added at the same address, with peer TLS behind proxies', async () => {
     expectWork(await run(1, ['readd-member'], { peerTls: true }));
   });
 
   const reason = namespacesMissing();
-  if (reason !== undefined) console.info(`skipped: partitions by the kernel: ${reason}`);
-  test.skipIf(reason !== undefined)('partitions made by the kernel', async () => {
+  if (reason !== undefined) console.info(`skipped: partitions with network namespaces: ${reason}`);
+  test.skipIf(reason !== undefined)('after a partition made with network namespaces', async () => {
     expectWork(await run(3, ['isolate'], { network: 'namespaces' }));
   });
 });

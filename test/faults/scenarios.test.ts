@@ -1,4 +1,4 @@
-/** What leaders and minorities must not do, and how fast leadership passes on, with real processes behind controllable links. */
+/** Partitioned leaders and failover times, with real processes behind controllable links. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ import { ProxyNetwork } from './network/proxy-network.ts';
 
 const ELECTION_MS = 1000;
 const HAND_OVER_MS = 500;
-/** A machine that has other things to do. */
+/** A margin for a busy machine. */
 const PATIENCE_FACTOR = 4;
 const KILLS = 3;
 
@@ -33,7 +33,7 @@ function start(kind: ServerKind, network: Network, directory: string): Promise<F
 const KINDS: readonly ServerKind[] = etcdBinDir() === undefined ? ['quorate'] : ['quorate', 'etcd'];
 if (!KINDS.includes('etcd')) console.info(`skipped: scenarios on etcd: ${NO_ETCD}`);
 
-describe.each(KINDS)('a leader that is cut off [%s]', { timeout: 90_000 }, (kind) => {
+describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) => {
   let cluster: FaultCluster;
   let rest: Member[];
   const directory = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'));
@@ -49,7 +49,7 @@ describe.each(KINDS)('a leader that is cut off [%s]', { timeout: 90_000 }, (kind
     rmSync(directory, { recursive: true });
   });
 
-  /** Neither hears the other; connections that are there stay. */
+  /** Blocks both directions, without closing existing connections. */
   function cutOff(member: Member, how: LinkCondition): void {
     rest = others(cluster, member);
     cluster.link([member], rest, how);
@@ -75,7 +75,7 @@ describe.each(KINDS)('a leader that is cut off [%s]', { timeout: 90_000 }, (kind
     await agreedLedger(cluster, history);
   }
 
-  test('accepts no write and serves no linearizable read; the majority does; in the end all hold the same', async () => {
+  test('accepts no write and serves no linearizable read while the majority does, and converges after healing', async () => {
     await cluster.members[0]?.client.put({ key: 'before', value: 'x' });
     const leader = await cluster.leader();
     cutOff(leader, { blocked: 'hold' });
@@ -99,7 +99,7 @@ describe.each(KINDS)('a leader that is cut off [%s]', { timeout: 90_000 }, (kind
     }
   });
 
-  test('and stood still promises nothing of what its successor decides: no stale read, no renewal', async () => {
+  test('that was also paused serves no stale read and renews no lease that its successor revoked', async () => {
     const old = await cluster.leader();
     const { ID } = await old.client.leaseGrant({ TTL: 10 });
     await old.client.put({ key: 'stale', value: 'old' });
@@ -123,12 +123,13 @@ describe.each(KINDS)('a leader that is cut off [%s]', { timeout: 90_000 }, (kind
     );
     stream.cancel();
     expect(await read).toBe('refused');
-    // etcd 3.5 renews without asking anybody, unless it steps down before: the client takes a lease that has been revoked for alive.
+    // etcd 3.5 renews a lease without confirming its leadership, so the client may believe that a revoked lease is
+    // alive.
     expect(renewed).toBeOneOf(kind === 'etcd' ? [10n, 'refused'] : ['refused']);
     await converged();
   });
 
-  test('in one direction only is replaced, whichever direction it is', async () => {
+  test('is replaced even if only its incoming or only its outgoing links are blocked', async () => {
     for (const isDeaf of [false, true]) {
       const old = await cluster.leader();
       rest = others(cluster, old);
@@ -144,7 +145,7 @@ describe.each(KINDS)('a leader that is cut off [%s]', { timeout: 90_000 }, (kind
   });
 });
 
-describe('when the leader goes', { timeout: 90_000 }, () => {
+describe('leader failover', { timeout: 90_000 }, () => {
   let cluster: FaultCluster;
   const directory = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'));
 
@@ -157,14 +158,14 @@ describe('when the leader goes', { timeout: 90_000 }, () => {
     rmSync(directory, { recursive: true });
   });
 
-  test('told to stop, writes go on within half a second, and none fails that was begun later', async () => {
+  test('after SIGTERM, writes resume within 500 ms (plus a margin), and no later write fails', async () => {
     const handOver = await measureHandOver(cluster, 'SIGTERM');
     console.info(`SIGTERM of the leader: ${shownHandOvers([handOver])}`);
     expect(handOver.gapMs).toBeLessThan(HAND_OVER_MS * PATIENCE_FACTOR);
     expect(handOver.lastFailureMs ?? 0).toBeLessThan(HAND_OVER_MS * PATIENCE_FACTOR);
   });
 
-  test('killed, writes go on within two election timeouts, as a rule', async () => {
+  test('after SIGKILL, the median write outage is below two election timeouts (plus a margin)', async () => {
     const handOvers = [];
     for (let i = 0; i < KILLS; i++) handOvers.push(await measureHandOver(cluster, 'SIGKILL'));
     console.info(`SIGKILL of the leader: ${shownHandOvers(handOvers)}`);

@@ -73,7 +73,7 @@ const etcdctl = (flags: readonly string[], ...args: readonly string[]): Promise<
   eventually(() => run(etcdToolPath('etcdctl'), [...flags, ...args]), 60_000);
 
 describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
-  'the chart',
+  'the Helm chart on Kind',
   { timeout: 2 * STEP_TIMEOUT_MS },
   () => {
     const folder = new CertificateFolder();
@@ -147,7 +147,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
       }
     });
 
-    test('an upgrade refuses another member count, turning TLS off, and a restore beside running members', async () => {
+    test('an upgrade refuses to change the member count, disable TLS, or restore while members run', async () => {
       await expect(upgrade('quorate', { members: 5 })).rejects.toThrow('members=5: quorate has 3');
       await expect(upgrade('quorate', { tls: { secretName: '' } })).rejects.toThrow('cannot turn TLS on or off');
       await expect(upgrade('quorate', { stopped: true, restore: { token: 'a' } })).rejects.toThrow('members still run');
@@ -161,7 +161,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
       expect(await secure('member', 'list')).toBe(members);
     });
 
-    test('pods that all lose their volumes bootstrap nothing, and the backup restores them', async () => {
+    test('pods that all lose their volumes do not bootstrap an empty cluster, and can be restored from the backup', async () => {
       await secure('put', 'last', 'value');
       await loseVolumes(...PODS);
       // A new pod that still reaches a terminating peer joins it, and then waits for a leader.
@@ -171,7 +171,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
       expect(await secure('get', 'last', '--print-value-only')).toBe('value');
     });
 
-    test('a new install does not bootstrap over the backup, and restores it', async () => {
+    test('a reinstall with an existing backup does not bootstrap an empty cluster, and can restore the backup', async () => {
       await secure('put', 'last', 'newer');
       await sleep(5000);
       await uninstall('quorate');
@@ -186,7 +186,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
       await uninstall('quorate');
     });
 
-    test('a sole member that loses its volume refuses to start, until the command that it prints is run', async () => {
+    test('a single member that loses its volume refuses to start until the operator runs the command that it logs', async () => {
       await install('alone', { members: 1 });
       await plain('alone', 'put', 'key', 'value');
       await upgrade('alone', { compactionRetention: '9h' }, '--wait', '--timeout=10m');
@@ -216,7 +216,7 @@ describe.skipIf(NO_KIND || lacksHelm || etcdBinDir() === undefined)(
     });
 
     test.skipIf(noRelease !== undefined)(
-      'both the manifests and the chart can replace the released manifests',
+      'the manifests of the last release can be upgraded to the current manifests or the chart',
       async () => {
         // The API server rejects a changed selector or volume claim. No pod needs to run for that.
         const applyStopped = (text: string, namespace: string) =>

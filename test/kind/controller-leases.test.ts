@@ -65,7 +65,7 @@ async function walSyncs(member: string): Promise<{ count: number; seconds: numbe
   return { count: await metric(member, `${name}_count`), seconds: await metric(member, `${name}_sum`) };
 }
 
-describe.skipIf(NO_KIND || unavailable !== undefined)("the controllers' leases", { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(NO_KIND || unavailable !== undefined)('the leader leases of kube-controller-manager and kube-scheduler', { timeout: STEP_TIMEOUT_MS }, () => {
   let members: readonly string[];
   let holders: object;
 
@@ -81,7 +81,7 @@ describe.skipIf(NO_KIND || unavailable !== undefined)("the controllers' leases",
 
   afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
 
-  test(`are kept through ${KILLS} kills of the leader`, async () => {
+  test(`are kept through ${KILLS} kills of the Raft leader`, async () => {
     for (let kill = 1; kill <= KILLS; kill++) {
       const leader = await leaderAmong(members);
       await docker('kill', leader);

@@ -52,7 +52,7 @@ describe.skipIf(NO_KIND)('kubeadm with external members', { timeout: STEP_TIMEOU
     folder.remove();
   }, STEP_TIMEOUT_MS);
 
-  test('init uses the members, and starts no etcd pod', async () => {
+  test('kubeadm init uses the external members, and starts no etcd pod', async () => {
     const client = await ca.issue('apiserver-etcd-client', { hosts: [], usages: ['client'] });
     const files = {
       'etcd/ca.crt': ca.cert,

@@ -19,7 +19,7 @@ import { step, stepWith } from './support/page.ts';
 const CLUSTER_VERSION = `cd /etc/kubernetes/pki/etcd
   curl -sf --cacert ca.crt --cert server.crt --key server.key https://127.0.0.1:2379/version | jq -r .etcdcluster`;
 
-describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('migration from etcd in place', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('in-place migration of a kubeadm cluster from etcd to quorate', { timeout: STEP_TIMEOUT_MS }, () => {
   let machines: [Machine, Machine, Machine];
   let cp1: Machine;
   let quorate: EtcdImage;
@@ -42,7 +42,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('migration from etcd in place', { time
 
   const memberIds = async (): Promise<string> => eventually(() => cp1.sh('ectl member list | cut -d, -f1,3'));
 
-  test.each([1, 2, 3])('cp%i continues as the same member', async (n) => {
+  test.each([1, 2, 3])('control-plane node %i switches to quorate and keeps its member ID', async (n) => {
     const machine = machines[n - 1]!;
     const before = await memberIds();
     expect(await cp1.sh(CLUSTER_VERSION)).toBe(`${etcdSeries()}.0`);
@@ -55,12 +55,12 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('migration from etcd in place', { time
     await cp1.sh(`test -d /var/lib/etcd/etcd-original; kubectl create configmap written-after-${machine.name}`);
   });
 
-  test('the cluster has every object, and its version rises to 3.7', async () => {
+  test('the migrated cluster has every object, and its version rises to 3.7', async () => {
     expect((await cp1.sh('kubectl get configmaps -o name')).match(/written-/g)).toHaveLength(4);
     await eventually(async () => expect(await cp1.sh(CLUSTER_VERSION)).toBe('3.7.0'));
   });
 
-  test('an upgrade keeps quorate once its image is recorded', async () => {
+  test('kubeadm upgrade keeps quorate once its image is recorded in the cluster configuration', async () => {
     await cp1.sh(stepWith('record-image', /^TAG=\S+/, `TAG=${quorate.imageTag}`));
     await cp1.sh(step('upgrade-apply'));
     await expectHealthy(machines);

@@ -18,7 +18,7 @@ describe.skipIf(NO_KIND)('kubeadm with the default image', { timeout: STEP_TIMEO
   afterAll(removeNetwork, STEP_TIMEOUT_MS);
 
   test.each(['init-patched', 'upgrade-patched'])(
-    'after %s, the member runs as root and stores objects',
+    'after the documented step %s, the member runs as root and stores objects',
     async (name) => {
       await cp1.sh(step(name));
       expect(await cp1.sh('cat /etc/kubernetes/manifests/etcd.yaml')).toContain('runAsUser: 0');

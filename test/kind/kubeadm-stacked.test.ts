@@ -38,7 +38,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIM
     return list.members.map(({ name, isLearner }) => (isLearner === true ? `${name} (learner)` : name)).sort();
   };
 
-  test('init and two joins give three voting members', async () => {
+  test('kubeadm init and two joins produce three voting members', async () => {
     await createStackedCluster(machines);
     expect(await members()).toEqual(['cp1', 'cp2', 'cp3']);
   });
@@ -53,7 +53,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIM
     await cp1.sh('kubectl get configmap before-upgrade');
   });
 
-  test('a backup is a snapshot that etcdutl in the pod reads', async () => {
+  test('the documented backup produces a snapshot that etcdutl in the pod can read', async () => {
     await cp1.sh('kubectl create configmap before-backup');
     await cp1.sh(step('backup'));
     const status = await cp1.sh(`cp /var/backups/objects.db /var/lib/etcd/copy.db
@@ -61,7 +61,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIM
     expect((JSON.parse(status) as { totalKey: number }).totalKey).toBeGreaterThan(100);
   });
 
-  test('a restore returns to the backup, at a higher revision, and the controllers continue', async () => {
+  test("a restore brings back the backup's objects at a higher revision, and the controllers keep working", async () => {
     await cp1.sh('kubectl delete configmap before-backup; kubectl create configmap after-backup');
     for (const { name } of machines.slice(1)) {
       await run('bash', [
@@ -83,7 +83,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIM
     await eventually(() => cp1.sh('kubectl -n restored get serviceaccount default'));
   });
 
-  test('a reset removes the member and its data', async () => {
+  test('kubeadm reset removes the member and its data', async () => {
     for (const size of [2, 1]) {
       const machine = machines[size]!;
       await machine.sh(step('reset'));
@@ -96,7 +96,7 @@ describe.skipIf(NO_KIND || NO_ETCD_TOOLS)('stacked kubeadm', { timeout: STEP_TIM
   });
 });
 
-/** The same files as another image, so that the nodes can tell the two apart. */
+/** Copies an image under a new ID, so that the nodes can distinguish the two. */
 async function relabel(image: string, tag: string): Promise<string> {
   await run('env', ['DOCKER_BUILDKIT=0', 'docker', 'build', '--tag', tag, '-'], `FROM ${image}\nLABEL upgraded=true\n`);
   return tag;

@@ -54,7 +54,7 @@ describe.skipIf(NO_KIND)('Kind on one member', { timeout: STEP_TIMEOUT_MS }, () 
 
   afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
 
-  test('the member holds the objects, and kind-up has applied --config and the flags', async () => {
+  test('the member stores the Kubernetes objects, and kind-up has applied --config and the member flags', async () => {
     const member = cluster.members[0]!;
     await kubectl('create', 'secret', 'generic', 'probe', '--from-literal=password=plain');
     const client = new RawClient(`${await addressOf(member)}:2379`);
@@ -73,12 +73,12 @@ describe.skipIf(NO_KIND)('Kind on one member', { timeout: STEP_TIMEOUT_MS }, () 
     expect(await kubectl('logs', '--tail=1', 'client')).toBe('hello');
   });
 
-  test.each([['--members', '3'], ['--tls']])('kind-up %s refuses the existing cluster', async (...options) => {
+  test.each([['--members', '3'], ['--tls']])('kind-up %s refuses an existing cluster that was created with other options', async (...options) => {
     await expect(kindUp(['--image', cluster.image, ...options])).rejects.toThrow(
       /was created with --members 1, without --tls.*\n.*scripts\/kind-down/,
     );
     expect(await docker('ps', '--all', '--filter', 'name=-etcd-', '--format', '{{.Names}}')).toBe(cluster.members[0]);
   });
 
-  test('the compliance list passes while the member is killed', () => expectComplianceUnderKills(cluster.members));
+  test('the Kubernetes compliance checks pass while the member is repeatedly killed', () => expectComplianceUnderKills(cluster.members));
 });

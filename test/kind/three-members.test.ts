@@ -14,7 +14,7 @@ describe.skipIf(NO_KIND)('Kind on three members with TLS', { timeout: STEP_TIMEO
 
   afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
 
-  test('kind-up completes a creation that was interrupted', async () => {
+  test('kind-up completes a cluster creation that was interrupted', async () => {
     const args = await kindUpArguments(await buildImage(), { members: 1, tls: true });
     const first = spawn('scripts/kind-up', args, { cwd: REPO, detached: true, stdio: 'ignore' });
     const exited = once(first, 'exit');
@@ -28,7 +28,7 @@ describe.skipIf(NO_KIND)('Kind on three members with TLS', { timeout: STEP_TIMEO
     expect(manifest).toContain(`--etcd-servers=${cluster.members.map((member) => `https://${member}:2379`).join()}\n`);
   });
 
-  test('the compliance list passes while members are killed', () => expectComplianceUnderKills(cluster.members));
+  test('the Kubernetes compliance checks pass while members are repeatedly killed', () => expectComplianceUnderKills(cluster.members));
 
   test('kind-up starts a stopped cluster, but only with the same options', async () => {
     await kubectl('create', 'configmap', 'kept');

@@ -123,7 +123,7 @@ async function containerOf(component: string): Promise<string> {
   return url.slice('containerd://'.length);
 }
 
-describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
+describe.skipIf(NO_KIND)('`quorate undo` of a namespace deletion on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
   const objects = new Map<string, string[]>();
   const undoOptions = new Map<string, string[]>();
   const durationsMs = new Map<string, number>();
@@ -161,7 +161,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     await KindCluster.stop();
   }, STEP_TIMEOUT_MS);
 
-  test.each(CASES)('namespace $namespace serves, and is deleted', async ({ namespace, encrypted }) => {
+  test.each(CASES)('setup: an application in namespace $namespace responds, and the namespace is then deleted', async ({ namespace, encrypted }) => {
     await run(
       'docker',
       ['exec', '-i', CONTROL_PLANE, 'tee', `${API_SERVER_FILES}/encryption.json`],
@@ -190,7 +190,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     await kubectl('delete', 'namespace', namespace, '--timeout=15m');
   });
 
-  test('after a compaction, only the backup has the deletions', async () => {
+  test('after a compaction, undo finds the deletions in the backup but not in the live store', async () => {
     processes = await otherProcesses();
     await client.compact({ revision: (await client.status()).header.revision, physical: true });
     const listed = await undo(`--from=${BACKUP}`);
@@ -205,7 +205,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     expect(await undo(...undoOptions.get('plain')!)).toContain('Restart kube-controller-manager first');
   });
 
-  test("the backup has the namespace's history", async () => {
+  test("the backup's history shows the namespace's creation, modification and deletion", async () => {
     const printed = await docker(
       'exec',
       member,
@@ -218,7 +218,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     expect(printed).toMatch(/ created .*Namespace [^]* modified .*deletionTimestamp [^]* deleted/);
   });
 
-  test('kube-controller-manager is restarted', async () => {
+  test('setup: kube-controller-manager is restarted, and its garbage collector runs', async () => {
     const before = await containerOf('kube-controller-manager');
     await docker('exec', CONTROL_PLANE, 'ctr', '-n', 'k8s.io', 'tasks', 'kill', '--signal=SIGKILL', before);
     await eventually(async () => expect(await containerOf('kube-controller-manager')).not.toBe(before));
@@ -228,7 +228,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     await eventually(async () => expect(await kubectl('get', 'configmap/orphan', '--ignore-not-found')).toBe(''));
   });
 
-  test.each(CASES)('namespace $namespace is back with its UIDs, and its Service responds', async ({ namespace }) => {
+  test.each(CASES)('restores namespace $namespace with its original UIDs, and its Service responds', async ({ namespace }) => {
     const startMs = performance.now();
     const printed = await undo(...undoOptions.get(namespace)!, '--apply');
     restoredAtMs = performance.now();
@@ -243,7 +243,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
     durationsMs.set(namespace, restoredAtMs - startMs);
   });
 
-  test('five minutes later, the owned Secrets and all other objects are still there', async () => {
+  test('five minutes later, the garbage collector has deleted none of the restored objects', async () => {
     await sleep(restoredAtMs + SURVIVAL_MS - performance.now());
     for (const { namespace } of CASES) {
       expect(objects.get(namespace)).toContainEqual(expect.stringMatching(/^Secret owned /));
@@ -254,7 +254,7 @@ describe.skipIf(NO_KIND)('undo on Kind', { timeout: STEP_TIMEOUT_MS }, () => {
   });
 
   // Last, because a busy machine can fail this alone.
-  test.each(CASES)('namespace $namespace was back within 10 s', ({ namespace }) => {
+  test.each(CASES)('restores namespace $namespace within 10 s', ({ namespace }) => {
     expect(durationsMs.get(namespace)).toBeLessThan(BACK_WITHIN_MS);
   });
 });

@@ -266,7 +266,7 @@ export function encodeModelRow(version: Version): Uint8Array {
   });
 }
 
-/** Runs both; they must return, or throw the same etcd error. */
+/** Runs both functions. Either both must return, or both must throw the same etcd error. */
 export function bothOrError<A, B>(a: () => A, b: () => B): { a: A; b: B } | { errors: [string, string] } {
   const ra = attempt(a);
   const rb = attempt(b);

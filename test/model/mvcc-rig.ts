@@ -1,4 +1,4 @@
-/** A store beside the model, driven with the same operations; and random operations to drive them. */
+/** Applies the same operations to a store and the model, and generates random operations. */
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
@@ -25,7 +25,7 @@ import { toHex } from '../support/hex.ts';
 
 export const LONG_KEY = 'long'.repeat(1250);
 
-/** Few keys, so that they get many versions; with bytes that an encoding could trip over. */
+/** Few keys, so that each gets many versions. They contain bytes that are edge cases for key encodings. */
 export const KEYS: readonly string[] = [
   'a',
   'a\0',
@@ -55,7 +55,7 @@ export const LEASES: readonly bigint[] = [0n, 0n, 1n, 0x7fff_ffff_ffff_ffffn, 0x
 export class StoreRig<B extends Backend = Backend> {
   readonly model: MvccModel;
   readonly backend: B;
-  /** The ends of commits that wait to be called, when the rig has them under control. */
+  /** The pending commit callbacks, if the rig controls when commits complete. */
   readonly #later: (() => void)[] | undefined;
   buffer: WriteBuffer;
   store: MvccStore;
@@ -68,16 +68,16 @@ export class StoreRig<B extends Backend = Backend> {
     this.store = new MvccStore(this.buffer);
   }
 
-  /** Flushes take as long as the test wants: until endFlush. */
+  /** A rig whose flushes only complete at endFlush(). */
   static inMemory(): StoreRig<MemoryBackend> {
     const later: (() => void)[] = [];
     return new StoreRig(new MemoryBackend({ later: (run) => later.push(run) }), new MvccModel(), later);
   }
 
-  /** What the pending compaction is to hash, if it does. */
+  /** The expected hash of the pending compaction, if it computes one. */
   #compactionHash: ModelHash | undefined;
 
-  /** Compacts both, or throws the error that both agree on. */
+  /** Compacts both the store and the model, or throws the error that both return. */
   compact(revision: number): void {
     const whole = this.store.finishedCompactRev === this.store.compactRev;
     const both = bothOrError(
@@ -112,7 +112,7 @@ export class StoreRig<B extends Backend = Backend> {
     if (hash !== undefined) this.model.rememberHash(hash);
   }
 
-  /** Starts a flush, unless one is under way or nothing is pending. */
+  /** Starts a flush, unless one is in flight or nothing is pending. */
   beginFlush(): void {
     if (this.buffer.flushing) return;
     const batch = this.buffer.beginFlush();
@@ -127,7 +127,7 @@ export class StoreRig<B extends Backend = Backend> {
     this.#later?.shift()?.();
   }
 
-  /** Of a rig in memory. */
+  /** Flushes an in-memory rig synchronously. */
   flush(): void {
     this.endFlush();
     this.beginFlush();
@@ -135,7 +135,7 @@ export class StoreRig<B extends Backend = Backend> {
     assert.equal(this.buffer.bytes, 0);
   }
 
-  /** Of any rig. */
+  /** Flushes a rig with any backend. */
   async flushed(): Promise<void> {
     while (this.buffer.flushing || this.buffer.bytes > 0) {
       this.beginFlush();
@@ -150,7 +150,7 @@ export class StoreRig<B extends Backend = Backend> {
     this.reopen();
   }
 
-  /** Opens again what was flushed. */
+  /** Reopens the store on the flushed data. */
   reopen(): void {
     assert.equal(this.buffer.bytes, 0);
     this.buffer.close();
@@ -175,7 +175,7 @@ export function randomRangeEnd(random: SeededRandom): string {
   return pick(random, ['', '', '\0', 'a\xff', 'b', '\xff', '/registry0', ...KEYS]);
 }
 
-/** One write transaction of a few changes, on both; checks what it answers and the events it makes. */
+/** Runs one write transaction of a few changes on the store and the model, and compares its results and events. */
 export function randomTxn(rig: StoreRig, random: SeededRandom): void {
   const { model, store } = rig;
   const first = model.versions.length;

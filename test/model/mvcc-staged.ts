@@ -1,4 +1,4 @@
-/** Random write transactions in slices, on a store and the model, while everybody else must see the state before them. */
+/** Random write transactions that run in slices. Until they commit, readers must see the previous state. */
 import assert from 'node:assert/strict';
 import { EMPTY, fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import { rangeOf } from '#core/apply/range-of.ts';
@@ -22,7 +22,7 @@ import {
 
 const EVERYTHING = modelQuery('\0', '\0', {});
 
-/** A write transaction in slices, now and then given up in the middle and done again, as a crash does. */
+/** A sliced write transaction, which is sometimes abandoned midway and repeated, as after a crash. */
 export function randomStagedTxn(rig: StoreRig, random: SeededRandom): void {
   const { model, store } = rig;
   const before = model.query(EVERYTHING);
@@ -56,7 +56,7 @@ export function randomStagedTxn(rig: StoreRig, random: SeededRandom): void {
   if (model.versions.length === first) return;
   const [history] = store.history(store.currentRev, 1).revisions;
   expectSameEvents(rig, history?.events ?? [], model.versions.slice(first));
-  // Those that are read in parts say where their keys were before.
+  // Events that are read in parts include the location of each key's previous version.
   const { events } = store.historyPart(store.currentRev, 0, Infinity);
   const previousOf = (event: MvccEvent): string | undefined => {
     const kv = store.prevKv(event);

@@ -64,7 +64,7 @@ export function step(rig: StoreRig, random: SeededRandom): void {
   else rangeInChunks(rig, random);
 }
 
-/** Writes and flushes, as they come between two slices of a job. */
+/** The writes and flushes that may happen between two slices of a job. */
 function meanwhile(rig: StoreRig, random: SeededRandom): void {
   const choice = random.below(4);
   if (choice === 0) randomTxn(rig, random);
@@ -78,7 +78,7 @@ function compactInSlices(rig: StoreRig, random: SeededRandom): void {
   if (rig.store.finishedCompactRev === rig.store.compactRev) expectExactRows(rig);
 }
 
-/** Once no compaction is pending, the tables hold exactly the rows that etcd would hold, and the history rows of those. */
+/** Once no compaction is pending, the tables contain exactly the rows that etcd would, and their history rows. */
 function expectExactRows(rig: StoreRig): void {
   const rev = rows(rig.buffer, 'rev').map(({ key, value }) => `${hex(key)} ${hex(value)}`);
   const expected = rig.model.rows.map((row) => {
@@ -118,7 +118,7 @@ function catchUp(rig: StoreRig, random: SeededRandom): void {
     assert.ok(slice.nextRevision > next);
     next = slice.nextRevision;
   }
-  // Of the compact revision itself an unfinished compaction may still hold what the model has deleted.
+  // At the compact revision itself, an unfinished compaction may still have rows that the model has deleted.
   expectSameEvents(
     rig,
     events.filter(({ main }) => main > model.compactRev),
@@ -126,7 +126,7 @@ function catchUp(rig: StoreRig, random: SeededRandom): void {
   );
 }
 
-/** What is made from `rev` alone equals what was kept up to date all along, in however many runs it is made. */
+/** Indexes rebuilt from `rev` alone, in any number of runs, must equal the incrementally maintained ones. */
 function rebuildIndexes(rig: StoreRig, random: SeededRandom): void {
   const backend = new MemoryBackend({ later: (run) => run() });
   const index = new IndexBuilder(random.below(2) === 0 ? undefined : 1 + random.below(2000));
@@ -150,7 +150,7 @@ function rebuildIndexes(rig: StoreRig, random: SeededRandom): void {
   assert.equal(new MvccStore(buffer).keyCount, rig.store.keyCount);
 }
 
-/** Those of the first run have to come in order: the store appends them. */
+/** The first run's rows must be sorted, because the store appends them. */
 function commitIndex(backend: MemoryBackend, index: IndexBuilder, made: Operations): void {
   const isInOrder = !index.hasRun;
   const batch = new WriteBatch();
@@ -166,7 +166,7 @@ function commitIndex(backend: MemoryBackend, index: IndexBuilder, made: Operatio
   backend.commit(batch, () => {});
 }
 
-/** A range in chunks that the store moves on between: all of one revision, or refused once that is compacted. */
+/** A chunked range with writes between the chunks. All chunks have one revision, or fail once it is compacted. */
 function rangeInChunks(rig: StoreRig, random: SeededRandom): void {
   const { key, rangeEnd, revision, limit, countOnly, keysOnly } = randomQuery(random, rig.model);
   const query = modelQuery(key, rangeEnd, { revision, limit, countOnly, keysOnly });
@@ -195,7 +195,7 @@ function rangeInChunks(rig: StoreRig, random: SeededRandom): void {
   }
 }
 
-/** Read by the store, or by somebody who sees the backend only. */
+/** Reads the next chunk through the store, or directly from the backend. */
 function nextChunk(rig: StoreRig, random: SeededRandom, stream: RangeStream, kvs: Uint8Array[]): RangeChunk {
   const between = (): void => meanwhile(rig, random);
   const range = random.below(2) === 0 ? stream.hand() : undefined;
@@ -233,7 +233,7 @@ function hashInSlices(rig: StoreRig, random: SeededRandom): void {
   assert.equal(current, expected.b);
 }
 
-/** A range whose slices have writes and flushes in between answers as of its first slice. */
+/** A range with writes and flushes between its slices returns the state at its first slice. */
 function rangeInSlices(rig: StoreRig, random: SeededRandom): void {
   const query = randomQuery(random, rig.model);
   const expected = bothOrError(
@@ -256,7 +256,7 @@ function rangeInSlices(rig: StoreRig, random: SeededRandom): void {
   expectSameRange({ a: lends ? { ...both.a, kvs: lent } : both.a, b: expected.a }, query);
 }
 
-/** Everything that can be read, at every revision that can be read. */
+/** Compares all keys at every readable revision. */
 export function expectSameEverywhere(rig: StoreRig): void {
   for (let revision = Math.max(1, rig.model.compactRev); revision <= rig.model.revision; revision++) {
     const query = modelQuery('\0', '\0', { revision });

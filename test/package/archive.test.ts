@@ -1,6 +1,6 @@
 /**
- * The archives of `npm run release`: the one for this machine where there is no Node, the one for arm64 under an emulator (Debian's
- * qemu-user), each killed and started again. Only when asked: `npm run package:test`.
+ * Tests the archives of `npm run release`: the native one without an installed Node, and the arm64 one under Debian's
+ * qemu-user. Each is killed and restarted. Only `npm run package:test` runs these tests.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -16,11 +16,11 @@ import { followTutorial } from './tutorial.ts';
 
 const REPO = join(import.meta.dirname, '../..');
 const ARM_LIBRARIES = '/usr/aarch64-linux-gnu';
-/** Emulated, a start takes tens of seconds on a busy machine. */
+/** Under emulation, a start takes tens of seconds on a busy machine. */
 const TIMEOUT_MS = 300_000;
 
 const isWanted = process.env['QUORATE_PACKAGE_TESTS'] !== undefined;
-if (!isWanted) console.warn('skipped: the archives: making them takes minutes (npm run package:test)');
+if (!isWanted) console.warn('skipped: the release archives take minutes to build (npm run package:test)');
 const emulator = ['/usr/bin/qemu-aarch64', '-L', ARM_LIBRARIES];
 const canEmulate = emulator.every((path) => path === '-L' || existsSync(path)) || process.env['CI'] === 'true';
 if (isWanted && !canEmulate) {
@@ -32,7 +32,7 @@ if (isWanted && !hasMachines) console.warn('skipped: the tutorial: needs root an
 const run = promisify(execFile);
 const { version } = JSON.parse(readFileSync(join(REPO, 'package.json'), 'utf8')) as { version: string };
 
-describe.skipIf(!isWanted)('the archive', { timeout: TIMEOUT_MS }, () => {
+describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () => {
   const work = mkdtempSync(join(tmpdir(), 'quorate-archive-'));
   const processors = canEmulate ? [...new Set([process.arch, 'arm64'])] : [process.arch];
 
@@ -45,30 +45,30 @@ describe.skipIf(!isWanted)('the archive', { timeout: TIMEOUT_MS }, () => {
 
   afterAll(() => rmSync(work, { recursive: true, force: true }));
 
-  test('holds the README that the systemd unit refers to', () => {
+  test('contains the README that the systemd unit refers to', () => {
     const readme = readFileSync(join(work, `quorate-${version}-linux-${process.arch}/README.md`), 'utf8');
     expect(readme).toBe(readFileSync(join(REPO, 'README.md'), 'utf8'));
   });
 
-  test.skipIf(!hasMachines)('has a tutorial that leads from empty machines to a restored cluster', async () => {
+  test.skipIf(!hasMachines)('contains a tutorial whose commands work, from empty machines to a restored cluster', async () => {
     await expect(
       followTutorial(join(REPO, `dist/quorate-${version}-linux-${process.arch}.tar.gz`)),
     ).resolves.toBeUndefined();
   });
 
-  test('runs where there is no Node, and keeps what it acknowledged when it is killed', async () => {
+  test('runs without an installed Node, and keeps acknowledged writes after SIGKILL', async () => {
     const program = join(work, `quorate-${version}-linux-${process.arch}/quorate`);
     const said = await run(program, ['--version'], { env: { PATH: '/nowhere' } });
     expect(said.stdout).toContain(`quorate Version: ${version}\n`);
     await outlivesKills([program], { PATH: '/nowhere' });
   });
 
-  test.skipIf(!canEmulate)('runs on arm64, and keeps what it acknowledged when it is killed', async () => {
+  test.skipIf(!canEmulate)('runs on arm64, and keeps acknowledged writes after SIGKILL', async () => {
     const lib = join(work, `quorate-${version}-linux-arm64/lib`);
     const command = [...emulator, join(lib, 'node'), ...nodeOptions, join(lib, 'quorate.mjs')];
     const said = await run(command[0] ?? '', [...command.slice(1), '--version']);
     expect(said.stdout).toContain('Node OS/Arch: linux/arm64\n');
-    // The emulator cannot map as much as it promises.
+    // The emulator cannot map the default amount of address space.
     await outlivesKills(command, { QUORATE_MAP_GIB: '8' });
   });
 
@@ -109,6 +109,6 @@ function serves(server: ChildProcess): Promise<void> {
       if (output.includes('ready to serve client requests')) resolve();
     });
     server.once('error', reject);
-    server.once('exit', (code, signal) => reject(new Error(`ended with ${code ?? signal}: ${output.slice(-2000)}`)));
+    server.once('exit', (code, signal) => reject(new Error(`exited with ${code ?? signal}: ${output.slice(-2000)}`)));
   });
 }

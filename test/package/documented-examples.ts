@@ -1,4 +1,4 @@
-/** The examples of docs/embedding.md, by the name of the file that they are meant for. */
+/** The examples in docs/embedding.md, by file name. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

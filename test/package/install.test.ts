@@ -1,7 +1,8 @@
 /**
- * The packed package, installed into empty folders by each package manager on each Node that is maintained; the command started
- * through the manager's own link, with a real etcdctl as its client; an example of docs/embedding.md. It installs the managers and
- * the Nodes from the registry, so it runs only when asked: `npm run package:test`.
+ * Installs the packed package into empty directories with each package manager on each maintained Node version. It then
+ * runs the installed command with etcdctl as its client, and an example from docs/embedding.md.
+ *
+ * The package managers and Node versions come from the registry, so only `npm run package:test` runs these tests.
  */
 import { execFile, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +15,7 @@ import { freePort } from '../support/free-port.ts';
 import { documentedExamples } from './documented-examples.ts';
 
 const REPO = join(import.meta.dirname, '../..');
-/** The first is too old. */
+/** Node 20 is unsupported. */
 const NODES = { 20: '20.20.2', 22: '22.23.3', 24: '24.23.0', 26: '26.14.0' } as const;
 const MANAGERS = {
   npm: 'npm@12.2.3',
@@ -26,7 +27,7 @@ const INSTALL_MS = 600_000;
 
 const isWanted = process.env['QUORATE_PACKAGE_TESTS'] !== undefined;
 if (!isWanted)
-  console.warn('skipped: installing the package: it takes minutes and the registry (npm run package:test)');
+  console.warn('skipped: installing the package takes minutes and needs the registry (npm run package:test)');
 
 type NodeLine = keyof typeof NODES;
 type Manager = keyof typeof MANAGERS;
@@ -44,7 +45,7 @@ const WAYS: Readonly<Record<string, Way>> = {
   'yarn 4': { manager: 'yarn4' },
 };
 
-describe.skipIf(!isWanted)('the package', { timeout: INSTALL_MS }, () => {
+describe.skipIf(!isWanted)('the npm package', { timeout: INSTALL_MS }, () => {
   const work = mkdtempSync(join(tmpdir(), 'quorate-package-'));
   const tools = join(work, 'tools');
   let tarball = '';
@@ -63,7 +64,7 @@ describe.skipIf(!isWanted)('the package', { timeout: INSTALL_MS }, () => {
 
   afterAll(() => rmSync(work, { recursive: true, force: true }), INSTALL_MS);
 
-  /** Finds Node of that line first, and the package manager; nothing of this repository. */
+  /** An environment whose PATH has that Node version and the package managers, but nothing from this repository. */
   function environment(line: NodeLine): NodeJS.ProcessEnv {
     const { PATH = '', ...rest } = process.env;
     const own = Object.entries(rest).filter(
@@ -85,16 +86,16 @@ describe.skipIf(!isWanted)('the package', { timeout: INSTALL_MS }, () => {
 
   for (const line of [22, 24, 26] as const) {
     for (const [name, { manager, options = [] }] of Object.entries(WAYS)) {
-      test(`${name} on Node ${line}`, async () => {
+      test(`installs with ${name} on Node ${line}, and serves requests`, async () => {
         const dir = mkdtempSync(join(work, 'user-'));
         writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
         const add = manager === 'npm' ? 'install' : 'add';
         const address = manager === 'yarn4' ? `quorate@file:${tarball}` : tarball;
-        // Berry takes a folder below another project for a part of that one.
+        // Without a lockfile, Yarn Berry treats a directory below another project as part of that project.
         if (manager === 'yarn4') writeFileSync(join(dir, 'yarn.lock'), '');
         await manage(manager, [add, address, ...options], dir, line);
         const link = join(dir, 'node_modules/.bin/quorate');
-        // Without node_modules the manager itself runs commands.
+        // Without node_modules, commands run through the package manager.
         const command = existsSync(link)
           ? [link]
           : ['node', join(tools, 'node_modules/yarn4-tool/bin/yarn.js'), 'run', 'quorate'];
@@ -109,17 +110,17 @@ describe.skipIf(!isWanted)('the package', { timeout: INSTALL_MS }, () => {
     }
   }
 
-  test('a fresh clone, started with npm 12', async () => {
+  test('`npm start` in a fresh clone serves requests, with npm 12', async () => {
     await run('git', ['clone', '--quiet', `file://${REPO}`, join(work, 'clone')], work, process.env);
     const npm = join(tools, 'node_modules/npm-tool/bin/npm-cli.js');
     const env = environment(24);
-    // It calls npm itself.
+    // `npm start` invokes npm again.
     const [node = '', ...others] = (env['PATH'] ?? '').split(':');
     env['PATH'] = [node, join(tools, 'node_modules/.bin'), ...others].join(':');
     await expect(serves(['node', npm, 'start', '--'], join(work, 'clone'), env)).resolves.toBeUndefined();
   });
 
-  test('npm run compliance in a fresh clone installs what it needs, then says what it could run on', async () => {
+  test('`npm run compliance` in a fresh clone installs its dependencies, then explains how to get a cluster', async () => {
     const clone = join(work, 'clone-for-compliance');
     await run('git', ['clone', '--quiet', `file://${REPO}`, clone], work, process.env);
     const npm = join(tools, 'node_modules/npm-tool/bin/npm-cli.js');
@@ -128,7 +129,7 @@ describe.skipIf(!isWanted)('the package', { timeout: INSTALL_MS }, () => {
     await expect(run('node', [npm, 'run', 'compliance'], clone, env)).rejects.toThrow('scripts/kind-up');
   });
 
-  test('a git address, with npm 12', async () => {
+  test('installs from a git URL with npm 12, and serves requests', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
     writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
     await manage('npm', ['install', '--allow-git=all', `git+file://${REPO}`], dir, 24);
@@ -136,7 +137,7 @@ describe.skipIf(!isWanted)('the package', { timeout: INSTALL_MS }, () => {
     await expect(serves(command, dir, environment(24))).resolves.toBeUndefined();
   });
 
-  test('says which Node it needs on an older one', async () => {
+  test('reports the required Node version when run on an older one', async () => {
     const dir = mkdtempSync(join(work, 'user-'));
     writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
     await manage('npm', ['install', '--loglevel=error', tarball], dir, 24);
@@ -174,7 +175,7 @@ async function serves(command: readonly string[], dir: string, env: NodeJS.Proce
     expect(doctor.stdout, doctor.stderr).toMatch(/^WARNING +backup/m);
     expect(doctor.status, doctor.stdout).toBe(2);
   } finally {
-    // A package manager may stand between: the whole group ends.
+    // The server may be a child of the package manager, so signal the entire process group.
     if (server.pid !== undefined && server.exitCode === null) process.kill(-server.pid, 'SIGTERM');
     await ended;
   }
@@ -187,7 +188,7 @@ async function ready(server: ChildProcess): Promise<void> {
       said += chunk.toString();
       if (said.includes('ready to serve client requests')) resolve();
     });
-    server.once('exit', (code) => reject(new Error(`ended with status ${code}: ${said}`)));
+    server.once('exit', (code) => reject(new Error(`exited with status ${code}: ${said}`)));
     server.once('error', reject);
   });
 }

@@ -74,7 +74,7 @@ export class TutorialMachine {
     const { status, output } = await this.attempt(code);
     if (status === 0) return output;
     const journal = readFileSync(join(this.#root, 'journal'), 'utf8').slice(-3000);
-    throw new Error(`${code}\nended with ${status} on ${this.address}:\n${output}\n${journal}`);
+    throw new Error(`${code}\nexited with ${status} on ${this.address}:\n${output}\n${journal}`);
   }
 
   #substitute(text: string): string {

@@ -70,7 +70,7 @@ export class ProductionCluster {
     });
   }
 
-  /** A client with its own connection, beside the member. */
+  /** A client with its own connection, and no latency to the member. */
   connect({ server }: ClusterMember): RawClient {
     return this.#client(server.endpoint);
   }

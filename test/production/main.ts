@@ -1,4 +1,4 @@
-/** The long runs in the shape of production: `node test/production/main.ts --help`. */
+/** Long runs with a production-like setup: `node test/production/main.ts --help`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import yargs from 'yargs';
 import { withBundle } from '../support/quorate-process.ts';

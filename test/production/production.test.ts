@@ -1,6 +1,6 @@
 /**
- * Ordinary clients, at a large size or over a bad link, on three members with mutual TLS that are 40 ms apart. Each
- * scenario runs on etcd and on quorate with the same expectations: a client that etcd serves is served.
+ * Ordinary clients, at a large scale or over a bad link, on three members with mutual TLS that are 40 ms apart. Each
+ * scenario runs on etcd and on quorate with the same expectations: quorate must serve every client that etcd serves.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -77,21 +77,21 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
   });
 
   describe('reads', () => {
-    it('one connection sends 10,000 linearizable reads at once', async () => {
+    it('10,000 concurrent linearizable reads on one connection all succeed', async () => {
       const client = await atFollower();
       await client.put({ key: 'config', value: 'v' });
       const responses = await burst(10_000, () => client.range({ key: 'config' }));
       expect(responses.filter(({ count }) => count === 1n)).toHaveLength(10_000);
     });
 
-    it('one connection sends 600 different prefix reads at once', async () => {
+    it('600 different concurrent prefix reads on one connection all succeed', async () => {
       const client = await atFollower();
       const read = (at: number) =>
         client.range({ ...under('pods/'), key: `pods/1${at}`, keys_only: true, limit: 1100 });
       expect((await all(600, read)).filter(({ kvs }) => kvs.length > 800)).toHaveLength(600);
     });
 
-    it('a client pauses for 2 s in a burst of LISTs of 20 MB', async () => {
+    it('a burst of 20 MB LISTs completes although the client pauses for 2 s', async () => {
       const { client, link } = await overLink({});
       await client.status();
       const lists = all(6, (at) => client.range({ ...under('pods/'), limit: 2000 - at }));
@@ -102,7 +102,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       expect((await lists).map(({ kvs }) => kvs.length)).toEqual([2000, 1999, 1998, 1997, 1996, 1995]);
     });
 
-    it('a client downloads a snapshot at 10 MB/s, with an outage of 2 s', async () => {
+    it('a snapshot download at 10 MB/s completes despite a network outage of 2 s', async () => {
       const { client, link } = await overLink({ roundTripMs: 40, bytesPerSecond: 10 * MB });
       const stream = client.snapshot();
       const first = await stream.next(PATIENCE_MS);
@@ -116,25 +116,25 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
   });
 
   describe('writes', () => {
-    it('one connection sends 5,000 puts at once to a follower', async () => {
+    it('5,000 concurrent puts on one connection to a follower all succeed', async () => {
       const client = await atFollower();
       await burst(5000, (at) => client.put({ key: `burst/${at}`, value: 'v' }));
       expect(await countOf('burst/')).toBe(5000);
     });
 
-    it('a bulk load sends 60 puts of 1 MB at once to a follower', async () => {
+    it('60 concurrent puts of 1 MB to a follower all succeed', async () => {
       const client = await atFollower();
       await all(60, (at) => client.put({ key: `bulk/${at}`, value: Buffer.alloc(MB) }));
       expect((await client.deleteRange(under('bulk/'))).deleted).toBe(60n);
     });
 
-    it('a client uploads a put of 1.4 MB at 400 kB/s', async () => {
+    it('a put of 1.4 MB succeeds over a link of 400 kB/s', async () => {
       const { client } = await overLink({ roundTripMs: 150, bytesPerSecond: 0.4 * MB });
       await client.put({ key: 'upload/a', value: Buffer.alloc(1.4 * MB) });
       expect(await countOf('upload/')).toBe(1);
     });
 
-    it('300 contenders for 100 locks each get their turn, one at a time', async () => {
+    it('300 contenders for 100 locks all acquire their lock, with one holder at a time', async () => {
       const client = await atFollower();
       const leases = await grantLeases(client, 300, 3600);
       const holders = new Set<string>();
@@ -163,7 +163,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       expect(link.forgetIdle(0)).toBe(1);
     });
 
-    it('one stream has 10,000 watchers', async () => {
+    it('10,000 watchers on one stream all receive their event', async () => {
       const client = await atFollower();
       const stream = client.watch();
       for (let at = 0; at < 10_000; at++) stream.send({ create_request: { key: `shard/${at % 100}` } });
@@ -173,7 +173,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       stream.cancel();
     });
 
-    it('one connection has 2,000 watch streams', async () => {
+    it('2,000 watch streams on one connection all receive an event', async () => {
       const client = await atFollower();
       const streams = await all(2000, async () => {
         const stream = client.watch();
@@ -208,7 +208,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
   });
 
   describe('connections', () => {
-    it('300 clients connect at once over a link of 150 ms', async () => {
+    it('300 clients that connect at once over a 150 ms link can all write', async () => {
       const { link } = await overLink({ roundTripMs: 150 });
       await all(300, (at) =>
         cluster()
@@ -218,7 +218,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       expect(await countOf('nodes/')).toBe(300);
     });
 
-    it('a watch outlives 3,000 requests that time out during a loss of quorum', async () => {
+    it('a watch stays open while 3,000 requests on its connection time out during quorum loss', async () => {
       const client = cluster().connect(await cluster().leader());
       const { stream } = await openWatch(client, { key: 'outage' });
       const { peerLinks } = cluster().members;
@@ -232,7 +232,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       stream.cancel();
     });
 
-    it('500 clients log in at once', async () => {
+    it('500 concurrent logins each get their own token', async () => {
       // The certificate's common name is root.
       const root = new AuthClient(await atFollower());
       await root.enableWithRoot('secret');
@@ -249,7 +249,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
 const DISTANT_FLAGS = ['--heartbeat-interval=500', '--election-timeout=5000'];
 
 describeClusters('members 500 ms apart', { roundTripMs: 500 }, DISTANT_FLAGS, (cluster) => {
-  it('a follower serves a write, a renewal and a TimeToLive', async () => {
+  it('a follower serves a write, a lease renewal and a TimeToLive', async () => {
     const client = cluster().connect(await cluster().follower());
     const { ID } = await client.leaseGrant({ TTL: 600 });
     const stream = client.leaseKeepAlive();

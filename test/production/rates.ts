@@ -1,4 +1,7 @@
-/** Rates of the operations that depend on the round trip between members. Clients are beside a follower. */
+/**
+ * Rates of the operations that depend on the round trip between members. Clients connect to a follower, without
+ * latency.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LockResponse } from '../support/api-messages.ts';
 import { AuthClient } from '../support/auth-client.ts';
@@ -22,7 +25,7 @@ const ENTRIES_FOR_SNAPSHOT = 11_000;
 export interface Operation {
   readonly name: string;
   readonly unit: string;
-  /** It pays for the quorum's confirmation with each request, so it may be slower than half of etcd's. */
+  /** Each sequential renewal waits for a quorum confirmation, so its rate may be below half of etcd's. */
   readonly isSequentialRenewal?: boolean;
   readonly measure: (cluster: ProductionCluster, client: RawClient) => Promise<number>;
 }

@@ -1,4 +1,4 @@
-/** Plain HTTP over HTTP/2 on the client port: the endpoints and the JSON gateway, as many requests at once as the client likes. */
+/** Plain HTTP over HTTP/2 on the client port: unlimited concurrent requests to the endpoints and the JSON gateway. */
 import { F, block, headers } from '../../support/h2-frames.ts';
 import type { Attack } from '../attack.ts';
 import { flood } from '../flood.ts';
@@ -31,7 +31,7 @@ function post(n: number, path: string, body: string | Uint8Array, lastFlags: num
 const ATTACKS: readonly Attack[] = [
   {
     name: 'h2-metrics',
-    what: 'GET /metrics over HTTP/2, 100 in one piece',
+    what: 'GET /metrics over HTTP/2, 100 requests per write',
     run: (run) =>
       flood(run, {
         connections: 8,
@@ -42,7 +42,7 @@ const ATTACKS: readonly Attack[] = [
   },
   {
     name: 'h2-metrics-unread',
-    what: 'GET /metrics over HTTP/2, whose client takes no byte of any answer',
+    what: 'GET /metrics over HTTP/2 without reading any response',
     limits: { memoryMb: 1500 },
     run: (run) =>
       flood(run, {
@@ -54,7 +54,7 @@ const ATTACKS: readonly Attack[] = [
   },
   {
     name: 'h2-health-resets',
-    what: 'GET /health over HTTP/2, reset at once',
+    what: 'GET /health over HTTP/2, each stream reset immediately',
     run: (run) =>
       flood(run, {
         connections: 8,
@@ -65,7 +65,7 @@ const ATTACKS: readonly Attack[] = [
   },
   {
     name: 'h2-slow-bodies',
-    what: 'bodies over HTTP/2 of which 1 MB came and the rest does not, on as many streams as go',
+    what: 'HTTP/2 request bodies that stall after 1 MB, on as many streams as possible',
     limits: { memoryMb: 1500 },
     run: (run) => {
       const begun = `{"key":"${'a'.repeat(1_000_000)}`;
@@ -79,7 +79,7 @@ const ATTACKS: readonly Attack[] = [
   },
   {
     name: 'h2-gateway-slow-list',
-    what: 'ranges of 16 MB through the gateway over HTTP/2, answers not read',
+    what: '16 MB ranges through the gateway over HTTP/2, without reading the responses',
     largeKeys: 16,
     limits: { memoryMb: 1500 },
     run: (run) =>
@@ -92,7 +92,7 @@ const ATTACKS: readonly Attack[] = [
   },
   {
     name: 'h2-locks',
-    what: 'requests over HTTP/2 that wait for ever, as many as go',
+    what: 'as many indefinitely blocking HTTP/2 requests as possible',
     limits: { memoryMb: 1500 },
     run: (run) =>
       flood(run, {

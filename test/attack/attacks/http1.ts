@@ -1,4 +1,4 @@
-/** HTTP/1.1 on the client port: the JSON gateway and the endpoints beside it. */
+/** HTTP/1.1 on the client port: the JSON gateway and the other endpoints. */
 import { gzipSync } from 'node:zlib';
 import type { Attack } from '../attack.ts';
 import { flood } from '../flood.ts';
@@ -39,7 +39,7 @@ const UNFINISHED_MESSAGE = Buffer.concat([
 export const HTTP1_ATTACKS: readonly Attack[] = [
   {
     name: 'idle-connections',
-    what: '2,000 connections that say nothing',
+    what: '2,000 connections that send nothing',
     run: (run) => flood(run, { connections: 2000 }),
   },
   {
@@ -49,7 +49,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'slow-headers',
-    what: '500 requests whose headers never end, a field at a time',
+    what: '500 requests that send header fields slowly and never finish',
     run: (run) =>
       flood(run, {
         connections: 500,
@@ -60,7 +60,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'slow-bodies',
-    what: '500 requests of which 100 kB came and the rest does not',
+    what: '500 request bodies that stall after 100 kB',
     run: (run) =>
       flood(run, {
         connections: 500,
@@ -73,7 +73,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   {
     name: 'one-byte-chunks',
     what: 'bodies in chunks of one byte',
-    // One read of the socket is ten thousand chunks, which Node parses in one go.
+    // One socket read contains 10,000 chunks, which Node parses without yielding.
     limits: { worstMs: 15_000 },
     run: (run) => {
       const chunks = Buffer.from('1\r\na\r\n'.repeat(10_000));
@@ -86,8 +86,8 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'one-byte-chunks-stream',
-    what: 'a watch whose request comes in chunks of one byte',
-    // One read of the socket is ten thousand chunks, which Node parses in one go.
+    what: 'a watch request sent in chunks of one byte',
+    // One socket read contains 10,000 chunks, which Node parses without yielding.
     limits: { worstMs: 15_000 },
     run: (run) => {
       const chunks = Buffer.from('1\r\na\r\n'.repeat(10_000));
@@ -100,7 +100,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'endless-header',
-    what: 'a header field, and a URL, that do not end',
+    what: 'an endless header field and an endless URL',
     run: (run) =>
       flood(run, {
         connections: 8,
@@ -110,7 +110,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'pipelined-metrics',
-    what: 'GET /metrics, thousands in one piece',
+    what: 'thousands of pipelined GET /metrics requests',
     run: (run) => {
       const many = Buffer.from('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(1000));
       return flood(run, { connections: 4, next: () => many, reads: true });
@@ -118,7 +118,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'metrics',
-    what: 'GET /metrics on 200 connections at a time',
+    what: 'GET /metrics on 200 concurrent connections',
     run: (run) => {
       const one = Buffer.from('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n');
       return flood(run, { connections: 200, next: () => one, reads: true, pauseMs: 50 });
@@ -126,7 +126,7 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'pipelined-locks',
-    what: 'requests in one piece behind one that waits for ever',
+    what: 'requests pipelined behind one that blocks indefinitely',
     run: (run) => {
       const lock = post('/v3/lock/lock', '{"name":"bG9jaw=="}');
       const many = Buffer.concat(Array.from({ length: 200 }, () => lock));
@@ -135,14 +135,14 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'gateway-slow-list',
-    what: 'ranges of 16 MB through the gateway, answers not read',
+    what: '16 MB ranges through the gateway, without reading the responses',
     largeKeys: 16,
     limits: { memoryMb: 1500 },
     run: (run) => flood(run, { connections: 100, greeting: post('/v3/kv/range', LARGE_RANGE), pauseMs: 5 }),
   },
   {
     name: 'web-socket-messages',
-    what: 'WebSockets with a message of 4 MB of which 3 MB came and the rest does not',
+    what: '4 MB WebSocket messages that stall after 3 MB',
     run: (run) => flood(run, { connections: 300, greeting: UNFINISHED_MESSAGE, pauseMs: 5 }),
   },
   {
@@ -153,16 +153,16 @@ export const HTTP1_ATTACKS: readonly Attack[] = [
       return flood(run, { connections: 8, next: () => bomb, reads: true });
     },
   },
-  bodyFlood('deep-json', 'arrays in arrays, 1,000,000 deep', () => '['.repeat(1_000_000)),
-  bodyFlood('deep-txn-json', 'a Txn within a Txn, 9,000 deep', () => '{"success":[{"requestTxn":'.repeat(9000)),
+  bodyFlood('deep-json', 'JSON arrays nested 1,000,000 deep', () => '['.repeat(1_000_000)),
+  bodyFlood('deep-txn-json', 'a JSON Txn nested 9,000 deep', () => '{"success":[{"requestTxn":'.repeat(9000)),
   bodyFlood('json-tokens', 'a Txn of 500,000 empty operations', () => `{"success":[${'{},'.repeat(499_999)}{}]}`),
   bodyFlood('json-string', 'a value of 2 MB in base64', () => `{"compare":[{"key":"${'a'.repeat(2_600_000)}"}]}`),
-  bodyFlood('json-unknown', 'a field of 2 MB that nobody knows', () => `{"nobody":[${'1,'.repeat(1_000_000)}1]}`),
+  bodyFlood('json-unknown', 'an unknown JSON field of 2 MB', () => `{"nobody":[${'1,'.repeat(1_000_000)}1]}`),
   bodyFlood('json-fields', 'an object of 200,000 fields', () => `{${'"a":1,'.repeat(200_000)}"a":1}`),
   bodyFlood('json-number', 'a number of 2 MB', () => `{"compare":[{"version":${'1'.repeat(2_000_000)}}]}`),
   {
     name: 'too-large-body',
-    what: 'bodies that do not end',
+    what: 'endless request bodies',
     run: (run) => {
       const bytes = Buffer.alloc(65_536, 'a');
       return flood(run, {

@@ -1,4 +1,4 @@
-/** HTTP/2 frames that cost their sender little. */
+/** HTTP/2 frames that are cheap to send. */
 import { encodeRangeRequest } from '#core/gen/rpc.ts';
 import { F, T, block, data, field, frame, headers, message, settings, uint32 } from '../../support/h2-frames.ts';
 import type { Attack } from '../attack.ts';
@@ -8,7 +8,7 @@ import { GREETING, RANGE, batch, call, reset, streamId } from '../grpc-wire.ts';
 const ONE_KEY = encodeRangeRequest({ key: Buffer.from('good') });
 const ALL_KEYS = encodeRangeRequest({ key: Buffer.of(0), rangeEnd: Buffer.of(0) });
 
-/** Frames that say nothing, from a few connections. */
+/** A flood of frames without payload data, from a few connections. */
 function frameFlood(name: string, what: string, bytes: Uint8Array, perWrite = 1000): Attack {
   const many = Buffer.concat(Array.from({ length: perWrite }, () => bytes));
   return {
@@ -21,7 +21,7 @@ function frameFlood(name: string, what: string, bytes: Uint8Array, perWrite = 10
 export const HTTP2_ATTACKS: readonly Attack[] = [
   {
     name: 'rapid-reset',
-    what: 'opens streams and resets them at once',
+    what: 'opens streams and resets them immediately',
     run: (run) =>
       flood(run, {
         connections: 8,
@@ -32,7 +32,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'made-you-reset',
-    what: 'opens streams and has the server reset them: WINDOW_UPDATE by 0',
+    what: 'provokes server resets with WINDOW_UPDATE frames of 0',
     largeKeys: 8,
     run: (run) =>
       flood(run, {
@@ -58,7 +58,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'continuation-empty',
-    what: 'a header block that never ends, in CONTINUATION frames without content',
+    what: 'an endless header block of empty CONTINUATION frames',
     run: (run) => {
       const empty = Buffer.concat(Array.from({ length: 1000 }, () => frame(T.Continuation, 0, 1)));
       return flood(run, {
@@ -71,7 +71,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   frameFlood('ping-flood', 'PING frames', frame(T.Ping, 0, 0, Buffer.alloc(8))),
   frameFlood('settings-flood', 'SETTINGS frames', settings([4, 65_535])),
   frameFlood('priority-flood', 'PRIORITY frames', frame(T.Priority, 0, 1, [0, 0, 0, 3, 16])),
-  frameFlood('unknown-flood', 'frames of a type that does not exist', frame(0xfa, 0, 0, Buffer.alloc(100))),
+  frameFlood('unknown-flood', 'frames of an unknown type', frame(0xfa, 0, 0, Buffer.alloc(100))),
   {
     name: 'window-update-flood',
     what: 'WINDOW_UPDATE by 1, for the connection and for a stream',
@@ -88,7 +88,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'empty-data-flood',
-    what: 'DATA frames without content on an open stream',
+    what: 'empty DATA frames on an open stream',
     run: (run) => {
       const many = Buffer.concat(Array.from({ length: 1000 }, () => data(1, Buffer.alloc(0), 0)));
       return flood(run, {
@@ -100,7 +100,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'ping-unread',
-    what: 'PING frames of a client that reads no answer',
+    what: 'PING frames, without reading the acknowledgements',
     run: (run) => {
       const many = Buffer.concat(Array.from({ length: 1000 }, () => frame(T.Ping, 0, 0, Buffer.alloc(8))));
       return flood(run, { connections: 8, greeting: GREETING, next: () => many });
@@ -108,7 +108,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'calls-unread',
-    what: 'calls to a method that does not exist, answers not read',
+    what: 'calls to an unknown method, without reading the responses',
     run: (run) =>
       flood(run, {
         connections: 8,
@@ -137,7 +137,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'hpack-bomb',
-    what: 'calls that stay open; header blocks refer thousands of times to one large entry of the table',
+    what: 'open calls whose headers reference one large HPACK table entry thousands of times',
     run: (run) => {
       // An entry of 4,000 bytes, then references to it: 16 bytes short of 64 kB in each block.
       const insert = Buffer.concat([Buffer.from([0x40]), field('x-bomb', 'x'.repeat(4000)).subarray(1)]);
@@ -153,7 +153,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'hpack-many-fields',
-    what: 'calls that stay open, each with 1,500 header fields in as many bytes',
+    what: 'open calls, each with 1,500 one-byte header fields',
     run: (run) => {
       const fields = Buffer.concat([block(RANGE), Buffer.alloc(1500, 0x80 | 16)]);
       return flood(run, {
@@ -166,7 +166,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'open-streams',
-    what: 'as many streams as go, without any message',
+    what: 'as many streams as possible, without any message',
     run: (run) => {
       const small = block(RANGE);
       return flood(run, {
@@ -195,7 +195,7 @@ export const HTTP2_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'frames-by-byte',
-    what: 'requests whose bytes come one by one',
+    what: 'requests sent one byte at a time',
     run: (run) => {
       const bytes = Buffer.concat([GREETING, ...Array.from({ length: 50 }, (_, n) => call(n, RANGE, ONE_KEY))]);
       return flood(run, {

@@ -1,4 +1,4 @@
-/** Requests that are in order, and meant to cost the server more than the client. */
+/** Well-formed requests that cost the server more than the client. */
 import { gzipSync } from 'node:zlib';
 import {
   encodeLeaseGrantRequest,
@@ -30,7 +30,7 @@ import {
 const LARGE_KEYS = encodeRangeRequest({ key: Buffer.from('large/'), rangeEnd: Buffer.from('large0') });
 const EMPTY = new Uint8Array();
 
-/** One message, however small, whose call is made again and again. */
+/** Repeats one call with the same message. */
 function callFlood(
   name: string,
   what: string,
@@ -57,7 +57,7 @@ function callFlood(
   };
 }
 
-/** Compressed as gRPC does, with the flag set. */
+/** A gRPC message with the compressed flag set. */
 function compressed(request: Uint8Array): Buffer {
   const bytes = message(gzipSync(request, { level: 9 }));
   bytes[0] = 1;
@@ -68,7 +68,7 @@ function nestedTxn(levels: number): Uint8Array {
   const heads: Buffer[] = [];
   let length = 0;
   for (let i = 0; i < levels; i++) {
-    // TxnRequest.success (2) of RequestOp.request_txn (4), by hand: an encoder's stack is not what is tested.
+    // Encodes TxnRequest.success (2) and RequestOp.request_txn (4) by hand, because a recursive encoder would overflow.
     const inner = Buffer.concat([Buffer.from([0x22]), varint(length)]);
     length += inner.length;
     const outer = Buffer.concat([Buffer.from([0x12]), varint(length)]);
@@ -85,7 +85,7 @@ function varint(value: number): Buffer {
   return Buffer.from([...out, rest]);
 }
 
-/** `count` operations of two bytes each, without content. */
+/** `count` empty operations of two bytes each. */
 function emptyOps(count: number, tag: number): Buffer {
   const out = Buffer.alloc(2 * count);
   for (let i = 0; i < count; i++) out[2 * i] = tag;
@@ -100,7 +100,7 @@ const manyOps: TxnRequestInit = {
 export const LOAD_ATTACKS: readonly Attack[] = [
   {
     name: 'zero-window-list',
-    what: 'ranges of 16 MB whose client opens no window for the answers',
+    what: '16 MB ranges from a client with a zero flow-control window',
     largeKeys: 16,
     limits: { memoryMb: 1500 },
     run: (run) =>
@@ -113,7 +113,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'slow-list-readers',
-    what: 'ranges of 16 MB whose client opens all windows and reads nothing',
+    what: '16 MB ranges from a client with maximal windows that reads nothing',
     largeKeys: 16,
     limits: { memoryMb: 1500 },
     run: (run) =>
@@ -126,7 +126,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'range-streams',
-    what: 'RangeStream of 16 MB, 1,000 at a time, answers not read',
+    what: '1,000 concurrent RangeStream calls of 16 MB, without reading the responses',
     largeKeys: 16,
     limits: { memoryMb: 1500 },
     notOnEtcd: 'etcd 3.5 has no RangeStream',
@@ -139,7 +139,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'snapshots',
-    what: 'Snapshot, 200 at a time, answers not read',
+    what: '200 concurrent Snapshot calls, without reading the responses',
     largeKeys: 16,
     limits: { memoryMb: 1500 },
     run: (run) =>
@@ -149,12 +149,12 @@ export const LOAD_ATTACKS: readonly Attack[] = [
         next: (step) => (step < 10 ? call(step, '/etcdserverpb.Maintenance/Snapshot', EMPTY) : undefined),
       }),
   },
-  callFlood('hash-kv', 'HashKV, as fast as it goes', '/etcdserverpb.Maintenance/HashKV', () => EMPTY, {
+  callFlood('hash-kv', 'HashKV calls at the maximum rate', '/etcdserverpb.Maintenance/HashKV', () => EMPTY, {
     largeKeys: 16,
   }),
   {
     name: 'defragment',
-    what: 'Defragment, again and again',
+    what: 'repeated Defragment calls',
     largeKeys: 16,
     notOnEtcd: 'etcd stops serving while it defragments',
     run: (run) =>
@@ -168,7 +168,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'watch-slow-readers',
-    what: '200 watches on everything that read nothing, and puts of 100 kB',
+    what: '200 unread watches on all keys, and puts of 100 kB',
     limits: { memoryMb: 1500 },
     run: async (run) => {
       const all = encodeWatchRequest({ createRequest: { key: Buffer.of(0), rangeEnd: Buffer.of(0) } });
@@ -193,7 +193,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'watch-creates',
-    what: 'watches on one stream, as many as go',
+    what: 'as many watches as possible on one stream',
     limits: { memoryMb: 800 },
     run: (run) =>
       flood(run, {
@@ -221,12 +221,12 @@ export const LOAD_ATTACKS: readonly Attack[] = [
             : Buffer.concat(dataFrames(1, message(watchCreate(Buffer.alloc(1_000_000, step))))),
       }),
   },
-  callFlood('leases', 'LeaseGrant, as fast as it goes', '/etcdserverpb.Lease/LeaseGrant', () =>
+  callFlood('leases', 'LeaseGrant calls at the maximum rate', '/etcdserverpb.Lease/LeaseGrant', () =>
     encodeLeaseGrantRequest({ TTL: 3600 }),
   ),
   {
     name: 'lock-waiters',
-    what: 'clients that wait for a lock that somebody has',
+    what: 'many clients waiting for a held lock',
     run: (run) =>
       flood(run, {
         connections: 4,
@@ -254,7 +254,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'gzip-within-limits',
-    what: 'messages of 2 kB that decompress to 1.9 MB, just what is allowed',
+    what: 'messages of 2 kB that decompress to 1.9 MB, just below the limit',
     run: (run) => {
       const bomb = compressed(Buffer.alloc(1_900_000));
       const small = block(PUT, { 'grpc-encoding': 'gzip' });
@@ -269,18 +269,18 @@ export const LOAD_ATTACKS: readonly Attack[] = [
       });
     },
   },
-  callFlood('deep-txn', 'a Txn within a Txn, 50,000 levels deep', TXN, () => nestedTxn(50_000)),
-  callFlood('allowed-depth-txn', 'a Txn within a Txn, as deep as it may be', TXN, () => nestedTxn(48)),
+  callFlood('deep-txn', 'a Txn nested 50,000 deep', TXN, () => nestedTxn(50_000)),
+  callFlood('allowed-depth-txn', 'a Txn nested to the maximum allowed depth', TXN, () => nestedTxn(48)),
   callFlood('txn-of-a-million', 'a Txn of 1,000,000 operations of two bytes', TXN, () => emptyOps(1_000_000, 0x12)),
   callFlood('txn-compares', 'a Txn of 1,000,000 comparisons of two bytes', TXN, () => emptyOps(1_000_000, 0x0a)),
-  callFlood('txn-ops', 'a Txn of one operation too many', TXN, () => encodeTxnRequest(manyOps)),
+  callFlood('txn-ops', 'a Txn with one operation more than the limit', TXN, () => encodeTxnRequest(manyOps)),
   callFlood('members-of-nothing', 'MemberAdd with 1,000,000 URLs', '/etcdserverpb.Cluster/MemberAdd', () =>
     emptyOps(1_000_000, 0x0a),
   ),
-  callFlood('malformed-protobuf', 'bytes that are no message', PUT, () => Buffer.alloc(100_000, 0xff)),
+  callFlood('malformed-protobuf', 'invalid protobuf messages', PUT, () => Buffer.alloc(100_000, 0xff)),
   callFlood(
     'large-key',
-    'puts whose key is as large as a request may be',
+    'puts with a key of the maximum request size',
     PUT,
     () => encodePutRequest({ key: Buffer.alloc(1_500_000, 'k') }),
     {
@@ -308,7 +308,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'unfinished-messages',
-    what: 'messages of 2 MB that lack their last byte, on as many streams as go',
+    what: '2 MB messages that lack their last byte, on as many streams as possible',
     limits: { memoryMb: 1500 },
     run: (run) => {
       const bytes = message(Buffer.alloc(2_000_000)).subarray(0, -1);
@@ -322,7 +322,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'keepalive-flood',
-    what: 'LeaseKeepAlive requests of one byte each, answers not read',
+    what: 'one-byte LeaseKeepAlive requests, without reading the responses',
     run: (run) => {
       const many = Buffer.concat(Array.from({ length: 1000 }, () => message(Buffer.from([8, 1]))));
       return flood(run, {
@@ -335,7 +335,7 @@ export const LOAD_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'login-storm',
-    what: 'logins with names and passwords that change, and are long',
+    what: 'logins with changing, long names and passwords',
     isAuth: true,
     run: (run) =>
       flood(run, {

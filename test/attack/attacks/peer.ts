@@ -1,4 +1,4 @@
-/** The peer port, for somebody who can reach it and knows the id of the cluster, which it tells everybody. */
+/** Attacks on the peer port by a client that knows the cluster ID, which the port reveals to any caller. */
 import { encodeMessage, MessageType } from '#core/gen/raftpb.ts';
 import type { Attack, AttackRun } from '../attack.ts';
 import { flood, type FloodOptions } from '../flood.ts';
@@ -7,7 +7,7 @@ function peerFlood(run: AttackRun, options: Omit<FloodOptions, 'port'>): Promise
   return flood(run, { ...options, port: run.target.peerPort });
 }
 
-/** What members put before their requests. */
+/** The request line and headers that a member sends. */
 function head({ target }: AttackRun, line: string, more: Record<string, string> = {}): string {
   const fields: Record<string, string> = {
     Host: 'x',
@@ -31,12 +31,12 @@ function uint64(value: number): Buffer {
 export const PEER_ATTACKS: readonly Attack[] = [
   {
     name: 'peer-garbage',
-    what: 'bytes that are no HTTP, on the peer port',
+    what: 'non-HTTP bytes on the peer port',
     run: (run) => peerFlood(run, { connections: 20, reads: true, next: () => Buffer.alloc(4096, 0xa5) }),
   },
   {
     name: 'peer-connections',
-    what: '4,500 connections that say nothing, on the peer port',
+    what: '4,500 connections to the peer port that send nothing',
     run: (run) => peerFlood(run, { connections: 4500 }),
   },
   {
@@ -52,7 +52,7 @@ export const PEER_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'peer-wrong-cluster',
-    what: 'requests of a member of another cluster',
+    what: "peer requests with another cluster's ID",
     run: (run) => {
       const one = head(run, 'GET /raft/stream/message/1234', { 'X-Etcd-Cluster-ID': 'abc' });
       return peerFlood(run, { connections: 8, reads: true, next: () => Buffer.from(one.repeat(100)) });
@@ -60,7 +60,7 @@ export const PEER_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'peer-many-members',
-    what: 'messages of members that do not exist, each with an address to answer to',
+    what: 'Raft messages from unknown members, each with a new peer URL',
     run: (run) =>
       peerFlood(run, {
         connections: 8,
@@ -86,7 +86,7 @@ export const PEER_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'peer-huge-posts',
-    what: 'messages of 500 MB each, which come as fast as they go and do not end',
+    what: 'Raft messages of 500 MB, sent at the maximum rate and never completed',
     limits: { memoryMb: 1500 },
     run: (run) => {
       const bytes = Buffer.alloc(1 << 20);
@@ -115,7 +115,7 @@ export const PEER_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'peer-snapshot-garbage',
-    what: 'snapshots whose message announces more than there can be',
+    what: 'snapshots whose message announces an impossible size',
     run: (run) => {
       const bytes = Buffer.alloc(65_536);
       return peerFlood(run, {
@@ -133,7 +133,7 @@ export const PEER_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'peer-version',
-    what: 'what everybody may ask, thousands of times in one piece',
+    what: 'thousands of pipelined GET /members requests',
     run: (run) => {
       const many = Buffer.from('GET /members HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(1000));
       return peerFlood(run, { connections: 4, reads: true, next: () => many });
@@ -141,7 +141,7 @@ export const PEER_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'peer-hash-kv',
-    what: 'hashes of everything, asked for on the peer port in one piece',
+    what: 'pipelined HashKV requests on the peer port',
     largeKeys: 16,
     run: (run) => {
       const one = `GET /members/hashkv HTTP/1.1\r\nHost: x\r\nContent-Length: 14\r\n\r\n{"revision":0}`;

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Attack, AttackRun } from '../attack.ts';
 import { connect, flood } from '../flood.ts';
 
-/** The first flight of a client, as its library writes it. */
+/** A ClientHello, as Node's TLS library sends it. */
 async function clientHello(): Promise<Buffer> {
   const { Duplex } = await import('node:stream');
   const chunks: Buffer[] = [];
@@ -22,7 +22,7 @@ async function clientHello(): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** Whole handshakes, one after the other. */
+/** Performs complete handshakes in a loop. */
 async function handshakes(run: AttackRun, from: string): Promise<void> {
   while (!run.isOver()) {
     const raw = await connect(run, { from });
@@ -47,7 +47,7 @@ async function handshakes(run: AttackRun, from: string): Promise<void> {
 export const TLS_ATTACKS: readonly Attack[] = [
   {
     name: 'tls-handshakes',
-    what: 'whole handshakes, as fast as they go, on 50 connections at a time',
+    what: 'complete TLS handshakes at the maximum rate, on 50 concurrent connections',
     isTls: true,
     run: async (run) => {
       await Promise.all(Array.from({ length: 50 }, () => handshakes(run, '127.0.0.2')));
@@ -55,7 +55,7 @@ export const TLS_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'tls-hellos',
-    what: 'the first flight of a handshake, and then a new connection; the server has done its part by then',
+    what: 'TLS handshakes that are abandoned after the ClientHello',
     isTls: true,
     run: async (run) => {
       const hello = await clientHello();
@@ -77,7 +77,7 @@ export const TLS_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'tls-burst',
-    what: '500 connections that wait, and then begin their handshakes all at once',
+    what: '500 idle connections that start their TLS handshakes simultaneously',
     isTls: true,
     run: async (run) => {
       const hello = await clientHello();
@@ -95,7 +95,7 @@ export const TLS_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'tls-half-open',
-    what: '1,000 handshakes that stop in the middle of their first record',
+    what: '1,000 TLS handshakes that stall in their first record',
     isTls: true,
     run: async (run) => {
       const hello = await clientHello();
@@ -104,13 +104,13 @@ export const TLS_ATTACKS: readonly Attack[] = [
   },
   {
     name: 'tls-idle',
-    what: '1,000 connections that never begin their handshake',
+    what: '1,000 connections that never start a TLS handshake',
     isTls: true,
     run: (run) => flood(run, { connections: 1000, from: '127.0.0.2' }),
   },
   {
     name: 'tls-garbage',
-    what: 'bytes that are no handshake, and plain HTTP',
+    what: 'garbage and plain HTTP on the TLS port',
     isTls: true,
     run: async (run) => {
       const noise = Buffer.alloc(1000, 0x16);

@@ -1,4 +1,4 @@
-/** Who may do what while authentication is on: every request, as nobody, as a user, with a bad token, and as root. */
+/** Authorization with auth enabled: each request is sent anonymously, as a user, with an invalid token and as root. */
 import { beforeEach, expect, it } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { expectError, expectStatus, Status } from '../../support/expect-error.ts';
@@ -10,7 +10,7 @@ import { OPEN_END, text } from '../../support/values.ts';
 
 const FLAGS = { flags: ['--bcrypt-cost=4'] };
 
-/** The users of a server with auth on. Permissions: own/ everything, read/ and write/ as the names say. */
+/** The test users. Permissions: read and write on own/, read only on read/, write only on write/. */
 class Cast {
   readonly target: Target;
   readonly nobody: AuthClient;
@@ -53,14 +53,14 @@ class Cast {
 
 type Call = (client: RawClient, options: CallOptions) => Promise<unknown>;
 
-/** The name of the error, or that there is none. */
+/** The call's error message, or 'OK'. */
 async function outcome(call: Promise<unknown>): Promise<string> {
   try {
     await call;
     return 'OK';
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
-    // Until 3.5 some inner errors come out as they are.
+    // Up to 3.5, some internal errors are returned unwrapped.
     return error.message.replace(/^(?:etcdserver|auth): /, '');
   }
 }
@@ -87,7 +87,7 @@ describeTargets(
   'with authentication on',
   (target) => {
     let cast: Cast;
-    /** Leases with a key of the user's, with one he may not touch, and with none. */
+    /** Leases with a key that the user may write, with a key that the user may not access, and without keys. */
     const leases = { own: 0n, alien: 0n, bare: 0n };
 
     beforeEach(async () => {
@@ -109,11 +109,11 @@ describeTargets(
         return first(stream);
       };
 
-    /** For root only: what root gets is in the last place. */
+    /** Root-only calls. The last column is the result for root. */
     const administration: readonly (readonly [string, Call, string])[] = [
       ['Compact', (client, options) => client.compact({ revision: 1 }, options), 'OK'],
       ['Alarm, clearing', unary('Maintenance', 'Alarm', { action: 'DEACTIVATE', alarm: 'NOSPACE' }), 'OK'],
-      ['Alarm, setting none', unary('Maintenance', 'Alarm', { action: 'ACTIVATE', alarm: 'NONE' }), 'OK'],
+      ['Alarm (activating NONE)', unary('Maintenance', 'Alarm', { action: 'ACTIVATE', alarm: 'NONE' }), 'OK'],
       ['Hash', (client, options) => client.hash(options), 'OK'],
       ['HashKV', (client, options) => client.hashKv(0, options), 'OK'],
       ['Defragment', (client, options) => client.defragment(options), 'OK'],
@@ -143,11 +143,11 @@ describeTargets(
       ['UserGrantRole', unary('Auth', 'UserGrantRole', { user: 'none', role: 'role' }), 'user name not found'],
       ['UserRevokeRole', unary('Auth', 'UserRevokeRole', { name: 'none', role: 'role' }), 'user name not found'],
       ['UserList', unary('Auth', 'UserList', {}), 'OK'],
-      ['UserGet of somebody else', unary('Auth', 'UserGet', { name: 'root' }), 'OK'],
+      ['UserGet of another user', unary('Auth', 'UserGet', { name: 'root' }), 'OK'],
       ['RoleAdd', unary('Auth', 'RoleAdd', { name: 'role' }), 'role name already exists'],
       ['RoleDelete', unary('Auth', 'RoleDelete', { role: 'none' }), 'role name not found'],
       ['RoleList', unary('Auth', 'RoleList', {}), 'OK'],
-      ['RoleGet of a role one has not', unary('Auth', 'RoleGet', { role: 'root' }), 'OK'],
+      ['RoleGet of a role that the caller lacks', unary('Auth', 'RoleGet', { role: 'root' }), 'OK'],
       ['RoleGrantPermission', unary('Auth', 'RoleGrantPermission', { name: 'role' }), 'permission not given'],
       [
         'RoleRevokePermission',
@@ -156,7 +156,7 @@ describeTargets(
       ],
     ];
 
-    it.each(administration)('%s is for root', async (_, call, asRoot) => {
+    it.each(administration)('%s is refused for every caller except root', async (_, call, asRoot) => {
       const { client, nobody, user, worker, root } = cast;
       const stranger = { metadata: { token: 'made.1' } };
       expect(await outcome(call(client, nobody.options))).toBe(EMPTY_NAME);
@@ -166,38 +166,38 @@ describeTargets(
       expect(await outcome(call(client, root.options))).toBe(asRoot);
     });
 
-    /** The last place: what the user gets, where that is not OK. */
+    /** The last column is the result for the user, if it is not OK. */
     const forUsers: readonly (readonly [string, Call, string?])[] = [
       ['LeaseGrant', (client, options) => client.leaseGrant({ TTL: 60 }, options)],
       ['MemberList', (client, options) => client.memberList({}, options)],
       ['MemberList, linearizable', (client, options) => client.memberList({ linearizable: true }, options)],
       ['Alarm, asking', unary('Maintenance', 'Alarm', { action: 'GET' })],
-      ['LeaseRevoke of none', (client, options) => client.leaseRevoke(5n, options), 'requested lease not found'],
+      ['LeaseRevoke of an unknown lease', (client, options) => client.leaseRevoke(5n, options), 'requested lease not found'],
       ['TimeToLive', (client, options) => client.leaseTimeToLive({ ID: leases.alien }, options)],
-      ['TimeToLive of none', (client, options) => client.leaseTimeToLive({ ID: 5n, keys: true }, options)],
+      ['TimeToLive of an unknown lease', (client, options) => client.leaseTimeToLive({ ID: 5n, keys: true }, options)],
       [
-        'TimeToLive with own keys',
+        'TimeToLive of a lease with permitted keys',
         (client, options) => client.leaseTimeToLive({ ID: leases.own, keys: true }, options),
       ],
       [
-        'TimeToLive with keys of others',
+        'TimeToLive of a lease with forbidden keys',
         (client, options) => client.leaseTimeToLive({ ID: leases.alien, keys: true }, options),
         DENIED,
       ],
-      ['KeepAlive of none', keepAlive(() => 5n)],
-      ['KeepAlive without keys', keepAlive(() => leases.bare)],
-      ['KeepAlive with own keys', keepAlive(() => leases.own)],
-      ['KeepAlive with keys of others', keepAlive(() => leases.alien), DENIED],
-      ['LeaseRevoke with keys of others', (client, options) => client.leaseRevoke(leases.alien, options), DENIED],
-      ['LeaseLeases, keys of others among them', (client, options) => client.leaseLeases(options), DENIED],
-      ['UserGet of oneself', unary('Auth', 'UserGet', { name: 'user' })],
-      ['UserGet of nobody', unary('Auth', 'UserGet', { name: 'none' }), DENIED],
-      ['RoleGet of a role one has', unary('Auth', 'RoleGet', { role: 'role' })],
-      ['RoleGet of none', unary('Auth', 'RoleGet', { role: 'none' }), DENIED],
+      ['KeepAlive of an unknown lease', keepAlive(() => 5n)],
+      ['KeepAlive of a lease without keys', keepAlive(() => leases.bare)],
+      ['KeepAlive of a lease with permitted keys', keepAlive(() => leases.own)],
+      ['KeepAlive of a lease with forbidden keys', keepAlive(() => leases.alien), DENIED],
+      ['LeaseRevoke of a lease with forbidden keys', (client, options) => client.leaseRevoke(leases.alien, options), DENIED],
+      ['LeaseLeases while a lease has forbidden keys', (client, options) => client.leaseLeases(options), DENIED],
+      ['UserGet of the caller', unary('Auth', 'UserGet', { name: 'user' })],
+      ['UserGet of an unknown user', unary('Auth', 'UserGet', { name: 'none' }), DENIED],
+      ["RoleGet of the caller's own role", unary('Auth', 'RoleGet', { role: 'role' })],
+      ['RoleGet of an unknown role', unary('Auth', 'RoleGet', { role: 'none' }), DENIED],
     ];
 
     for (const [what, call, asUser = 'OK'] of forUsers) {
-      it(`${what} needs a user`, async () => {
+      it(`${what} requires a valid token, and returns "${asUser}" to a non-root user`, async () => {
         const { client, nobody, user } = cast;
         expect(await outcome(call(client, nobody.options))).toBe(EMPTY_NAME);
         expect(await outcome(call(client, { metadata: { token: 'made' } }))).toBe(BAD_TOKEN);
@@ -205,7 +205,7 @@ describeTargets(
       });
     }
 
-    it('AuthStatus needs nobody, before 3.7 root; a bad token is refused all the same', async () => {
+    it('AuthStatus needs no token since 3.7 and root before, and always rejects an invalid token', async () => {
       const { client, nobody, user, root } = cast;
       const ask = unary('Auth', 'AuthStatus', {});
       const isOpen = target().atLeast('3.7');
@@ -221,7 +221,7 @@ describeTargets(
       expect(refused).toMatchObject({ status: 401, body: expect.stringContaining(BAD_TOKEN) });
     });
 
-    it('Status needs a user, until 3.5 root', async () => {
+    it('Status requires an authenticated user, and root up to 3.5', async () => {
       const { client, nobody, user, root } = cast;
       expect(await outcome(client.status(nobody.options))).toBe(EMPTY_NAME);
       expect(await outcome(client.status(user.options))).toBe(target().atLeast('3.6') ? 'OK' : DENIED);
@@ -229,37 +229,37 @@ describeTargets(
     });
 
     const onKeys: readonly (readonly [string, Call, string?])[] = [
-      ['a range from an own key to the next beyond', (c, o) => c.range({ key: 'own/', range_end: 'own0' }, o)],
-      ['a range one key too far', (c, o) => c.range({ key: 'own/', range_end: 'own1' }, o), DENIED],
-      ['a range to the end', (c, o) => c.range({ key: 'own/', range_end: OPEN_END }, o), DENIED],
-      ['a serializable range', (c, o) => c.range({ key: 'alien/a', serializable: true }, o), DENIED],
-      ['an empty range inside', (c, o) => c.range({ key: 'own/b', range_end: 'own/a' }, o)],
-      ['an empty range that ends outside', (c, o) => c.range({ key: 'own/b', range_end: 'a' }, o)],
-      ['an empty range that begins outside', (c, o) => c.range({ key: 'z', range_end: 'own/a' }, o), DENIED],
-      ['a put', (c, o) => c.put({ key: 'write/a' }, o)],
-      ['a put that asks for what was there', (c, o) => c.put({ key: 'write/a', prev_kv: true }, o), DENIED],
-      ['a put that keeps the value', (c, o) => c.put({ key: 'write/a', ignore_value: true }, o)],
-      ['a put on a lease with own keys', (c, o) => c.put({ key: 'own/a', lease: leases.own }, o)],
-      ['a put on a lease with keys of others', (c, o) => c.put({ key: 'own/a', lease: leases.alien }, o), DENIED],
-      ['a delete', (c, o) => c.deleteRange({ key: 'write/', range_end: 'write0' }, o)],
-      ['a delete that asks for what was there', (c, o) => c.deleteRange({ key: 'write/a', prev_kv: true }, o), DENIED],
-      ['a read-only txn', (c, o) => c.txn({ success: [{ request_range: { key: 'read/a' } }] }, o)],
-      ['a read-only txn of others', (c, o) => c.txn({ success: [{ request_range: { key: 'alien/a' } }] }, o), DENIED],
+      ['a Range over exactly the permitted prefix', (c, o) => c.range({ key: 'own/', range_end: 'own0' }, o)],
+      ['a Range that ends beyond the permitted prefix', (c, o) => c.range({ key: 'own/', range_end: 'own1' }, o), DENIED],
+      ['an open-ended Range from the permitted prefix', (c, o) => c.range({ key: 'own/', range_end: OPEN_END }, o), DENIED],
+      ['a serializable Range of a forbidden key', (c, o) => c.range({ key: 'alien/a', serializable: true }, o), DENIED],
+      ['an empty Range inside the permitted prefix', (c, o) => c.range({ key: 'own/b', range_end: 'own/a' }, o)],
+      ['an empty Range whose range_end is outside the permitted prefix', (c, o) => c.range({ key: 'own/b', range_end: 'a' }, o)],
+      ['an empty Range whose key is outside the permitted prefix', (c, o) => c.range({ key: 'z', range_end: 'own/a' }, o), DENIED],
+      ['a Put of a write-only key', (c, o) => c.put({ key: 'write/a' }, o)],
+      ['a Put with prev_kv of a write-only key', (c, o) => c.put({ key: 'write/a', prev_kv: true }, o), DENIED],
+      ['a Put with ignore_value of a write-only key', (c, o) => c.put({ key: 'write/a', ignore_value: true }, o)],
+      ['a Put on a lease with permitted keys', (c, o) => c.put({ key: 'own/a', lease: leases.own }, o)],
+      ['a Put on a lease with forbidden keys', (c, o) => c.put({ key: 'own/a', lease: leases.alien }, o), DENIED],
+      ['a DeleteRange of write-only keys', (c, o) => c.deleteRange({ key: 'write/', range_end: 'write0' }, o)],
+      ['a DeleteRange with prev_kv of a write-only key', (c, o) => c.deleteRange({ key: 'write/a', prev_kv: true }, o), DENIED],
+      ['a read-only Txn on a readable key', (c, o) => c.txn({ success: [{ request_range: { key: 'read/a' } }] }, o)],
+      ['a read-only Txn on a forbidden key', (c, o) => c.txn({ success: [{ request_range: { key: 'alien/a' } }] }, o), DENIED],
       [
-        'a read-only txn that compares keys of others',
+        'a read-only Txn that compares a forbidden key',
         (c, o) => c.txn({ compare: [{ key: 'alien/a' }], success: [{ request_range: { key: 'read/a' } }] }, o),
         DENIED,
       ],
-      ['a txn that puts', (c, o) => c.txn({ success: [put('own/a')] }, o)],
+      ['a Txn that puts a permitted key', (c, o) => c.txn({ success: [put('own/a')] }, o)],
       [
-        'a txn with the wrong branch',
+        'a Txn with a forbidden operation in the branch that is not taken',
         (c, o) => c.txn({ success: [put('own/a')], failure: [put('read/a')] }, o),
         DENIED,
       ],
-      ['a put in a txn, prev_kv', (c, o) => c.txn({ success: [put('write/a', { prev_kv: true })] }, o), DENIED],
-      ['a put in a txn, lease', (c, o) => c.txn({ success: [put('own/a', { lease: leases.alien })] }, o), DENIED],
+      ['a Txn that puts a write-only key with prev_kv', (c, o) => c.txn({ success: [put('write/a', { prev_kv: true })] }, o), DENIED],
+      ['a Txn that puts on a lease with forbidden keys', (c, o) => c.txn({ success: [put('own/a', { lease: leases.alien })] }, o), DENIED],
       [
-        'a delete in a nested txn, prev_kv',
+        'a nested Txn that deletes a write-only key with prev_kv',
         (c, o) => {
           const success = [{ request_delete_range: { key: 'write/a', prev_kv: true } }];
           return c.txn({ success: [{ request_txn: { success } }] }, o);
@@ -267,14 +267,14 @@ describeTargets(
         DENIED,
       ],
       [
-        'a compare in a nested txn',
+        'a nested Txn that compares a key without read permission',
         (c, o) => c.txn({ success: [{ request_txn: { compare: [{ key: 'alien/a' }], success: [put('own/a')] } }] }, o),
         DENIED,
       ],
     ];
 
     for (const [what, call, asUser = 'OK'] of onKeys) {
-      it(`${what}: as the ranges say`, async () => {
+      it(`${what} returns "${asUser}" to a user with limited key permissions`, async () => {
         const { client, nobody, user, worker } = cast;
         expect(await outcome(call(client, nobody.options))).toBe(EMPTY_NAME);
         expect(await outcome(call(client, user.options))).toBe(asUser);
@@ -282,11 +282,11 @@ describeTargets(
       });
     }
 
-    it('a txn without operations is everybody’s', async () => {
+    it('an empty Txn is allowed without a token', async () => {
       expect(await outcome(cast.client.txn({}, cast.nobody.options))).toBe('OK');
     });
 
-    it('watches say why they are refused, and the stream goes on', async () => {
+    it('a refused watch reports the auth error in cancel_reason, and the stream stays open', async () => {
       const { client, user, nobody } = cast;
       const reasonFor = async (options: CallOptions): Promise<string> => {
         const stream = client.watch(options);
@@ -308,7 +308,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('a token counts in either header, and `token` before `authorization`', async () => {
+    it('accepts a token in the `token` or `authorization` header, and prefers `token`', async () => {
       const { client, user } = cast;
       const token = user.options.metadata?.['token'] ?? '';
       expect(token).toMatch(/^[a-zA-Z]{16}\.\d+$/);
@@ -321,16 +321,17 @@ describeTargets(
       if (target().atLeast('3.6')) await range({ authorization: `Bearer ${token}` });
     });
 
-    it('a token of a log entry that there is not leads to no answer before its time', async () => {
+    it('a request whose token names a future Raft index blocks until its deadline', async () => {
       const far = { metadata: { token: 'abcdefghijklmnop.999999' }, timeoutMs: 300 };
       const askedMs = performance.now();
       const error: unknown = await cast.client.range({ key: 'own/a' }, far).catch((reason: unknown) => reason);
       expect(performance.now() - askedMs).toBeGreaterThan(250);
-      // Either end may be the first to notice; to a server whose wait ends with the call the token is not valid.
+      // The client or the server may notice the deadline first. A server whose wait is cancelled reports an invalid
+      // token.
       expect([Status.DeadlineExceeded, Status.Canceled, Status.Unauthenticated]).toContain((error as RpcError).code);
     });
 
-    it('passwords of more than 72 bytes are refused, before names are looked at', async () => {
+    it('UserAdd refuses a password longer than 72 bytes before it validates the user name', async () => {
       const long = 'bcrypt: password length exceeds 72 bytes';
       await expectStatus(cast.root.addUser('', 'x'.repeat(73)), Status.Unknown, long);
       await expectStatus(cast.root.addUser('long', 'é'.repeat(37)), Status.Unknown, long);
@@ -339,7 +340,7 @@ describeTargets(
       await expectError(cast.nobody.login('long', 'é'.repeat(35)), 'AuthFailed');
     });
 
-    it('an empty password is one, a cleared one is none', async () => {
+    it('a user created with an empty password can log in, but not after the password is changed to empty', async () => {
       await cast.root.addUser('blank', '');
       await cast.nobody.login('blank', '');
       await expectError(cast.nobody.login('blank', 'x'), 'AuthFailed');
@@ -347,7 +348,7 @@ describeTargets(
       await expectError(cast.nobody.login('blank', ''), 'AuthFailed');
     });
 
-    it('what is granted and revoked counts at once', async () => {
+    it('granting and revoking permissions takes effect immediately for an existing token', async () => {
       const { client, root, nobody } = cast;
       await root.addUser('temp', 'x');
       await root.call('RoleAdd', { name: 'temp' });
@@ -368,7 +369,7 @@ describeTargets(
       expect(await range()).toBe(BAD_TOKEN);
     });
 
-    it('ranges of several roles and permissions count as one where they touch', async () => {
+    it('allows a Range that spans adjacent permissions from several roles, but not one that spans a gap', async () => {
       const { client, root, nobody } = cast;
       await root.addUser('patch', 'x');
       const pieces = [

@@ -7,7 +7,7 @@ import { OPEN_END } from '../../support/values.ts';
 describeTargets('users and roles', (target) => {
   const auth = (): AuthClient => new AuthClient(target().client);
 
-  it('are added, listed in order of their names, and deleted', async () => {
+  it('can be added, listed in name order, and deleted', async () => {
     for (const name of ['u-b', 'u-a']) await auth().addUser(name, 'secret');
     expect((await auth().call<{ users: string[] }>('UserList')).users).toEqual(['u-a', 'u-b']);
     for (const name of ['r-b', 'r-a']) await auth().call('RoleAdd', { name });
@@ -22,7 +22,7 @@ describeTargets('users and roles', (target) => {
     expect((await auth().call<{ users: string[] }>('UserList')).users).toEqual(['u-a']);
   });
 
-  it('are refused when they are wrong', async () => {
+  it('requests with an empty, duplicate or unknown name return the matching error', async () => {
     await auth().addUser('exists', 'secret');
     await auth().call('RoleAdd', { name: 'role' });
     await expectError(auth().addUser('', 'secret'), 'UserEmpty');
@@ -39,7 +39,7 @@ describeTargets('users and roles', (target) => {
     await expectError(auth().call('RoleDelete', { role: 'none' }), 'RoleNotFound');
   });
 
-  it('hold permissions, the same range replaced, sorted by key', async () => {
+  it('a role lists its permissions sorted by key, and a grant on the same range replaces the old one', async () => {
     await auth().call('RoleAdd', { name: 'permitted' });
     const grant = (perm?: Permission): Promise<unknown> =>
       auth().call('RoleGrantPermission', { name: 'permitted', perm });
@@ -62,24 +62,24 @@ describeTargets('users and roles', (target) => {
     await expectError(revoke('b', 'c'), 'PermissionNotGranted');
   });
 
-  it('may have no password', async () => {
+  it('a user can be created without a password', async () => {
     await auth().addUser('passwordless', '', { options: { no_password: true } });
     expect((await auth().call<{ users: string[] }>('UserList', {})).users).toContain('passwordless');
     await auth().call('UserDelete', { name: 'passwordless' });
   });
 
-  it('cannot log in while authentication is off, which may be switched off again', async () => {
+  it('while auth is disabled, Authenticate fails and AuthDisable succeeds', async () => {
     await expectError(auth().login('exists', 'secret'), 'AuthNotEnabled');
     await auth().call('AuthDisable');
   });
 
-  it('need root before authentication is switched on', async () => {
+  it('AuthEnable fails without a root user that has the root role', async () => {
     await expectError(auth().call('AuthEnable'), 'RootUserNotExist');
     await auth().addUser('root', 'secret');
     await expectError(auth().call('AuthEnable'), 'RootRoleNotExist');
   });
 
-  it('count each change in the revision of the auth store', async () => {
+  it('each change increments the auth revision', async () => {
     const revision = async (): Promise<bigint> =>
       (await auth().call<{ authRevision: bigint }>('AuthStatus')).authRevision;
     const before = await revision();
@@ -114,12 +114,12 @@ describeTargets('authentication', (target) => {
     user = await nobody().login('user', 'secret');
   });
 
-  it('takes the right password only', async () => {
+  it('rejects a wrong password and an unknown user', async () => {
     await expectError(nobody().login('user', 'wrong'), 'AuthFailed');
     await expectError(nobody().login('unknown', 'secret'), 'AuthFailed');
   });
 
-  it('refuses nobody, and made-up tokens', async () => {
+  it('rejects requests without a token or with an invalid token', async () => {
     const { client } = target();
     await expectError(client.range({ key: 'own/a' }), 'UserEmpty');
     await expectError(client.put({ key: 'own/a' }), 'UserEmpty');
@@ -130,17 +130,17 @@ describeTargets('authentication', (target) => {
     );
   });
 
-  it('lets root do everything', async () => {
+  it('lets root read and write every key', async () => {
     const { client } = target();
     await client.put({ key: 'anything' }, root.options);
     expect((await client.range({ key: '\0', range_end: OPEN_END }, root.options)).count).toBeGreaterThan(0n);
     const { perm } = await root.call<{ perm: Permission[] }>('RoleGet', { role: 'root' });
-    // Until 3.5 the role shows what it was given, which is nothing, though it may do everything.
+    // Up to 3.5 the root role lists only explicit grants (none here), although it has full access.
     const everything = { permType: 'READWRITE', key: new Uint8Array(), range_end: OPEN_END };
     expect(perm).toEqual(target().atLeast('3.6') ? [everything] : []);
   });
 
-  it('checks reads and writes against the ranges of the roles', async () => {
+  it("checks reads and writes against the key ranges of the user's roles", async () => {
     const { client } = target();
     const { options } = user;
     await client.put({ key: 'own/a', value: '1' }, options);
@@ -157,7 +157,7 @@ describeTargets('authentication', (target) => {
     await expectError(client.deleteRange({ key: 'elsewhere' }, options), 'PermissionDenied');
   });
 
-  it('checks both branches of a txn, and its compares', async () => {
+  it("checks permissions for a txn's compares and for both branches", async () => {
     const { client } = target();
     const put = (key: string) => ({ request_put: { key } });
     await client.txn({ compare: [{ key: 'own/a' }], success: [put('own/a')], failure: [put('write/a')] }, user.options);
@@ -170,7 +170,7 @@ describeTargets('authentication', (target) => {
     }
   });
 
-  it('checks watches when they are created', async () => {
+  it('checks read permission when a watch is created', async () => {
     const stream = target().client.watch(user.options);
     stream.send({ create_request: { key: 'own/a' } });
     expect(await stream.next()).toMatchObject({ created: true, canceled: false });
@@ -184,7 +184,7 @@ describeTargets('authentication', (target) => {
     stream.cancel();
   });
 
-  it('checks leases by the keys that are attached to them', async () => {
+  it('checks lease operations against the permissions for the attached keys', async () => {
     const { client } = target();
     const { ID } = await client.leaseGrant({ TTL: 60 }, user.options);
     await client.put({ key: 'own/leased', lease: ID }, user.options);
@@ -195,7 +195,7 @@ describeTargets('authentication', (target) => {
     await client.leaseRevoke(ID, root.options);
   });
 
-  it('keeps administration for root', async () => {
+  it('denies administrative calls to a non-root user', async () => {
     const { client } = target();
     for (const [method, request] of Object.entries({
       UserAdd: { name: 'x', password: 'y' },
@@ -210,7 +210,7 @@ describeTargets('authentication', (target) => {
     }
     await expectError(client.compact({ revision: 1 }, user.options), 'PermissionDenied');
     for (const call of [() => client.defragment(user.options), () => client.hashKv(0, user.options)]) {
-      // Until 3.5 the inner error comes out as it is.
+      // Up to 3.5 the internal error is returned unwrapped.
       if (target().atLeast('3.6')) await expectError(call(), 'PermissionDenied');
       else await expectStatus(call(), Status.Unknown, 'auth: permission denied');
     }
@@ -221,7 +221,7 @@ describeTargets('authentication', (target) => {
     await expectError(root.call('UserRevokeRole', { name: 'root', role: 'root' }), 'InvalidAuthMgmt');
   });
 
-  it('refuses the password of a user who has none', async () => {
+  it('rejects a password login for a user created without a password', async () => {
     await root.addUser('bare', '', { options: { no_password: true } });
     await expectStatus(
       nobody().login('bare', 'x'),
@@ -230,7 +230,7 @@ describeTargets('authentication', (target) => {
     );
   });
 
-  it('ends the tokens of a user whose password changes', async () => {
+  it("invalidates a user's tokens when the password changes", async () => {
     await root.addUser('changing', 'old');
     const before = await nobody().login('changing', 'old');
     await root.call('UserChangePassword', { name: 'changing', password: 'new' });
@@ -239,7 +239,7 @@ describeTargets('authentication', (target) => {
     await nobody().login('changing', 'new');
   });
 
-  it('can be switched off by root', async () => {
+  it('can be disabled by root', async () => {
     await root.call('AuthDisable');
     await target().client.put({ key: 'free' });
     expect(await nobody().call('AuthStatus')).toMatchObject({ enabled: false });

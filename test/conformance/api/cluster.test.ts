@@ -4,7 +4,7 @@ import { expectError, expectStatus, Status } from '../../support/expect-error.ts
 import { describeTargets } from '../../support/target.ts';
 
 describeTargets('cluster', (target) => {
-  it('lists the member with its names and URLs', async () => {
+  it("MemberList returns the member's name and URLs", async () => {
     const { client, server, memberId } = target();
     for (const linearizable of [false, true]) {
       const { header, members } = await client.memberList({ linearizable });
@@ -24,7 +24,7 @@ describeTargets('cluster', (target) => {
   const call = (method: string, request: object): Promise<unknown> =>
     target().client.unary('etcdserverpb.Cluster', method, request);
 
-  it('refuses changes to members that are not there', async () => {
+  it('refuses to remove, update or promote an unknown member', async () => {
     await expectError(call('MemberRemove', { ID: 0xbad }), 'MemberNotFound');
     await expectError(call('MemberUpdate', { ID: 0xbad, peerURLs: ['http://127.0.0.1:1'] }), 'MemberNotFound');
     await expectError(call('MemberPromote', { ID: 0xbad }), 'MemberNotFound');
@@ -34,7 +34,7 @@ describeTargets('cluster', (target) => {
     await expectError(call('MemberPromote', { ID: target().memberId }), 'MemberNotLearner');
   });
 
-  it('refuses bad and used peer URLs', async () => {
+  it('MemberAdd refuses peer URLs that are invalid or already in use', async () => {
     for (const peerURLs of [
       [],
       ['nonsense'],
@@ -48,15 +48,15 @@ describeTargets('cluster', (target) => {
     await expectError(call('MemberAdd', { peerURLs: own, isLearner: true }), 'PeerURLExist');
   });
 
-  it('names the member and the cluster as etcd derives them', () => {
+  it('derives the member ID and the cluster ID with the same hash as etcd', () => {
     const sha1 = (data: Buffer | string): Buffer => createHash('sha1').update(data).digest();
-    // The default token, and at bootstrap no time.
+    // The hash covers the default cluster token and, at bootstrap, no timestamp.
     const member = sha1(`http://127.0.0.1:${target().server.peerPort}etcd-cluster`).subarray(0, 8);
     expect(target().memberId).toBe(member.readBigUInt64BE());
     expect(target().clusterId).toBe(sha1(member).readBigUInt64BE());
   });
 
-  it('answers methods and services that do not exist', async () => {
+  it('returns Unimplemented for an unknown gRPC method or service', async () => {
     const { client } = target();
     const empty = new Uint8Array();
     await expectStatus(
@@ -76,18 +76,18 @@ describeTargets('gRPC health service', (target) => {
   const check = (service: string): Promise<{ status: string }> =>
     target().client.unary('grpc.health.v1.Health', 'Check', { service });
 
-  it('serves the empty name and knows no other', async () => {
+  it('Check returns SERVING for the empty service name and NotFound for any other', async () => {
     expect(await check('')).toEqual({ status: 'SERVING' });
     await expectStatus(check('etcdserverpb.KV'), Status.NotFound, 'unknown service');
   });
 
-  it('lists what it knows', async (context) => {
+  it('List returns only the empty service name, as SERVING', async (context) => {
     target().requires(context, '3.5.30', 'Health.List');
     const list = await target().client.unary('grpc.health.v1.Health', 'List', {});
     expect(list).toEqual({ statuses: [{ service: '', status: { status: 'SERVING' } }] });
   });
 
-  it('streams its status', async () => {
+  it('Watch streams SERVING, or SERVICE_UNKNOWN for an unknown service', async () => {
     const { client } = target();
     const serving = client.serverStream<{ status: string }>('grpc.health.v1.Health', 'Watch', { service: '' });
     expect(await serving.next()).toEqual({ status: 'SERVING' });

@@ -4,7 +4,7 @@ import { describeTargets } from '../../support/target.ts';
 import { keysOf, plainEvent, plainKv, text, under } from '../../support/values.ts';
 
 describeTargets('compact on a new store', (target) => {
-  it('accepts revision 0 once, for nothing was compacted yet', async () => {
+  it('accepts revision 0 the first time, and returns Compacted the second time', async () => {
     const { client } = target();
     await client.put({ key: 'a' });
     expect((await client.compact({ revision: 0 })).header.revision).toBe(2n);
@@ -14,7 +14,7 @@ describeTargets('compact on a new store', (target) => {
 });
 
 describeTargets('compact', (target) => {
-  it('makes older revisions unreadable, and keeps its own and later ones', async () => {
+  it('makes older revisions unreadable, and keeps the compaction revision and later ones', async () => {
     const { client } = target();
     const key = target().prefix();
     const revisions: bigint[] = [];
@@ -32,7 +32,7 @@ describeTargets('compact', (target) => {
     }
   });
 
-  it('refuses what is compacted already and what has not come yet', async () => {
+  it('refuses a revision that is already compacted or in the future', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key });
@@ -44,7 +44,7 @@ describeTargets('compact', (target) => {
     await expectError(client.compact({ revision: -5 }), 'Compacted');
   });
 
-  it('accepts the current revision, physically', async () => {
+  it('accepts a physical compaction at the current revision and keeps the current values', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key, value: '1' });
@@ -55,7 +55,7 @@ describeTargets('compact', (target) => {
     expect((await client.range({ key, revision })).kvs.map((kv) => text(kv.value))).toEqual(['2']);
   });
 
-  it('keeps for each key the newest change at or below its revision, and no longer deleted keys', async () => {
+  it("keeps each key's latest version at or below the compaction revision, and drops deleted keys", async () => {
     const { client } = target();
     const prefix = target().prefix();
     await client.put({ key: `${prefix}kept`, value: 'old' });
@@ -71,7 +71,7 @@ describeTargets('compact', (target) => {
       { key: `${prefix}again`, value: '2', version: 1n, create_revision: revision },
       { key: `${prefix}kept`, value: 'new', version: 2n },
     ]);
-    // Version and create_revision go on from what was kept.
+    // version and create_revision continue from the retained version.
     await client.put({ key: `${prefix}kept`, value: 'newer' });
     await client.put({ key: `${prefix}deleted`, value: 'y' });
     expect((await client.range(under(prefix))).kvs.map(plainKv)).toMatchObject([
@@ -81,7 +81,7 @@ describeTargets('compact', (target) => {
     ]);
   });
 
-  it('keeps a deletion that happened exactly at its revision, for watchers that start there', async () => {
+  it('keeps a delete at exactly the compaction revision visible to a watch that starts there', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key, value: '1' });
@@ -94,7 +94,7 @@ describeTargets('compact', (target) => {
     watch.cancel();
   });
 
-  it('leaves the history above its revision complete', async () => {
+  it('keeps every event after the compaction revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const { revision } = (await client.put({ key, value: '1' })).header;
@@ -114,7 +114,7 @@ describeTargets('compact', (target) => {
     watch.cancel();
   });
 
-  it('does not disturb reads and writes that go on meanwhile', async () => {
+  it('does not disturb concurrent reads and writes', async () => {
     const { client } = target();
     const prefix = target().prefix();
     for (let round = 0; round < 20; round++) {

@@ -9,14 +9,14 @@ describeTargets('delete range', (target) => {
     return prefix;
   }
 
-  it('deletes one key and says so', async () => {
+  it('deletes a single key and reports deleted = 1', async () => {
     const prefix = await fill('a', 'ab');
     const { deleted, prev_kvs } = await target().client.deleteRange({ key: `${prefix}a` });
     expect({ deleted, prev_kvs }).toEqual({ deleted: 1n, prev_kvs: [] });
     expect((await target().client.range(under(prefix))).kvs.map((kv) => text(kv.value))).toEqual(['ab']);
   });
 
-  it('deletes nothing without a word when there is nothing', async () => {
+  it('reports deleted = 0 and keeps the revision when no key matches', async () => {
     const prefix = await fill('a');
     const before = (await target().client.range({ key: prefix })).header.revision;
     const none = await target().client.deleteRange({ key: `${prefix}b`, prev_kv: true });
@@ -33,7 +33,7 @@ describeTargets('delete range', (target) => {
     expect((await target().client.range(under(prefix))).kvs.map((kv) => text(kv.value))).toEqual(['a', 'd']);
   });
 
-  it('answers prev_kvs in key order', async () => {
+  it('returns prev_kvs in key order', async () => {
     const prefix = await fill('c', 'a', 'b');
     await target().client.put({ key: `${prefix}b`, value: 'b2' });
     const { prev_kvs } = await target().client.deleteRange({ ...under(prefix), prev_kv: true });
@@ -44,7 +44,7 @@ describeTargets('delete range', (target) => {
     ]);
   });
 
-  it('leaves the past readable', async () => {
+  it('leaves a deleted key readable at earlier revisions', async () => {
     const prefix = await fill('a');
     const { revision } = (await target().client.deleteRange({ key: `${prefix}a` })).header;
     const past = await target().client.range({ key: `${prefix}a`, revision: revision - 1n });
@@ -52,7 +52,7 @@ describeTargets('delete range', (target) => {
     expect((await target().client.range({ key: `${prefix}a`, revision })).count).toBe(0n);
   });
 
-  it('detaches the keys from their lease, which lives on', async () => {
+  it('detaches deleted keys from their lease without revoking it', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -64,7 +64,7 @@ describeTargets('delete range', (target) => {
     expect((await client.range({ key: prefix })).count).toBe(1n);
   });
 
-  it('deletes from a key upward', async () => {
+  it('deletes every key from the start key on when range_end is a zero byte', async () => {
     const { client } = target();
     for (const key of ['~1', '~2', '~3']) await client.put({ key });
     expect((await client.deleteRange({ key: '~2', range_end: OPEN_END })).deleted).toBe(2n);

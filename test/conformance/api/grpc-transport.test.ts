@@ -1,4 +1,4 @@
-/** What a gRPC library of a client never sends, or hides: requests byte by byte, and how the server answers them. */
+/** Hand-built gRPC requests that a client library never sends or exposes, and the server's responses to them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test, vi } from 'vitest';
@@ -30,13 +30,13 @@ interface Answer {
   readonly http: string | undefined;
   readonly code: string | undefined;
   readonly message: string | undefined;
-  /** RST_STREAM with another code than NO_ERROR. */
+  /** The code of an RST_STREAM other than NO_ERROR. */
   readonly reset: number | undefined;
 }
 
 type Changes = Record<string, string | undefined>;
 
-/** The headers of a call; those that begin with a colon have to come first. */
+/** The headers of a call. Pseudo-headers must come first. */
 function request(path: string, changes: Changes): Buffer {
   const all: Changes = {
     ':method': 'POST',
@@ -51,7 +51,7 @@ function request(path: string, changes: Changes): Buffer {
   return Buffer.concat(fields);
 }
 
-/** A call on a connection of its own. */
+/** Makes a call on a new connection. */
 async function call(target: TargetGetter, path: string, changes: Changes, body: Uint8Array): Promise<Answer> {
   const client = await FrameClient.connect(target().server.clientPort);
   try {
@@ -100,7 +100,7 @@ describeTargets('a gRPC request', (target) => {
     ['/foo', 'malformed method name: "/foo"'],
     ['foo/bar', 'malformed method name: "foo/bar"'],
     ['/', 'malformed method name: "/"'],
-  ])('to %s is not implemented', async (path, text) => {
+  ])('to the path %s returns Unimplemented', async (path, text) => {
     expect(await call(target, path, {}, message(RANGE_A))).toEqual(refused('200', '12', text));
   });
 
@@ -111,39 +111,39 @@ describeTargets('a gRPC request', (target) => {
     ['1s', 'transport: timeout unit is not recognized: "1s"'],
     ['-1S', 'strconv.ParseUint: parsing "-1": invalid syntax'],
     [' 1S', 'strconv.ParseUint: parsing " 1": invalid syntax'],
-  ])('with the timeout %j is malformed', async (timeout, text) => {
+  ])('with grpc-timeout %j is rejected as malformed', async (timeout, text) => {
     expect(await range({ 'grpc-timeout': timeout })).toEqual(refused('400', '13', `malformed grpc-timeout: ${text}`));
   });
 
-  test.each(['0m', '1n'])('with the timeout %s comes too late', async (timeout) => {
+  test.each(['0m', '1n'])('with grpc-timeout %s returns DeadlineExceeded', async (timeout) => {
     expect(await range({ 'grpc-timeout': timeout })).toEqual(refused('200', '4', 'context deadline exceeded'));
     const watch = await call(target, WATCH, { 'grpc-timeout': timeout }, message(WATCH_A));
     expect(watch).toEqual(refused('200', '4', 'context deadline exceeded'));
   });
 
-  test.each(['99999999H', '00000005S', '9000000u'])('with the timeout %s is served', async (timeout) => {
+  test.each(['99999999H', '00000005S', '9000000u'])('with grpc-timeout %s is served', async (timeout) => {
     expect(await range({ 'grpc-timeout': timeout })).toEqual(OK);
   });
 
-  test.each(['application/grpc+proto', 'application/grpc;charset=utf-8'])('of type %s is served', async (type) => {
+  test.each(['application/grpc+proto', 'application/grpc;charset=utf-8'])('with content-type %s is served', async (type) => {
     expect(await range({ 'content-type': type })).toEqual(OK);
   });
 
   test.each(['application/grpcx', 'APPLICATION/GRPC', 'application/json', undefined])(
-    'of type %s is none',
+    'with content-type %s is rejected with HTTP 415',
     async (type) => {
       const text = `invalid gRPC request content-type ${JSON.stringify(type ?? '')}`;
       expect(await range({ 'content-type': type })).toEqual(refused('415', '3', text));
     },
   );
 
-  test('that is no POST is refused', async () => {
+  test('with a method other than POST is rejected with HTTP 405', async () => {
     const text = 'Received a HEADERS frame with :method "PUT" which should be POST';
     expect(await range({ ':method': 'PUT' })).toEqual(refused('405', '13', text));
   });
 
   const gzip = { 'grpc-encoding': 'gzip' };
-  /** A message that claims to be compressed. */
+  /** A message with the compressed flag set. */
   function flagged(bytes: Uint8Array, flag = 1): Buffer {
     const out = message(bytes);
     out[0] = flag;
@@ -152,68 +152,68 @@ describeTargets('a gRPC request', (target) => {
 
   test.each<[string, Changes, Uint8Array, Answer]>([
     ['is', gzip, flagged(gzipSync(RANGE_A)), OK],
-    ['could be and is not', gzip, message(RANGE_A), OK],
+    ['is uncompressed under grpc-encoding gzip is served', gzip, message(RANGE_A), OK],
     [
-      'is not, although it says so,',
+      'is flagged as gzip but is too short for a gzip header is rejected',
       gzip,
       flagged(RANGE_A),
       refused('200', '13', 'grpc: failed to decompress the message: unexpected EOF'),
     ],
     [
-      'is garbage',
+      'is flagged as gzip but contains garbage is rejected',
       gzip,
       flagged(Buffer.alloc(50, 'garbage')),
       refused('200', '13', 'grpc: failed to decompress the message: gzip: invalid header'),
     ],
     [
-      'is, without saying how,',
+      'is flagged as compressed without grpc-encoding is rejected',
       {},
       flagged(gzipSync(RANGE_A)),
       refused('200', '13', 'grpc: compressed flag set with identity or empty encoding'),
     ],
     [
-      'is, in an unknown way,',
+      'is compressed with an unknown encoding is rejected',
       { 'grpc-encoding': 'lzma' },
       flagged(RANGE_A),
       refused('200', '12', 'grpc: Decompressor is not installed for grpc-encoding "lzma"'),
     ],
     [
-      'could be, in an unknown way,',
+      'is uncompressed under an unknown grpc-encoding is rejected',
       { 'grpc-encoding': 'lzma' },
       message(RANGE_A),
       refused('200', '12', 'grpc: Decompressor is not installed for grpc-encoding "lzma"'),
     ],
     [
-      'has an unknown flag',
+      'has an unknown compression flag is rejected',
       gzip,
       flagged(RANGE_A, 2),
       refused('200', '13', 'grpc: received unexpected payload format 2'),
     ],
-  ])('whose message %s compressed', async (_how, changes, body, answer) => {
+  ])('whose message %s', async (_how, changes, body, answer) => {
     expect(await range(changes, body)).toEqual(answer);
   });
 
-  test('that unpacks to more than the limit is refused', async () => {
+  test('that decompresses to more than the size limit is rejected', async () => {
     const { code, message: text } = await range(gzip, flagged(gzipSync(Buffer.alloc(3_000_000))));
     expect([code, text]).toEqual(['8', 'grpc: received message after decompression larger than max 2097152']);
   });
 
   test.each<[string, Changes]>([
-    ['a host in its place', { ':authority': undefined, host: 'h' }],
+    ['a host header instead of :authority', { ':authority': undefined, host: 'h' }],
     ['both', { host: 'other' }],
-    ['any name in it', { ':authority': 'evil.example:99' }],
-    ['an empty one', { ':authority': '' }],
-    ['no te', { te: undefined }],
-    ['the scheme https', { ':scheme': 'https' }],
+    ['an arbitrary :authority', { ':authority': 'evil.example:99' }],
+    ['an empty :authority', { ':authority': '' }],
+    ['no te header', { te: undefined }],
+    [':scheme https', { ':scheme': 'https' }],
     ['a user agent', { 'user-agent': 'grpc-node/1 (linux)' }],
-    ['headers of gRPC that mean nothing', { 'grpc-foo': 'x', 'grpc-accept-encoding': 'gzip,identity' }],
+    ['grpc-* headers that the server does not use', { 'grpc-foo': 'x', 'grpc-accept-encoding': 'gzip,identity' }],
     ['binary metadata', { 'x-bin': 'AAEC', 'y-bin': 'AA', 'z-bin': 'AA==' }],
     ['hasleader', { hasleader: 'true' }],
   ])('with %s is served', async (_what, changes) => {
     expect(await range(changes)).toEqual(OK);
   });
 
-  test('with no :authority is served, by etcd up to 3.5', async () => {
+  test('without :authority is served, except by etcd 3.6 and later', async () => {
     const answer = refused('400', '13', 'no host or :authority header present');
     expect(await range({ ':authority': undefined })).toEqual(target().isEtcdSince('3.6') ? answer : OK);
   });
@@ -221,20 +221,20 @@ describeTargets('a gRPC request', (target) => {
   test.each([
     ['@@@', 0],
     ['AA@A', 2],
-  ])('with the binary metadata %s is malformed', async (value, at) => {
+  ])('with the invalid base64 %s in binary metadata is rejected as malformed', async (value, at) => {
     const text = `malformed binary metadata "${value}" in header "x-bin": illegal base64 data at input byte ${at}`;
     expect(await range({ 'x-bin': value })).toEqual(refused('400', '13', text));
   });
 
   test.each<[string, Changes]>([
     ['connection: close', { connection: 'close' }],
-    ['a control character', { 'x-odd': '\x01' }],
-    ['a name in upper case', { 'X-Odd': 'x' }],
-  ])('with %s is a protocol error', async (_what, changes) => {
+    ['a control character in a header value', { 'x-odd': '\x01' }],
+    ['an upper-case header name', { 'X-Odd': 'x' }],
+  ])('with %s is reset with PROTOCOL_ERROR', async (_what, changes) => {
     expect(await range(changes)).toEqual(RESET);
   });
 
-  test('counts for the version that its client claims', async () => {
+  test('is counted in etcd_server_client_requests_total under its client-api-version', async () => {
     const counted = async (): Promise<string[]> => {
       const text = await (await fetch(`${target().server.clientUrl}/metrics`)).text();
       return text.split('\n').filter((line) => /^etcd_server_client_requests_total\{.*"9\.\d"/.test(line));
@@ -265,7 +265,7 @@ describeTargets(
       client.send(headers(id, request(WATCH, {})), data(id, message(WATCH_A), 0));
     const goaways = (client: FrameClient): Frame[] => client.frames.filter(({ type }) => type === T.Goaway);
 
-    test.concurrent('is told how many streams it may open, and refused one more', async () => {
+    test.concurrent('receives MAX_CONCURRENT_STREAMS, and a stream beyond it is refused', async () => {
       const client = await connect();
       const { payload } = await client.find(({ type, flags }) => type === T.Settings && (flags & F.Ack) === 0);
       const pairs = Array.from({ length: payload.length / 6 }, (_, i) => [
@@ -278,14 +278,14 @@ describeTargets(
       client.socket.destroy();
     });
 
-    test.concurrent('that is idle is pinged, and dropped when it does not answer', async () => {
+    test.concurrent('that is idle is pinged, and closed if it does not acknowledge the ping', async () => {
       const client = await connect();
       await vi.waitFor(() => client.find(({ type, flags }) => type === T.Ping && (flags & F.Ack) === 0), 20_000);
-      await until('the end of the connection', () => Promise.resolve(client.isClosed));
+      await until('the connection to close', () => Promise.resolve(client.isClosed));
       expect(goaways(client)).toEqual([]);
     });
 
-    /** Answers the server's pings, so that only those of the client count. */
+    /** Acknowledges the server's pings, so that the test observes only the effect of the client's pings. */
     function answerPings(client: FrameClient): () => void {
       let seen = 0;
       const timer = setInterval(() => {
@@ -298,7 +298,7 @@ describeTargets(
     }
 
     describe('that pings too often', () => {
-      test.concurrent.each(['without', 'with'])('%s streams is sent away', async (how) => {
+      test.concurrent.each(['without', 'with'])('%s open streams receives GOAWAY too_many_pings', async (how) => {
         const client = await connect();
         const stop = answerPings(client);
         if (how === 'with') openWatch(client, 1);
@@ -314,7 +314,7 @@ describeTargets(
       });
     });
 
-    test.concurrent('that pings at the allowed pace stays, as long as it has a stream', async () => {
+    test.concurrent('that has an open stream and pings at the allowed rate stays open', async () => {
       const client = await connect();
       const stop = answerPings(client);
       openWatch(client, 1);
@@ -329,7 +329,7 @@ describeTargets(
       client.socket.destroy();
     });
 
-    test('is told when the server stops, and ended', async () => {
+    test('receives a graceful GOAWAY and is closed when the server stops', async () => {
       const client = await connect();
       const stop = answerPings(client);
       openWatch(client, 1);

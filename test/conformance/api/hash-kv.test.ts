@@ -5,7 +5,7 @@ import { describeTargets, type TargetGetter } from '../../support/target.ts';
 
 const bytes = (value: string): Uint8Array => new Uint8Array(Buffer.from(value));
 
-/** Writes to the server and the model alike. */
+/** Applies each write to both the server and the model. */
 class Both {
   readonly model = new HistoryModel();
   readonly #target: TargetGetter;
@@ -46,11 +46,11 @@ class Both {
 describeTargets('HashKV', (target) => {
   const both = new Both(target);
 
-  it('of an empty store is the checksum of the bucket name, and nothing is compacted', async () => {
+  it('of an empty store is the checksum of the bucket name, with no compact revision', async () => {
     await both.expectEqual();
   });
 
-  it('covers puts, changes, deletes, leases and empty values', async () => {
+  it('matches the reference model after puts, updates, deletes, leases and empty values', async () => {
     const { ID } = await target().client.leaseGrant({ TTL: 100, ID: 2n ** 62n + 1n });
     await both.put('a', '1');
     await both.put('b', '');
@@ -60,7 +60,7 @@ describeTargets('HashKV', (target) => {
     await both.expectEqual();
   });
 
-  it('covers transactions with their sub-revisions', async () => {
+  it('matches the reference model after transactions with several sub-revisions', async () => {
     await target().client.txn({
       success: [
         { request_put: { key: 't2', value: '2' } },
@@ -77,18 +77,18 @@ describeTargets('HashKV', (target) => {
     await both.expectEqual();
   });
 
-  it('is computed at any readable revision', async () => {
+  it('matches the reference model at every readable revision', async () => {
     for (let revision = 1; revision <= both.model.revision; revision++) await both.expectEqual(revision);
   });
 
-  it('does not depend on when it is asked for', async () => {
+  it('at a fixed revision is unchanged by later writes', async () => {
     const { revision } = both.model;
     const before = (await target().client.hashKv(revision)).hash;
     await both.put('later', 'v');
     expect((await target().client.hashKv(revision)).hash).toBe(before);
   });
 
-  it('after a compaction covers what was kept', async () => {
+  it('covers only the retained revisions after a compaction', async () => {
     await both.put('dead', '1');
     await both.delete('dead');
     for (let i = 0; i < 5; i++) await both.put('often', `${i}`);
@@ -99,7 +99,7 @@ describeTargets('HashKV', (target) => {
     await both.expectEqual();
   });
 
-  it('after a compaction exactly at a deletion leaves the tombstone out', async () => {
+  it('excludes the tombstone after a compaction at exactly the revision of a delete', async () => {
     await both.put('gone', '1');
     await both.delete('gone');
     await both.compact(both.model.revision);
@@ -109,13 +109,13 @@ describeTargets('HashKV', (target) => {
     await both.expectEqual(both.model.revision - 1);
   });
 
-  it('of a compacted store without any key', async () => {
+  it('matches the reference model after all keys are deleted and compacted', async () => {
     for (const key of both.model.keys()) await both.delete(key);
     await both.compact(both.model.revision);
     await both.expectEqual();
   });
 
-  it('at the revision of a compaction answers what the compaction computed on its way, for the last ten of them', async () => {
+  it('at the revision of one of the last ten compactions returns the hash that the compaction computed', async () => {
     for (let i = 0; i < 12; i++) {
       await both.put('round', `${i}`);
       await both.put(`round${i % 3}`, `${i}`);
@@ -126,7 +126,7 @@ describeTargets('HashKV', (target) => {
     }
   });
 
-  it('of a negative revision covers nothing', async () => {
+  it('at a negative revision equals the hash of an empty store', async () => {
     const { hash } = new HistoryModel().hashKv();
     for (const revision of [-1, -1000]) expect((await target().client.hashKv(revision)).hash).toBe(hash);
   });

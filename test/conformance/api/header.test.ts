@@ -4,7 +4,7 @@ import { describeTargets, type Target } from '../../support/target.ts';
 import { under } from '../../support/values.ts';
 import { openWatch } from '../../support/watch-helpers.ts';
 
-/** The revision of a header, after checking that its other fields name this cluster, this member and a term. */
+/** Returns a header's revision after checking its cluster ID, member ID and term. */
 function revisionOf(target: Target, header: ResponseHeader): bigint {
   expect(header.cluster_id).toBe(target.clusterId);
   expect(header.member_id).toBe(target.memberId);
@@ -19,7 +19,7 @@ async function currentRevision(target: Target): Promise<bigint> {
 }
 
 describeTargets('headers of a new store', (target) => {
-  it('starts at revision 1, and the first write yields 2', async () => {
+  it('the revision starts at 1, and the first write returns 2', async () => {
     const { client } = target();
     expect(await currentRevision(target())).toBe(1n);
     const put = await client.put({ key: 'first', value: 'v' });
@@ -32,8 +32,8 @@ describeTargets('headers of a new store', (target) => {
   });
 });
 
-describeTargets('headers', (target) => {
-  it('names the cluster, the member and the term in every kind of answer', async () => {
+describeTargets('response headers', (target) => {
+  it('every response type carries the cluster ID, member ID and Raft term', async () => {
     const { client } = target();
     const key = target().prefix();
     const put = await client.put({ key, value: 'v' });
@@ -47,7 +47,7 @@ describeTargets('headers', (target) => {
     expect(revisionOf(target(), (await client.hashKv()).header)).toBe(revision);
   });
 
-  it('answers a read at an old revision with the current revision', async () => {
+  it('a read at an old revision carries the current revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = await client.put({ key, value: '1' });
@@ -56,7 +56,7 @@ describeTargets('headers', (target) => {
     expect(old.header.revision).toBe(second.header.revision);
   });
 
-  it('gives each write its own revision, one higher than the last', async () => {
+  it('each write increments the revision by one', async () => {
     const { client } = target();
     const key = target().prefix();
     const before = await currentRevision(target());
@@ -68,7 +68,7 @@ describeTargets('headers', (target) => {
     expect(await currentRevision(target())).toBe(before + 4n);
   });
 
-  it('does not move the revision for what changes no key', async () => {
+  it('requests that change no key leave the revision unchanged', async () => {
     const { client } = target();
     const key = target().prefix();
     const { revision } = (await client.put({ key, value: '1' })).header;
@@ -99,7 +99,7 @@ describeTargets('headers', (target) => {
     expect(await currentRevision(target())).toBe(revision);
   });
 
-  it('moves the revision by one when a lease with keys is revoked, however many keys', async () => {
+  it('revoking a lease with several keys increments the revision by one', async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -108,12 +108,12 @@ describeTargets('headers', (target) => {
     expect((await client.leaseRevoke(ID)).header.revision).toBe(before + 1n);
   });
 
-  it('leaves the revision out of the answers of the Cluster service', async () => {
+  it('responses of the Cluster service carry revision 0', async () => {
     const { header } = await target().client.memberList();
     expect(revisionOf(target(), header)).toBe(0n);
   });
 
-  it('fills the same header in watch responses and in the JSON gateway', async () => {
+  it('watch responses and the JSON gateway carry the same header as unary calls', async () => {
     const { client, server } = target();
     const key = target().prefix();
     const { stream, created } = await openWatch(client, { key });
@@ -127,7 +127,7 @@ describeTargets('headers', (target) => {
     expect(await response.json()).toEqual({ header: Object.fromEntries(printed) });
   });
 
-  it('sends no header with Defragment, MoveLeader and Snapshot', async () => {
+  it('Defragment, MoveLeader and Snapshot responses have no header', async () => {
     const { client, memberId } = target();
     expect(await client.defragment()).toEqual({});
     expect(await client.moveLeader(memberId)).toEqual({});
@@ -136,7 +136,7 @@ describeTargets('headers', (target) => {
     for (const message of messages) expect(message.header).toBeUndefined();
   });
 
-  it('fills only the revision in the headers inside a txn, and nothing in that of a nested txn', async () => {
+  it("headers inside a txn contain only the revision, and a nested txn's header is empty", async () => {
     const { client } = target();
     const key = target().prefix();
     const txn = await client.txn({

@@ -8,7 +8,7 @@ describeTargets('HTTP endpoints', (target) => {
   const alarm = (action: 'ACTIVATE' | 'DEACTIVATE', type: 'NOSPACE' | 'CORRUPT'): Promise<unknown> =>
     target().client.alarm({ action, memberID: target().memberId, alarm: type });
 
-  it('/version tells the versions of the server and the cluster', async () => {
+  it('/version returns the server and cluster versions', async () => {
     const answer = await get('/version');
     expect(answer.status).toBe(200);
     expect(answer.headers['content-type']).toMatch(/^application\/json/);
@@ -18,8 +18,8 @@ describeTargets('HTTP endpoints', (target) => {
     expect((await get('/version', 'POST')).status).toBe(405);
   });
 
-  it('paths with a slash too many lead to the clean ones, whatever the method', async () => {
-    // It depends on the release of Go that etcd was built with.
+  it('a path with a redundant slash redirects to the clean path, for any method', async () => {
+    // The status depends on the Go release that etcd was built with.
     const [status, words] = target().atLeast('3.6') ? [307, 'Temporary Redirect'] : [301, 'Moved Permanently'];
     for (const [path, location] of [
       ['//health', '/health'],
@@ -36,13 +36,13 @@ describeTargets('HTTP endpoints', (target) => {
     }
   });
 
-  it('/metrics counts the member itself among the peers that it knows', async (context) => {
+  it('/metrics lists the member itself in etcd_network_known_peers', async (context) => {
     target().requires(context, '3.6', 'etcd_network_known_peers');
     const id = target().memberId.toString(16);
     expect((await get('/metrics')).body).toContain(`\netcd_network_known_peers{Local="${id}",Remote="${id}"} 1\n`);
   });
 
-  it('/health tells true', async () => {
+  it('/health reports a healthy member with status 200', async () => {
     const answer = await get('/health');
     expect(answer.status).toBe(200);
     expect(answer.headers['content-type']).toBe('text/plain; charset=utf-8');
@@ -50,13 +50,13 @@ describeTargets('HTTP endpoints', (target) => {
     expect(await get('/health?serializable=true')).toMatchObject({ status: 200, body: answer.body });
   });
 
-  it('/health knows only GET', async () => {
+  it('/health returns 405 for methods other than GET', async () => {
     for (const method of ['POST', 'PUT', 'DELETE']) {
       expect(await get('/health', method)).toMatchObject({ status: 405, body: 'Method Not Allowed\n' });
     }
   });
 
-  it('/health tells of alarms, unless they are excluded', async () => {
+  it('/health returns 503 while an alarm is active, unless the alarm is excluded', async () => {
     for (const type of ['NOSPACE', 'CORRUPT'] as const) {
       await alarm('ACTIVATE', type);
       const sick = { status: 503, body: `{"health":"false","reason":"ALARM ${type}"}\n` };
@@ -76,7 +76,7 @@ describeTargets('HTTP endpoints', (target) => {
   };
 
   for (const [path, names] of Object.entries(checks)) {
-    it(`${path} says ok, and verbosely each check`, async () => {
+    it(`${path} returns ok, and lists each check with ?verbose`, async () => {
       const answer = await get(path);
       expect(answer).toMatchObject({ status: 200, body: 'ok\n' });
       expect(answer.headers['content-type']).toMatch(/^text\/plain/);
@@ -87,23 +87,23 @@ describeTargets('HTTP endpoints', (target) => {
       }
     });
 
-    it(`${path} leaves out what is excluded, and does not mind unknown names`, async () => {
+    it(`${path} omits excluded checks and ignores unknown names in ?exclude`, async () => {
       const lines = (await get(`${path}?verbose&exclude=serializable_read&exclude=unknown`)).body.split('\n');
       expect(lines).not.toContain('[+]serializable_read ok');
       expect(lines).toHaveLength(names.length - 1 + 2);
     });
 
-    it(`${path} answers for each check by itself`, async () => {
+    it(`${path} serves each check under its own subpath`, async () => {
       for (const name of names) expect(await get(`${path}/${name}`)).toMatchObject({ status: 200, body: 'ok\n' });
       expect((await get(`${path}/unknown`)).status).toBe(404);
     });
 
-    it(`${path} knows only GET`, async () => {
+    it(`${path} returns 405 for POST`, async () => {
       expect((await get(path, 'POST')).status).toBe(405);
     });
   }
 
-  it('/readyz fails on data corruption with one line for each check, /livez does not mind', async () => {
+  it('a CORRUPT alarm fails /readyz, which lists each check, but not /livez', async () => {
     await alarm('ACTIVATE', 'CORRUPT');
     const answer = await get('/readyz');
     expect(answer.status).toBe(503);
@@ -117,7 +117,7 @@ describeTargets('HTTP endpoints', (target) => {
     expect(await get('/readyz')).toMatchObject({ status: 200 });
   });
 
-  it('/metrics has the families that alerts and dashboards read, as Prometheus text', async () => {
+  it('/metrics exposes the families that alerts and dashboards use, in Prometheus text format', async () => {
     await target().client.put({ key: 'metric', value: 'v' });
     const answer = await get('/metrics');
     expect(answer.status).toBe(200);
@@ -143,7 +143,7 @@ describeTargets('HTTP endpoints', (target) => {
     expect(expected.filter((name) => !families.has(name))).toEqual([]);
   });
 
-  it('/metrics counts what happens', async () => {
+  it('/metrics reflects puts, the current revision, leadership and the quota', async () => {
     const { client } = target();
     const value = async (line: string): Promise<number> => {
       const { body } = await get('/metrics');
@@ -165,7 +165,7 @@ describeTargets('HTTP endpoints', (target) => {
     ).toBeGreaterThan(0);
   });
 
-  it('answers other paths with 404', async () => {
+  it('returns 404 for unknown paths', async () => {
     for (const path of ['/', '/nothing', '/versions', '/v2/keys']) expect((await get(path)).status).toBe(404);
   });
 

@@ -3,38 +3,38 @@ import { expectError } from '../../support/expect-error.ts';
 import { describeTargets } from '../../support/target.ts';
 import { keysOf, OPEN_END, prefixEnd, under } from '../../support/values.ts';
 
-/** Every rule about key and range_end, on a store that holds nothing else. */
+/** The rules for key and range_end, on a store without other keys. */
 describeTargets('key ranges', (target) => {
   const stored = ['a', 'a\0', 'a\0b', 'aa', 'ab', 'b', 'b/1', 'b/2', 'c'];
 
-  it('stores the keys that the other tests look for', async () => {
+  it('setup: stores the keys that the following tests read', async () => {
     for (const key of stored) await target().client.put({ key, value: 'v' });
     expect((await target().client.range({ key: '\0', range_end: OPEN_END })).count).toBe(BigInt(stored.length));
   });
 
-  it('takes an empty range_end as exactly that key', async () => {
+  it('an empty range_end selects exactly one key', async () => {
     expect(keysOf(await target().client.range({ key: 'a' }))).toEqual(['a']);
     expect(keysOf(await target().client.range({ key: 'a\0' }))).toEqual(['a\0']);
     expect(keysOf(await target().client.range({ key: 'missing' }))).toEqual([]);
   });
 
-  it('excludes range_end itself', async () => {
+  it('range_end is exclusive', async () => {
     expect(keysOf(await target().client.range({ key: 'a', range_end: 'b' }))).toEqual(['a', 'a\0', 'a\0b', 'aa', 'ab']);
     expect(keysOf(await target().client.range({ key: 'a\0', range_end: 'aa' }))).toEqual(['a\0', 'a\0b']);
   });
 
-  it('takes one zero byte as no upper bound', async () => {
+  it('a range_end of one zero byte means no upper bound', async () => {
     expect(keysOf(await target().client.range({ key: 'b', range_end: OPEN_END }))).toEqual(['b', 'b/1', 'b/2', 'c']);
     expect(keysOf(await target().client.range({ key: '\0', range_end: OPEN_END }))).toEqual(stored);
   });
 
-  it('reads a prefix through its incremented last byte', async () => {
+  it('a range_end with the last byte incremented selects a prefix', async () => {
     expect(keysOf(await target().client.range(under('b/')))).toEqual(['b/1', 'b/2']);
     expect(prefixEnd(Uint8Array.of(0x61, 0xff))).toEqual(Uint8Array.of(0x62));
     expect(prefixEnd(Uint8Array.of(0xff, 0xff))).toEqual(OPEN_END);
   });
 
-  it('finds nothing, without an error, when range_end is not above key', async () => {
+  it('a range_end at or below key matches nothing and is not an error', async () => {
     for (const range_end of ['b', 'a', 'a\0']) {
       const range = await target().client.range({ key: 'b', range_end });
       expect(range).toMatchObject({ kvs: [], count: 0n, more: false });
@@ -52,7 +52,7 @@ describeTargets('key ranges', (target) => {
     await expectError(client.put({ key: '', value: 'v' }), 'EmptyKey');
   });
 
-  it('orders keys by their bytes, not as text', async () => {
+  it('orders keys by bytes, not by UTF-16 code units', async () => {
     const { client } = target();
     // As UTF-16 the surrogate pair of U+1F600 sorts before U+FF5E; as bytes after it.
     const keys = [
@@ -70,7 +70,7 @@ describeTargets('key ranges', (target) => {
     expect(kvs.map((kv) => kv.key)).toEqual(keys);
   });
 
-  it('holds keys of any length, in order', async () => {
+  it('stores and orders keys of up to 300 kB', async () => {
     const { client } = target();
     const lengths = [1, 500, 511, 512, 1978, 1979, 4096, 20_000, 300_000];
     const keys = lengths.map((length) => `y${'k'.repeat(length)}`);

@@ -4,12 +4,12 @@ import { plainEvent, under } from '../../support/values.ts';
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Long enough to attach keys to it first, on a machine that is busy with other things, too. */
+/** Long enough to attach keys before the lease expires, even on a busy machine. */
 const SHORT_TTL = 5;
-/** Only against waiting for ever: how soon a lease ends is told by its time to live, and by how busy the machine is. */
+/** Only prevents an endless wait. The expiry time depends on the TTL and on the machine's load. */
 const END_WITHIN_MS = 60_000;
 
-/** Expiry takes seconds of real time, so these cases wait side by side; each looks only at its own keys. */
+/** Expiry takes seconds of real time, so these tests run concurrently, each on its own keys. */
 describeTargets('lease expiry', (target) => {
   it.concurrent(
     'deletes the attached keys in one revision with plain DELETE events in key order',
@@ -23,7 +23,7 @@ describeTargets('lease expiry', (target) => {
       const { ID } = await client.leaseGrant({ TTL: SHORT_TTL });
       for (const name of ['b', 'c', 'a']) await client.put({ key: prefix + name, value: name, lease: ID });
       const { events } = await watch.next(END_WITHIN_MS);
-      // Never early.
+      // A lease never expires early.
       expect(Date.now() - askedMs).toBeGreaterThanOrEqual(SHORT_TTL * 1000);
       const revision = events[0]?.kv.mod_revision;
       expect(events.map(plainEvent)).toEqual(['a', 'b', 'c'].map((name) => `DELETE ${prefix}${name}@${revision}`));
@@ -35,13 +35,13 @@ describeTargets('lease expiry', (target) => {
     },
   );
 
-  it.concurrent('does not come while the lease is kept alive', async ({ expect }) => {
+  it.concurrent('does not happen while the client sends keep-alives', async ({ expect }) => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: SHORT_TTL });
     await client.put({ key, lease: ID });
     const stream = client.leaseKeepAlive();
-    // Longer than it lives; with room for a machine that is busy.
+    // Renews for longer than the TTL, at an interval that leaves a margin for a busy machine.
     for (let i = 0; i < 10; i++) {
       await sleep(600);
       stream.send({ ID });
@@ -51,7 +51,7 @@ describeTargets('lease expiry', (target) => {
     stream.cancel();
   });
 
-  it.concurrent('leaves keys alone that moved to another lease or to none', async ({ expect }) => {
+  it.concurrent('does not delete keys that were detached or moved to another lease', async ({ expect }) => {
     const { client } = target();
     const prefix = target().prefix();
     const short = await client.leaseGrant({ TTL: SHORT_TTL });
@@ -69,7 +69,7 @@ describeTargets('lease expiry', (target) => {
     watch.cancel();
   });
 
-  it.concurrent('handles hundreds of leases that end together', async ({ expect }) => {
+  it.concurrent('deletes the keys of 300 leases that expire together', async ({ expect }) => {
     const { client } = target();
     const prefix = target().prefix();
     const count = 300;
@@ -89,7 +89,7 @@ describeTargets('lease expiry', (target) => {
     watch.cancel();
   });
 
-  it.concurrent('lets a key of an ended lease be written again', async ({ expect }) => {
+  it.concurrent('allows a key deleted by an expired lease to be created again', async ({ expect }) => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: SHORT_TTL });
@@ -104,8 +104,8 @@ describeTargets('lease expiry', (target) => {
   });
 });
 
-describeTargets('leases over a restart', (target) => {
-  it('survive with their keys, and end no earlier than without the restart', async () => {
+describeTargets('leases across a restart', (target) => {
+  it('survive with their keys, and get their full TTL again', async () => {
     const { client, server } = target();
     const long = await client.leaseGrant({ TTL: 300, ID: 31 });
     const short = await client.leaseGrant({ TTL: 3, ID: 32 });
@@ -123,7 +123,7 @@ describeTargets('leases over a restart', (target) => {
     watch.send({ create_request: { key: 'short' } });
     await watch.next();
     expect((await watch.next(END_WITHIN_MS)).events[0]?.type).toBe('DELETE');
-    // The new leader gives every lease its full time again.
+    // The new leader resets every lease to its full TTL.
     expect(Date.now() - restartedMs).toBeGreaterThanOrEqual(3_000);
     expect((await client.range({ key: 'long' })).count).toBe(1n);
     watch.cancel();

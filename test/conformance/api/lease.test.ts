@@ -9,14 +9,14 @@ import { plainEvent, text, under } from '../../support/values.ts';
 const MAX_TTL = 9_000_000_000;
 
 describeTargets('lease', (target) => {
-  it('grants the id that was asked for', async () => {
+  it('LeaseGrant uses the requested ID', async () => {
     const { client } = target();
     const granted = await client.leaseGrant({ TTL: 60, ID: 0x1234_5678_9abc_def0n });
     expect(granted).toMatchObject({ ID: 0x1234_5678_9abc_def0n, TTL: 60n, error: '' });
     await client.leaseRevoke(granted.ID);
   });
 
-  it('picks a positive id of its own when none was asked for, never the same twice', async () => {
+  it('LeaseGrant generates a unique positive ID when none is requested', async () => {
     const { client } = target();
     const ids = new Set<bigint>();
     for (let i = 0; i < 20; i++) {
@@ -29,14 +29,14 @@ describeTargets('lease', (target) => {
     for (const id of ids) await client.leaseRevoke(id);
   });
 
-  it('accepts a negative id', async () => {
+  it('LeaseGrant accepts a negative ID', async () => {
     const { client } = target();
     expect((await client.leaseGrant({ TTL: 60, ID: -7 })).ID).toBe(-7n);
     expect((await client.leaseTimeToLive({ ID: -7 })).grantedTTL).toBe(60n);
     await client.leaseRevoke(-7);
   });
 
-  it('refuses an id in use', async () => {
+  it('LeaseGrant refuses an ID that is in use', async () => {
     const { client } = target();
     await client.leaseGrant({ TTL: 60, ID: 77 });
     await expectError(client.leaseGrant({ TTL: 60, ID: 77 }), 'LeaseExist');
@@ -62,27 +62,27 @@ describeTargets('lease', (target) => {
     await client.leaseRevoke(longest.ID);
   });
 
-  it('tells the remaining time, the granted time and the attached keys', async () => {
+  it('TimeToLive returns the remaining TTL, the granted TTL and the attached keys', async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 100 });
     for (const name of ['b', 'a']) await client.put({ key: key + name, lease: ID });
     const without = await client.leaseTimeToLive({ ID });
     expect(without).toMatchObject({ ID, grantedTTL: 100n, keys: [] });
-    // Truncated, so that a fresh lease already shows one second less.
+    // The TTL is rounded down, so a new lease already shows one second less.
     expect(without.TTL === 99n || without.TTL === 98n).toBe(true);
     const { keys } = await client.leaseTimeToLive({ ID, keys: true });
     expect(keys.map(text).toSorted()).toEqual([`${key}a`, `${key}b`]);
     await client.leaseRevoke(ID);
   });
 
-  it('answers TimeToLive of an unknown lease with -1, not with an error', async () => {
+  it('TimeToLive of an unknown lease returns TTL -1, not an error', async () => {
     const answer = await target().client.leaseTimeToLive({ ID: 0xdead, keys: true });
     expect(answer).toMatchObject({ ID: 0xdeadn, TTL: -1n, grantedTTL: 0n, keys: [] });
     expect(answer.header.revision).toBeGreaterThan(0n);
   });
 
-  it('lists the leases', async () => {
+  it('LeaseLeases lists leases in expiry order and omits revoked ones', async () => {
     const { client } = target();
     const late = await client.leaseGrant({ TTL: 500 });
     const early = await client.leaseGrant({ TTL: 400 });
@@ -110,13 +110,13 @@ describeTargets('lease', (target) => {
     watch.cancel();
   });
 
-  it('refuses to revoke a lease that is not there', async () => {
+  it('refuses to revoke an unknown lease', async () => {
     const { client } = target();
     await expectError(client.leaseRevoke(0xdead), 'LeaseNotFound');
     await expectError(client.leaseRevoke(0), 'LeaseNotFound');
   });
 
-  it('keeps a lease without keys', async () => {
+  it('stays alive after its last key is deleted', async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -126,7 +126,7 @@ describeTargets('lease', (target) => {
     await client.leaseRevoke(ID);
   });
 
-  it('shows the lease of a key in reads and events', async () => {
+  it("a key's lease ID appears in reads and watch events", async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60, ID: 2n ** 62n + 3n });
@@ -142,7 +142,7 @@ describeTargets('lease', (target) => {
 });
 
 describeTargets('lease keep-alive', (target) => {
-  it('renews to the full granted time', async () => {
+  it('resets the remaining time to the granted TTL', async () => {
     const { client } = target();
     const { ID } = await client.leaseGrant({ TTL: 5 });
     await new Promise((resolve) => setTimeout(resolve, 1_200));
@@ -154,7 +154,7 @@ describeTargets('lease keep-alive', (target) => {
     stream.cancel();
   });
 
-  it('answers every message of a stream in order, for any lease', async () => {
+  it('responds in order to requests for several leases on one stream', async () => {
     const { client } = target();
     const first = await client.leaseGrant({ TTL: 30 });
     const second = await client.leaseGrant({ TTL: 40 });
@@ -170,7 +170,7 @@ describeTargets('lease keep-alive', (target) => {
     expect(await stream.end()).toBeUndefined();
   });
 
-  it('answers TTL 0 for a lease that is not there, and keeps the stream open', async () => {
+  it('returns TTL 0 for an unknown lease, and keeps the stream open', async () => {
     const { client } = target();
     const { ID } = await client.leaseGrant({ TTL: 30 });
     const stream = client.leaseKeepAlive();
@@ -186,7 +186,7 @@ describeTargets('lease keep-alive', (target) => {
     stream.cancel();
   });
 
-  it('counts a keep-alive that its client cancels as cancelled', async () => {
+  it("a stream that the client cancels is counted in the gRPC metrics under etcd's status code", async () => {
     const { client, server } = target();
     const count = async (): Promise<number> => {
       const { body } = await http(`${server.clientUrl}/metrics`);
@@ -196,7 +196,7 @@ describeTargets('lease keep-alive', (target) => {
     };
     await client.leaseGrant({ TTL: 60, ID: 5 });
     const before = await count();
-    // Frame by frame: a client of gRPC may end its side first, and then it is chance what counts.
+    // Uses raw frames: a gRPC library may half-close first, which makes the counted status nondeterministic.
     const frames = await FrameClient.connect(Number(new URL(server.clientUrl).port));
     frames.send(
       headers(1, block('/etcdserverpb.Lease/LeaseKeepAlive', { host: 'x' })),

@@ -18,7 +18,7 @@ describeTargets('limits', (target) => {
     expect((await client.range({ key })).kvs[0]?.version).toBe(1n);
   });
 
-  it('refuses a message beyond the receive limit before reading it', async () => {
+  it('refuses a message above the gRPC receive limit with ResourceExhausted', async () => {
     const value = 'z'.repeat(2_097_152);
     await expectStatus(
       target().client.put({ key: 'k', value }),
@@ -27,7 +27,7 @@ describeTargets('limits', (target) => {
     );
   });
 
-  it('sends answers of any size', async () => {
+  it('sends a 10 MB response, because responses have no size limit', async () => {
     const { client } = target();
     const prefix = target().prefix();
     for (let i = 0; i < 10; i++) await client.put({ key: `${prefix}${i}`, value: 'x'.repeat(1_000_000) });
@@ -35,13 +35,13 @@ describeTargets('limits', (target) => {
     expect(range.kvs.reduce((sum, kv) => sum + kv.value.length, 0)).toBe(10_000_000);
   });
 
-  it('refuses malformed messages', async () => {
+  it('refuses malformed protobuf messages', async () => {
     const { client } = target();
-    // A length beyond the end, a varint where bytes belong, half a tag, a group.
+    // A length beyond the end, a varint in a bytes field, a truncated tag, and a group.
     for (const bytes of [[0x0a, 0x7f, 0x01], [0x08, 0x01], [0xff], [0x0b]]) {
       for (const method of ['KV/Put', 'KV/Range', 'KV/DeleteRange', 'KV/Txn', 'KV/Compact', 'Lease/LeaseGrant']) {
         if (bytes[0] !== 0x0a && method.startsWith('Lease')) continue;
-        // Since 3.7 etcd takes a field of the wrong type for one that it does not know.
+        // Since 3.7 etcd treats a field with the wrong wire type as unknown.
         if (bytes[0] === 0x08 && target().isEtcdSince('3.7')) continue;
         const malformed = client.unaryBytes(`/etcdserverpb.${method}`, Uint8Array.from(bytes));
         if (method === 'KV/Compact' && bytes[0] === 0x08) await malformed.catch(() => {});
@@ -51,7 +51,7 @@ describeTargets('limits', (target) => {
     await client.put({ key: target().prefix() });
   });
 
-  it('ignores fields it does not know', async () => {
+  it('ignores unknown protobuf fields', async () => {
     const { client } = target();
     const key = target().prefix();
     // key, then field 1000 as a varint.
@@ -60,7 +60,7 @@ describeTargets('limits', (target) => {
     expect((await client.range({ key })).count).toBe(1n);
   });
 
-  it('accepts the metadata that clients send', async () => {
+  it('accepts the usual client metadata and unknown metadata keys', async () => {
     const { client } = target();
     const key = target().prefix();
     const metadata = { hasleader: 'true', 'client-api-version': '3.6', 'user-agent': 'test', unknown: 'x' };
@@ -97,7 +97,7 @@ describeTargets('limits', (target) => {
     }
   });
 
-  it('ends a call at its deadline', async () => {
+  it('ends a watch stream with DeadlineExceeded at its deadline', async () => {
     const { client } = target();
     const stream = client.watch({ timeoutMs: 3000 });
     stream.send({ create_request: { key: 'k' } });
@@ -109,7 +109,7 @@ describeTargets('limits', (target) => {
 describeTargets(
   'limits set by flags',
   (target) => {
-    it('max-txn-ops', async () => {
+    it('refuses a txn with more operations than --max-txn-ops', async () => {
       const { client } = target();
       const puts = (count: number): object[] =>
         Array.from({ length: count }, (_, i) => ({ request_put: { key: `k${i}` } }));
@@ -117,7 +117,7 @@ describeTargets(
       await expectError(client.txn({ success: puts(4) }), 'TooManyOps');
     });
 
-    it('max-request-bytes', async () => {
+    it('refuses a request larger than --max-request-bytes', async () => {
       const { client } = target();
       await client.put({ key: 'k', value: 'x'.repeat(9_000) });
       await expectError(client.put({ key: 'k', value: 'x'.repeat(10_001) }), 'RequestTooLarge');
@@ -127,7 +127,7 @@ describeTargets(
 );
 
 describeTargets('keep-alive enforcement', (target) => {
-  /** Pings every `intervalMs` until the server ends the connection or `durationMs` are over. */
+  /** Pings every `intervalMs` until the server closes the connection or `durationMs` has elapsed. */
   function pingUntilGoaway(
     intervalMs: number,
     durationMs: number,
@@ -149,12 +149,12 @@ describeTargets('keep-alive enforcement', (target) => {
     });
   }
 
-  it('ends a connection that pings too often with too_many_pings', async () => {
+  it('closes a connection that pings too often with GOAWAY too_many_pings', async () => {
     const ENHANCE_YOUR_CALM = 11;
     expect(await pingUntilGoaway(50, 5_000)).toEqual({ code: ENHANCE_YOUR_CALM, text: 'too_many_pings' });
   });
 
-  it('leaves a connection alone that pings seldom', async () => {
+  it('keeps a connection that pings less often than the limit', async () => {
     expect(await pingUntilGoaway(1_500, 2_000)).toBeUndefined();
   });
 });

@@ -11,7 +11,7 @@ describeTargets('lock service', (target) => {
     target().client.unary('v3lockpb.Lock', 'Lock', { name, lease });
   const unlock = (key: Uint8Array): Promise<HeaderOnly> => target().client.unary('v3lockpb.Lock', 'Unlock', { key });
 
-  it('gives a key below the name, with the lease in hex', async () => {
+  it('Lock creates the key <name>/<lease ID in hex>, and Unlock deletes it', async () => {
     const { client } = target();
     const name = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -32,7 +32,7 @@ describeTargets('lock service', (target) => {
     await unlock(key);
   });
 
-  it('makes the second wait for the first, in order', async () => {
+  it('waiters block until Unlock, and acquire the lock in arrival order', async () => {
     const name = target().prefix();
     const first = await lock(name);
     const order: string[] = [];
@@ -50,7 +50,7 @@ describeTargets('lock service', (target) => {
     expect(order).toEqual(['second', 'third']);
   });
 
-  it('passes on when the lease of the holder is revoked', async () => {
+  it("the next waiter acquires the lock when the holder's lease is revoked", async () => {
     const { client } = target();
     const name = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -66,7 +66,7 @@ describeTargets('lock service', (target) => {
     await expectStatus(unlock(new Uint8Array()), Status.Unknown, 'etcdserver: key is not provided');
   });
 
-  it('takes one out of the line that stops waiting, and leaves the others', async () => {
+  it('removes a waiter whose deadline expires from the queue, and keeps the other waiters', async () => {
     const { client } = target();
     const name = target().prefix();
     const first = await lock(name);
@@ -81,18 +81,18 @@ describeTargets('lock service', (target) => {
     expect(keysOf(await client.range(under(name)))).toEqual([text((await second).key)]);
   });
 
-  it('takes one out of the line that cancels', async () => {
+  it('removes a waiter that cancels its call from the queue', async () => {
     const { client } = target();
     const name = target().prefix();
     await lock(name);
-    // A call that can be cancelled; on the wire it is the same.
+    // A streaming call can be cancelled, and is identical on the wire.
     const waiting: ApiStream<never, LockResponse> = client.serverStream('v3lockpb.Lock', 'Lock', { name });
     await expect.poll(async () => (await client.range(under(name))).count).toBe(2n);
     waiting.cancel();
     await expect.poll(async () => (await client.range(under(name))).count, { timeout: 5000 }).toBe(1n);
   });
 
-  it('tells one whose lease ends while it waits: etcd when it would have been its turn, quorate at once', async () => {
+  it('fails a waiter whose lease is revoked with "session is expired" (etcd only after the unlock)', async () => {
     const { client } = target();
     const name = target().prefix();
     const first = await lock(name);
@@ -100,7 +100,7 @@ describeTargets('lock service', (target) => {
     const second = lock(name, ID);
     await expect.poll(async () => (await client.range(under(name))).count).toBe(2n);
     await client.leaseRevoke(ID);
-    // Asked for before the unlock, whose answer may come after that of the one that it wakes.
+    // Registered before the unlock, because the waiter's response may arrive before the unlock's.
     const refused = expectStatus(second, Status.Unknown, 'mutex: session is expired');
     if (target().kind === 'quorate') await refused;
     await unlock(first.key);
@@ -115,7 +115,7 @@ describeTargets('election service', (target) => {
     election('Campaign', { name, lease, value });
   const leader = (name: string): Promise<LeaderResponse> => election('Leader', { name });
 
-  it('elects the first, shows it, and lets it proclaim and resign', async () => {
+  it('the first candidate becomes leader, is returned by Leader, and can proclaim and resign', async () => {
     const { client } = target();
     const name = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -140,7 +140,7 @@ describeTargets('election service', (target) => {
     );
   });
 
-  it('makes the second wait until the first resigns, and tells observers', async () => {
+  it('a second candidate waits until the leader resigns, and observers see both leaders', async () => {
     const { client } = target();
     const name = target().prefix();
     const leases = [await client.leaseGrant({ TTL: 60 }), await client.leaseGrant({ TTL: 60 })];
@@ -157,7 +157,7 @@ describeTargets('election service', (target) => {
     observer.cancel();
   });
 
-  it('tells a candidate whose lease ends while it waits, and never elects it', async (context) => {
+  it('fails a waiting candidate whose lease is revoked, and never elects it', async (context) => {
     if (target().kind === 'etcd') {
       const reason = 'etcd elects it when its turn comes, without a key';
       console.info(`skipped: ${context.task.name}: ${reason}`);
@@ -174,13 +174,13 @@ describeTargets('election service', (target) => {
     expect(text(first.leader.name)).toBe(name);
   });
 
-  it('takes a candidate out of the line that stops waiting', async () => {
+  it('removes a candidate whose deadline expires from the queue', async () => {
     const { client } = target();
     const name = target().prefix();
     const leases = [await client.leaseGrant({ TTL: 60 }), await client.leaseGrant({ TTL: 60 })];
     const first = await campaign(name, leases[0]?.ID ?? 0n, 'one');
     const request = { name, lease: leases[1]?.ID ?? 0n, value: 'two' };
-    // Whether the client's own clock or the server tells first.
+    // The code depends on whether the client or the server notices the deadline first.
     const ended = expect.objectContaining({ code: expect.toBeOneOf([Status.DeadlineExceeded, Status.Canceled]) });
     const impatient = client.unary('v3electionpb.Election', 'Campaign', request, { timeoutMs: 300 });
     await expect(impatient).rejects.toEqual(ended);
@@ -189,7 +189,7 @@ describeTargets('election service', (target) => {
       .toEqual([text(first.leader.key)]);
   });
 
-  it('tells observers what the leader proclaims, and who comes when there was nobody', async () => {
+  it('an observer that starts before any campaign sees the first leader and its proclamations', async () => {
     const { client } = target();
     const name = target().prefix();
     const before = (await client.leaseLeases()).leases.length;
@@ -210,7 +210,7 @@ describeTargets('election service', (target) => {
     observer.cancel();
   });
 
-  it('needs a leader where one belongs', async () => {
+  it('Proclaim and Resign fail without the leader field', async () => {
     const missing = '"leader" field must be provided';
     await expectStatus(election('Proclaim', { value: 'x' }), Status.Unknown, missing);
     await expectStatus(election('Resign', {}), Status.Unknown, missing);
@@ -220,12 +220,12 @@ describeTargets('election service', (target) => {
 const CHEAP_PASSWORDS = { flags: ['--bcrypt-cost=4'] };
 
 describeTargets(
-  'lock and election with users',
+  'lock and election services with auth enabled',
   (target) => {
     const as = (user: AuthClient, service: string, method: string, request: object): Promise<{ key: Uint8Array }> =>
       target().client.unary(service, method, request, user.options);
 
-    it('do what their caller may do', async () => {
+    it("enforce the caller's key permissions", async () => {
       const nobody = new AuthClient(target().client);
       await nobody.addUser('root', 'toor');
       await nobody.give('root', 'root');
@@ -262,8 +262,8 @@ describeTargets(
   CHEAP_PASSWORDS,
 );
 
-describeTargets('a lock service that stops', (target) => {
-  it('lets those go who wait, as unavailable', async (context) => {
+describeTargets('lock service during shutdown', (target) => {
+  it('fails waiting Lock calls with Unavailable', async (context) => {
     const { client, kind, server } = target();
     if (kind === 'etcd') {
       const reason = 'etcd does so too, but takes 7 s to stop';

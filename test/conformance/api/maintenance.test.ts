@@ -6,7 +6,7 @@ import { until } from '../../support/until.ts';
 import { under } from '../../support/values.ts';
 
 describeTargets('status of a new store', (target) => {
-  it('shows a small database', async () => {
+  it('reports a database size below 52 KiB', async () => {
     const { dbSize, dbSizeInUse } = await target().client.status();
     expect(dbSize).toBeGreaterThan(0n);
     expect(dbSize).toBeLessThan(52n * 1024n);
@@ -16,12 +16,12 @@ describeTargets('status of a new store', (target) => {
 });
 
 /**
- * The status once all that is committed is applied. A server writes entries of its own after it is ready, the last of them the
- * cluster's version; and etcd answers a put before it has noted the put's index as applied.
+ * Returns the status once all committed entries are applied. A server proposes its own entries after it is ready (the
+ * cluster version last), and etcd responds to a put before it updates the applied index.
  */
 async function settledStatus({ server, client }: Target): Promise<Awaited<ReturnType<Target['client']['status']>>> {
   let status = await client.status();
-  await until('the cluster has a version, and all that is committed is applied', async () => {
+  await until('the cluster version to be set and all committed entries to be applied', async () => {
     const { etcdcluster } = JSON.parse((await http(`http://${server.endpoint}/version`)).body) as {
       etcdcluster: string;
     };
@@ -51,7 +51,7 @@ describeTargets('maintenance', (target) => {
     expect(status.downgradeInfo).toEqual({ enabled: false, targetVersion: '' });
   });
 
-  it('Status shows each write in the raft indexes', async () => {
+  it('a write advances raftIndex and raftAppliedIndex in Status by one', async () => {
     const { client } = target();
     const before = await settledStatus(target());
     await client.put({ key: 'k' });
@@ -62,7 +62,7 @@ describeTargets('maintenance', (target) => {
     expect((await client.status()).raftIndex).toBe(after.raftIndex);
   });
 
-  it('Status names the version of the gates in Kubernetes, at least 3.5.13', () => {
+  it("Status reports version 3.5.13 or later, which Kubernetes' feature checks require", () => {
     expect(target().atLeast('3.5.13')).toBe(true);
   });
 
@@ -87,7 +87,7 @@ describeTargets('maintenance', (target) => {
     expect((await client.range({ key })).count).toBe(1n);
   });
 
-  it('Hash tells states apart', async () => {
+  it('Hash changes after a write', async () => {
     const { client } = target();
     const first = await client.hash();
     expect(first.hash).toBeGreaterThan(0);
@@ -117,7 +117,7 @@ describeTargets('alarms', (target) => {
   const list = async (alarm: 'NONE' | 'NOSPACE' | 'CORRUPT' = 'NONE') =>
     (await target().client.alarm({ alarm })).alarms;
 
-  /** How many blanks stand between the fields differs from one build of etcd 3.7 to the next. */
+  /** The whitespace between the fields differs among builds of etcd 3.7. */
   const errors = async (): Promise<string[]> =>
     (await target().client.status()).errors.map((error) => error.replaceAll(/ +/g, ' ').trim());
 
@@ -144,7 +144,7 @@ describeTargets('alarms', (target) => {
     expect(await list()).toEqual([]);
   });
 
-  it('may name any member', async () => {
+  it('can be raised and cleared for an unknown member ID', async () => {
     const { client } = target();
     await client.alarm({ action: 'ACTIVATE', memberID: 42, alarm: 'NOSPACE' });
     expect(await list()).toEqual([{ memberID: 42n, alarm: 'NOSPACE' }]);
@@ -152,7 +152,7 @@ describeTargets('alarms', (target) => {
     expect(await list()).toEqual([]);
   });
 
-  it('NOSPACE refuses what grows the store, and allows the rest', async () => {
+  it('NOSPACE refuses puts and lease grants, but allows reads and deletes', async () => {
     const { client, memberId: memberID } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -175,7 +175,7 @@ describeTargets('alarms', (target) => {
     await client.put({ key });
   });
 
-  it('CORRUPT refuses every change, and still answers reads', async () => {
+  it('CORRUPT refuses every write, but allows reads', async () => {
     const { client, memberId: memberID } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });

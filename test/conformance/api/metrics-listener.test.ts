@@ -6,11 +6,11 @@ import { describeTargets } from '../../support/target.ts';
 const port = await freePort();
 
 describeTargets(
-  'the listener for metrics and probes',
+  'the --listen-metrics-urls listener',
   (target) => {
     const get = (path: string): Promise<{ status: number; body: string }> => http(`http://127.0.0.1:${port}${path}`);
 
-    it('answers the probes of a kubelet and a Prometheus', async () => {
+    it('serves /health, /livez, /readyz and /metrics', async () => {
       expect(await get('/health?serializable=true')).toMatchObject({
         status: 200,
         body: '{"health":"true","reason":""}',
@@ -20,7 +20,7 @@ describeTargets(
       expect((await get('/metrics')).body).toMatch(/^etcd_server_has_leader 1$/m);
     });
 
-    it('answers nothing else, and the client port still answers these', async () => {
+    it('returns 404 for /version, while the client port still serves /health', async () => {
       expect((await get('/version')).status).toBe(404);
       expect((await http(`${target().server.clientUrl}/health`)).status).toBe(200);
     });

@@ -22,7 +22,7 @@ describeTargets('put', (target) => {
     });
   });
 
-  it('keeps create_revision and raises version and mod_revision on a change', async () => {
+  it('an update keeps create_revision, and increases version and mod_revision', async () => {
     const key = target().prefix();
     const created = (await target().client.put({ key, value: '1' })).header.revision;
     const changed = (await target().client.put({ key, value: '2' })).header.revision;
@@ -44,7 +44,7 @@ describeTargets('put', (target) => {
     });
   });
 
-  it('gives an identical value a new revision too', async () => {
+  it('creates a new revision even if the value is unchanged', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = (await client.put({ key, value: 'same' })).header.revision;
@@ -53,7 +53,7 @@ describeTargets('put', (target) => {
     expect(await get(key)).toMatchObject({ mod_revision: second, version: 2n });
   });
 
-  it('stores an empty value and any bytes', async () => {
+  it('stores an empty value and arbitrary bytes', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key });
@@ -63,7 +63,7 @@ describeTargets('put', (target) => {
     expect((await client.range({ key })).kvs[0]?.value).toEqual(value);
   });
 
-  it('answers prev_kv with what was there, and without it when nothing was or nobody asked', async () => {
+  it('returns prev_kv only if it was requested and the key existed', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = await client.put({ key, value: '1', prev_kv: true });
@@ -102,7 +102,7 @@ describeTargets('put', (target) => {
     expect(keys.map(text)).toEqual([key]);
   });
 
-  it('without a lease detaches the key from the one it had', async () => {
+  it('without a lease detaches the key from its previous lease', async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -114,7 +114,7 @@ describeTargets('put', (target) => {
     expect(await get(key)).toMatchObject({ value: '2' });
   });
 
-  it('with another lease moves the key to it', async () => {
+  it('with a different lease moves the key to that lease', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = await client.leaseGrant({ TTL: 60 });
@@ -129,7 +129,7 @@ describeTargets('put', (target) => {
     expect(await get(key)).toBeUndefined();
   });
 
-  it('refuses what contradicts itself or names what is not there, and writes nothing', async () => {
+  it('refuses contradictory options, a missing key or an unknown lease, and writes nothing', async () => {
     const { client } = target();
     const key = target().prefix();
     const before = (await client.range({ key })).header.revision;
@@ -143,7 +143,7 @@ describeTargets('put', (target) => {
     expect(after).toMatchObject({ count: 0n, header: { revision: before } });
   });
 
-  it('reports the empty key before the other mistakes of a request', async () => {
+  it('reports an empty key before any other validation error', async () => {
     await expectError(target().client.put({ key: '', value: 'v', ignore_value: true }), 'EmptyKey');
     await expectError(
       target().client.put({ key: 'k', value: 'v', lease: 1, ignore_value: true, ignore_lease: true }),

@@ -9,12 +9,12 @@ const QUOTA = 1_000_000;
 describeTargets(
   'quota',
   (target) => {
-    it('is shown by Status', async (context) => {
+    it('Status reports the quota as dbSizeQuota', async (context) => {
       target().requires(context, '3.6', 'dbSizeQuota');
       expect((await target().client.status()).dbSizeQuota).toBe(BigInt(QUOTA));
     });
 
-    it('raises NOSPACE when it is used up; compaction, defragmentation and disarming make room again', async () => {
+    it('raises NOSPACE when exceeded, and writes resume after compaction, defragmentation and disarming', async () => {
       const { client, memberId: memberID } = target();
       const prefix = target().prefix();
       const value = 'x'.repeat(20_000);
@@ -34,7 +34,7 @@ describeTargets(
       expect((await client.alarm({})).alarms).toEqual([{ memberID, alarm: 'NOSPACE' }]);
       await expectError(client.put({ key: `${prefix}small` }), 'NoSpace');
       await expectError(client.leaseGrant({ TTL: 10 }), 'NoSpace');
-      // The refusal for want of space comes before any other.
+      // NoSpace takes precedence over every other error.
       await expectError(client.put({ key: '', value }), 'NoSpace');
       await expectError(client.txn({ success: [{ request_put: { key: '', value } }] }), 'NoSpace');
       await expectError(client.range({ key: '' }), 'EmptyKey');
@@ -54,13 +54,15 @@ describeTargets(
 );
 
 const SMALL_QUOTA = 53_248;
-/** etcd learns its size when it commits, every 100 ms: without a pause a fast machine makes hundreds of puts in between. */
+/**
+ * etcd updates its size at each commit, every 100 ms. Without a pause, a fast machine fits hundreds of puts in between.
+ */
 const PAUSE_MS = 5;
 
 describeTargets(
-  'a quota of a few pages',
+  'a quota of only a few database pages',
   (target) => {
-    it('can be got out of by compacting, defragmenting and disarming', async () => {
+    it('allows writes again after compaction, defragmentation and disarming the alarm', async () => {
       const { client, memberId: memberID } = target();
       const value = 'x'.repeat(2000);
       let written = 0;

@@ -10,8 +10,8 @@ const CLIENTS = 8;
 const LISTS = 12;
 const VALUE = 'x'.repeat(300);
 
-describeTargets('a range that many ask for at a time', (target) => {
-  it('is whole, and has what was written before each of them asked', { timeout: 60_000 }, async () => {
+describeTargets('a large range that many clients read concurrently', (target) => {
+  it('returns to each client all keys and every write that preceded its request', { timeout: 60_000 }, async () => {
     const { client } = target();
     const prefix = target().prefix();
     const counter = `${prefix}counter`;

@@ -4,7 +4,7 @@ import { expectError, expectStatus, Status } from '../../support/expect-error.ts
 import { describeTargets } from '../../support/target.ts';
 import { plainKv, under } from '../../support/values.ts';
 
-/** RangeStream appeared in etcd 3.7; older targets must answer that they do not know it. */
+/** RangeStream was added in etcd 3.7. Older targets must return Unimplemented. */
 describeTargets('range stream', (target) => {
   const hasRangeStream = (): boolean => target().atLeast('3.7');
 
@@ -30,7 +30,7 @@ describeTargets('range stream', (target) => {
     return { messages: messages.length, response: { ...last, kvs } };
   }
 
-  it('sends the same as Range, in parts', async (context) => {
+  it('returns the same result as Range, split into several messages', async (context) => {
     if (!hasRangeStream()) target().requires(context, '3.7', 'RangeStream');
     const { client } = target();
     const prefix = target().prefix();
@@ -45,7 +45,7 @@ describeTargets('range stream', (target) => {
     expect((await merged({ ...under(prefix), count_only: true })).messages).toBe(1);
   });
 
-  it('sends thousands of keys at the revision of the first message, while they are written to', async (context) => {
+  it('streams thousands of keys at one revision despite concurrent writes', async (context) => {
     if (!hasRangeStream()) target().requires(context, '3.7', 'RangeStream');
     const { client } = target();
     const prefix = target().prefix();
@@ -65,11 +65,11 @@ describeTargets('range stream', (target) => {
     }
   });
 
-  it('sorts as Range does where a target but no order is given', async (context) => {
+  it('sorts like Range when sort_target is set without sort_order', async (context) => {
     target().requires(context, '3.7', 'RangeStream');
     const { client } = target();
     const prefix = target().prefix();
-    // etcd sorts chunk by chunk, and goes on behind the last key of each: it repeats keys, loses others and counts wrongly.
+    // etcd sorts each chunk and resumes after its last key, so it repeats keys, omits others and miscounts.
     const isWhole = target().kind === 'quorate';
     const keys = isWhole ? 300 : 9;
     for (let i = 0; i < keys; i++) {
@@ -87,7 +87,7 @@ describeTargets('range stream', (target) => {
     }
   });
 
-  it('fails when its revision is compacted before the end', async (context) => {
+  it('fails with Compacted when its revision is compacted mid-stream', async (context) => {
     target().requires(context, '3.7', 'RangeStream');
     const { client } = target();
     const prefix = target().prefix();
@@ -95,7 +95,7 @@ describeTargets('range stream', (target) => {
     for (let i = 0; i < 120; i++) await client.put({ key: `${prefix}${String(i).padStart(3, '0')}`, value });
     const stream = client.rangeStream(under(prefix));
     await stream.next();
-    // More than the server and the connection take while nobody reads.
+    // More data than the server and the connection buffer while the client is paused.
     stream.pause();
     const { header } = await client.put({ key: `${prefix}later`, value: '' });
     await client.compact({ revision: header.revision });
@@ -114,14 +114,14 @@ describeTargets('range stream', (target) => {
     expect(response.kvs?.map(plainKv)).toMatchObject([{ value: '1' }]);
   });
 
-  it('answers an empty range with one message', async (context) => {
+  it('returns one message for an empty range', async (context) => {
     if (!hasRangeStream()) target().requires(context, '3.7', 'RangeStream');
     const { messages, response } = await merged(under(target().prefix()));
     expect(messages).toBe(1);
     expect(response).toMatchObject({ kvs: [], count: 0n, more: false });
   });
 
-  it('refuses what it cannot stream', async (context) => {
+  it('refuses custom sort orders, revision filters and invalid requests', async (context) => {
     if (!hasRangeStream()) target().requires(context, '3.7', 'RangeStream');
     const { client } = target();
     const drain = (request: RangeRequest): Promise<unknown> => client.rangeStream({ key: 'x', ...request }).drain();

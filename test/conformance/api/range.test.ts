@@ -11,17 +11,17 @@ describeTargets('range', (target) => {
     return prefix;
   }
 
-  it('answers an empty range with no keys, count 0 and no error', async () => {
+  it('returns no keys and count 0 for an empty range', async () => {
     const prefix = target().prefix();
     expect(await target().client.range(under(prefix))).toMatchObject({ kvs: [], count: 0n, more: false });
   });
 
-  it('answers in key order by default, whatever the order of the writes', async () => {
+  it('returns keys in key order by default, regardless of write order', async () => {
     const prefix = await fill('c', 'a', 'b');
     expect(keysOf(await target().client.range(under(prefix)))).toEqual(['a', 'b', 'c'].map((name) => prefix + name));
   });
 
-  it('limit cuts, more says so, count does not care', async () => {
+  it('limit truncates the keys and sets `more`, but does not affect `count`', async () => {
     const prefix = await fill('a', 'b', 'c');
     const range = under(prefix);
     const { client } = target();
@@ -39,7 +39,7 @@ describeTargets('range', (target) => {
     });
   });
 
-  it('count_only counts and sends no keys', async () => {
+  it('count_only returns the count without keys', async () => {
     const prefix = await fill('a', 'b', 'c');
     const { client } = target();
     expect(await client.range({ ...under(prefix), count_only: true })).toMatchObject({
@@ -53,7 +53,7 @@ describeTargets('range', (target) => {
     expect((await client.range({ key: `${prefix}a`, count_only: true })).count).toBe(1n);
   });
 
-  it('keys_only sends everything but the value', async () => {
+  it("keys_only returns each key's metadata without the value", async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -61,7 +61,7 @@ describeTargets('range', (target) => {
     const changed = (await client.put({ key, value: '2', lease: ID })).header.revision;
     const { kvs, count } = await client.range({ key, keys_only: true });
     expect(count).toBe(1n);
-    // Since 3.7 etcd takes the keys out of its index in memory, which knows no leases.
+    // Since 3.7 etcd serves the keys from its in-memory index, which does not store leases.
     const lease = target().isEtcdSince('3.7') ? 0n : ID;
     expect(kvs.map(plainKv)).toEqual([
       { key, value: '', create_revision: created, mod_revision: changed, version: 2n, lease },
@@ -70,7 +70,7 @@ describeTargets('range', (target) => {
     expect(sorted.kvs.map(plainKv)).toMatchObject([{ key, value: '', lease: ID }]);
   });
 
-  it('keys_only with sort target VALUE sorts by the values it leaves out', async () => {
+  it('keys_only with sort target VALUE sorts by the omitted values', async () => {
     const prefix = target().prefix();
     for (const [name, value] of Object.entries({ a: '3', b: '1', c: '2' })) {
       await target().client.put({ key: prefix + name, value });
@@ -85,7 +85,7 @@ describeTargets('range', (target) => {
     expect(range.kvs.every((kv) => kv.value.length === 0)).toBe(true);
   });
 
-  it('reads the past at a revision', async () => {
+  it('returns the values as of an earlier revision', async () => {
     const { client } = target();
     const prefix = await fill('a', 'b');
     const { revision } = (await client.put({ key: `${prefix}a`, value: 'a2' })).header;
@@ -103,7 +103,7 @@ describeTargets('range', (target) => {
     expect(await values(-1n)).toEqual(['a2', 'c']);
   });
 
-  it('count at an old revision is that of then', async () => {
+  it('count at an earlier revision is the number of keys at that revision', async () => {
     const { client } = target();
     const prefix = await fill('a', 'b', 'c');
     const { revision } = (await client.deleteRange(under(prefix))).header;
@@ -111,14 +111,14 @@ describeTargets('range', (target) => {
     expect((await client.range({ ...under(prefix), revision: revision - 2n, limit: 1 })).count).toBe(2n);
   });
 
-  it('refuses a revision that has not come yet', async () => {
+  it('refuses a future revision', async () => {
     const { client } = target();
     const { revision } = (await client.range({ key: 'x' })).header;
     await expectError(client.range({ key: 'x', revision: revision + 1n }), 'FutureRev');
     await expectError(client.range({ key: 'x', revision: 2n ** 62n, serializable: true }), 'FutureRev');
   });
 
-  it('answers serializable reads alike on a single member', async () => {
+  it('serializable and linearizable reads return the same on a single member', async () => {
     const prefix = await fill('a', 'b');
     const { client } = target();
     const linearizable = await client.range({ ...under(prefix) });
@@ -126,7 +126,7 @@ describeTargets('range', (target) => {
   });
 
   it('refuses sort options outside the enums', async (context) => {
-    // Before 3.6 an unknown order is ignored, and an unknown target ends the server.
+    // Before 3.6 an unknown order is ignored, and an unknown target crashes the server.
     target().requires(context, '3.6', 'the check of sort options');
     const { client } = target();
     await expectError(client.range({ key: 'x', sort_order: 3 }), 'InvalidSortOption');
@@ -171,7 +171,7 @@ describeTargets('range', (target) => {
     });
   });
 
-  it('sends a large range in one answer', async () => {
+  it('returns 6,000 keys in one response', async () => {
     const prefix = target().prefix();
     const value = 'x'.repeat(1000);
     for (let i = 0; i < 60; i++) {

@@ -5,11 +5,11 @@ import { describeTargets } from '../../support/target.ts';
 const CHUNK = 32 * 1024;
 
 describeTargets('snapshot', (target) => {
-  it('is a stream of chunks that counts down and ends with the SHA-256 of all that was sent', async () => {
+  it('streams chunks with decreasing remaining_bytes, and ends with the SHA-256 of the data', async () => {
     const { client } = target();
     const value = 'x'.repeat(10_000);
     for (let i = 0; i < 50; i++) await client.put({ key: `k${i}`, value });
-    // A new cluster decides on its version a moment after it serves.
+    // A new cluster sets its version shortly after it starts serving.
     if (target().atLeast('3.6')) await expect.poll(async () => (await client.status()).storageVersion).not.toBe('');
     const messages = await client.snapshot().drain();
     const last = messages.at(-1);
@@ -32,7 +32,7 @@ describeTargets('snapshot', (target) => {
     if (target().atLeast('3.6')) expect(messages[0]?.version).toMatch(/^3\.\d+\.0$/);
   });
 
-  it('may be cancelled', async () => {
+  it('the server keeps serving after the client cancels the stream', async () => {
     const { client } = target();
     const stream = client.snapshot();
     await stream.next();
@@ -41,7 +41,7 @@ describeTargets('snapshot', (target) => {
     expect((await client.range({ key: 'after' })).count).toBe(1n);
   });
 
-  it('goes on while the store is written to', async () => {
+  it('completes during concurrent writes', async () => {
     const { client } = target();
     const snapshot = client.snapshot().drain();
     const puts = await Promise.all(Array.from({ length: 50 }, (_, i) => client.put({ key: `during${i}` })));

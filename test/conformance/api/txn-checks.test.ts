@@ -13,7 +13,7 @@ const txn = (request: TxnRequest): RequestOp => ({ request_txn: request });
 const puts = (prefix: string, count: number): RequestOp[] =>
   Array.from({ length: count }, (_, i) => put(`${prefix}${i}`));
 
-describeTargets('txn checks', (target) => {
+describeTargets('txn validation', (target) => {
   /** Expects the txn to be refused with `error` and to have changed nothing. */
   async function refused(request: TxnRequest, error: ErrorName): Promise<void> {
     const { client } = target();
@@ -36,7 +36,7 @@ describeTargets('txn checks', (target) => {
     await refused({ failure: puts(key, 129) }, 'TooManyOps');
   });
 
-  it('gives a nested txn the budget that its parent left', async () => {
+  it("limits a nested txn to the operations that its parent's longest list leaves of the 128", async () => {
     const key = target().prefix();
     // The parent's longest list is 28, so that 100 are left.
     const parent = (nested: number): TxnRequest => ({
@@ -51,11 +51,11 @@ describeTargets('txn checks', (target) => {
     await refused(twoLevels(127), 'TooManyOps');
   });
 
-  it('reports too many operations before anything else', async () => {
+  it('reports TooManyOps before any other validation error', async () => {
     await refused({ compare: [{ key: '' }], success: puts('x', 129) }, 'TooManyOps');
   });
 
-  it('refuses an empty key anywhere', async () => {
+  it('refuses an empty key in a compare or in either branch', async () => {
     const key = target().prefix();
     await refused({ compare: [{ key: '', target: 'VERSION', version: 0 }] }, 'EmptyKey');
     await refused({ success: [put('')] }, 'EmptyKey');
@@ -65,13 +65,13 @@ describeTargets('txn checks', (target) => {
     await refused({ success: [txn({ compare: [{ key: '' }] })] }, 'EmptyKey');
   });
 
-  it('refuses an operation without content as a key that is not found', async () => {
+  it('refuses an empty operation with KeyNotFound', async () => {
     await refused({ success: [{}] }, 'KeyNotFound');
     await refused({ failure: [{}] }, 'KeyNotFound');
     await refused({ success: [txn({ failure: [{}] })] }, 'KeyNotFound');
   });
 
-  it('checks each operation as its own RPC would, also in the branch that is not taken', async () => {
+  it('validates each operation like the standalone RPC, even in the branch that is not taken', async () => {
     const key = target().prefix();
     await refused({ failure: [put(key, { ignore_value: true })] }, 'ValueProvided');
     await refused({ success: [put(key, { lease: 5, ignore_lease: true })] }, 'LeaseProvided');
@@ -87,7 +87,7 @@ describeTargets('txn checks', (target) => {
     await accepted({ success: [put(key)], failure: [put(key)] });
   });
 
-  it('refuses a put whose key a delete of the branch covers, in either order', async () => {
+  it('refuses a put and a delete that covers its key in the same branch, in either order', async () => {
     const key = target().prefix();
     await refused({ success: [put(key), del(key)] }, 'DuplicateKey');
     await refused({ success: [del(key), put(key)] }, 'DuplicateKey');
@@ -97,14 +97,14 @@ describeTargets('txn checks', (target) => {
     await accepted({ success: [del(`${key}a`, `${key}c`)], failure: [put(`${key}b`)] });
   });
 
-  it('allows deletes that overlap, and ranges over anything', async () => {
+  it('allows overlapping deletes, and reads that overlap writes', async () => {
     const key = target().prefix();
     await accepted({ success: [del(`${key}a`, `${key}c`), del(`${key}b`, `${key}d`), del(`${key}b`)] });
     const whole = under(key);
     await accepted({ success: [range(key, whole), put(`${key}a`), range(key, whole), range(`${key}a`)] });
   });
 
-  it('does not see that a delete from a key upward covers a put above it', async () => {
+  it("accepts a put inside an open-ended delete range, which etcd's duplicate check misses", async () => {
     const key = target().prefix();
     await accepted({ success: [put(`~${key}b`), del(`~${key}a`, OPEN_END)] });
   });
@@ -126,7 +126,7 @@ describeTargets('txn checks', (target) => {
     await accepted({ success: [txn({ success: [put(key)], failure: [put(key)] }), put(`${key}2`)] });
   });
 
-  it("checks a nested put against this level's deletes and earlier siblings' deletes", async () => {
+  it('refuses a nested put of a key that the parent or an earlier sibling deletes', async () => {
     const key = target().prefix();
     const child = txn({ success: [put(key)] });
     const deleting = txn({ success: [del(key)] });
@@ -159,13 +159,13 @@ describeTargets('txn checks', (target) => {
   it('refuses ignore_value of a key that the txn itself deletes first, before writing anything', async (context) => {
     const { client, kind } = target();
     if (kind === 'etcd') {
-      const reason = 'it ends the process of etcd 3.5';
+      const reason = 'it crashes etcd 3.5';
       console.info(`skipped: ${context.task.name}: ${reason}`);
       context.skip(reason);
     }
     const key = `${target().prefix()}k`;
     await client.put({ key });
-    // Such a pair is not seen as a duplicate, because of its open end.
+    // The duplicate check misses this pair, because the delete is open-ended.
     const deleting = del(key, OPEN_END);
     for (const ignore of [{ ignore_value: true }, { ignore_lease: true }]) {
       await refused({ success: [deleting, put(key, { value: '', ...ignore })] }, 'KeyNotFound');
@@ -178,7 +178,7 @@ describeTargets('txn checks', (target) => {
     expect((await client.range({ key })).count).toBe(0n);
   });
 
-  it('reports the first error of the chosen path; up to 3.5 puts are looked at before ranges', async () => {
+  it('reports the first error in the executed branch; up to 3.5, put errors precede range errors', async () => {
     const key = target().prefix();
     const inOrder = target().atLeast('3.6');
     const future = range(key, { revision: 2n ** 40n });

@@ -10,7 +10,7 @@ describeTargets('txn compares', (target) => {
     return txn.succeeded;
   }
 
-  /** For each operator, whether the stored number compares so with one that is lower, equal and higher. */
+  /** For each operator, the result of comparing the stored number with a lower, an equal and a higher one. */
   const operators: Record<CompareResult, [boolean, boolean, boolean]> = {
     EQUAL: [false, true, false],
     NOT_EQUAL: [true, false, true],
@@ -18,11 +18,11 @@ describeTargets('txn compares', (target) => {
     LESS: [false, false, true],
   };
 
-  it('is true without compares', async () => {
+  it('a txn without compares succeeds', async () => {
     expect(await holds()).toBe(true);
   });
 
-  it('compares every target with every operator', async () => {
+  it('evaluates every compare target with every operator', async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60, ID: 1000 + (Date.now() % 1000) });
@@ -57,7 +57,7 @@ describeTargets('txn compares', (target) => {
     expect(await holds({ key, target: 'VALUE', result: 'GREATER', value: '' })).toBe(true);
   });
 
-  it('takes a missing key as version, revisions and lease 0', async () => {
+  it('treats a missing key as having version, revisions and lease 0', async () => {
     const key = `${target().prefix()}missing`;
     expect(await holds({ key, target: 'VERSION', version: 0 })).toBe(true);
     expect(await holds({ key, target: 'CREATE', create_revision: 0 })).toBe(true);
@@ -69,7 +69,7 @@ describeTargets('txn compares', (target) => {
     expect(await holds({ key, target: 'CREATE', result: 'GREATER', create_revision: -1 })).toBe(true);
   });
 
-  it('never finds a value comparison true on a missing key', async () => {
+  it('a value comparison on a missing key is false for every operator', async () => {
     const key = `${target().prefix()}missing`;
     for (const result of Object.keys(operators) as CompareResult[]) {
       expect(await holds({ key, target: 'VALUE', result, value: '' })).toBe(false);
@@ -77,7 +77,7 @@ describeTargets('txn compares', (target) => {
     }
   });
 
-  it('takes a deleted key as missing', async () => {
+  it('treats a deleted key as missing', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key });
@@ -85,7 +85,7 @@ describeTargets('txn compares', (target) => {
     expect(await holds({ key, target: 'MOD', mod_revision: 0 })).toBe(true);
   });
 
-  it('compares with zero or no bytes when no value to compare with is given', async () => {
+  it('compares with 0 or an empty value when the operand is omitted', async () => {
     const { client } = target();
     const key = target().prefix();
     expect(await holds({ key, target: 'MOD' })).toBe(true);
@@ -94,17 +94,17 @@ describeTargets('txn compares', (target) => {
     expect(await holds({ key, target: 'LEASE' })).toBe(true);
     expect(await holds({ key, target: 'VALUE' })).toBe(false);
     expect(await holds({ key, target: 'VALUE', result: 'GREATER' })).toBe(true);
-    // The union holds a version here, but the target asks for a mod_revision: there is none.
+    // The operand is a version but the target is MOD, so mod_revision defaults to 0.
     expect(await holds({ key, target: 'MOD', result: 'GREATER', version: 2n ** 40n })).toBe(true);
   });
 
-  it('finds an unknown operator true', async () => {
+  it('a compare with an unknown operator is true', async () => {
     const key = target().prefix();
     await target().client.put({ key, value: 'v' });
     expect(await holds({ key, target: 'VERSION', result: 9, version: 77 })).toBe(true);
   });
 
-  it('needs every compare to hold', async () => {
+  it('a txn succeeds only if all its compares are true', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key, value: 'v' });
@@ -115,7 +115,7 @@ describeTargets('txn compares', (target) => {
     expect(await holds(no, yes)).toBe(false);
   });
 
-  it('with a range needs every key in it to hold', async () => {
+  it('a compare over a range is true only if it holds for every key', async () => {
     const { client } = target();
     const prefix = target().prefix();
     for (const name of ['a', 'b', 'c']) await client.put({ key: prefix + name, value: 'v' });
@@ -130,7 +130,7 @@ describeTargets('txn compares', (target) => {
     expect(await holds({ key: `${prefix}a`, range_end: OPEN_END, target: 'VERSION', result: 'GREATER' })).toBe(true);
   });
 
-  it('takes an empty range as one missing key', async () => {
+  it('treats an empty range like a single missing key', async () => {
     const prefix = target().prefix();
     expect(await holds({ ...under(prefix), target: 'VERSION', version: 0 })).toBe(true);
     expect(await holds({ ...under(prefix), target: 'VERSION', result: 'GREATER', version: 0 })).toBe(false);

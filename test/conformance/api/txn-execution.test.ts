@@ -6,7 +6,7 @@ import { keysOf, plainEvent, plainKv, text, under } from '../../support/values.t
 const put = (key: string, value: string): RequestOp => ({ request_put: { key, value } });
 
 describeTargets('txn execution', (target) => {
-  it('runs the success branch or the failure branch, and says which', async () => {
+  it('runs the success or the failure branch, and reports which in `succeeded`', async () => {
     const { client } = target();
     const key = target().prefix();
     const request = {
@@ -21,7 +21,7 @@ describeTargets('txn execution', (target) => {
     expect(second.responses[1]?.response_range?.kvs.map(plainKv)).toMatchObject([{ key, value: 'again', version: 2n }]);
   });
 
-  it('answers each operation in its place and in its kind', async () => {
+  it('returns one response of the matching type per operation, in request order', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key: `${key}old`, value: 'o' });
@@ -45,7 +45,7 @@ describeTargets('txn execution', (target) => {
     expect(responses[3]?.response_txn).toMatchObject({ succeeded: false, responses: [] });
   });
 
-  it('reads long ranges at one revision, while others write', async () => {
+  it('reads large ranges at a single revision despite concurrent writes', async () => {
     const { client } = target();
     const key = target().prefix();
     const put100 = (from: number): Promise<unknown> =>
@@ -83,7 +83,7 @@ describeTargets('txn execution', (target) => {
     expect(kvs.map((kv) => kv.mod_revision)).toEqual([header.revision, header.revision, header.revision]);
   });
 
-  it('shows its events in the order of execution, which is the order of the sub-revisions', async () => {
+  it('emits watch events in execution (sub-revision) order', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key: `${key}z1`, value: '' });
@@ -110,7 +110,7 @@ describeTargets('txn execution', (target) => {
       `PUT ${key}a=3@${at}`,
     ];
     expect(events.map(plainEvent)).toEqual(expected);
-    // The same out of the history.
+    // Replaying the history gives the same order.
     watch.send({ create_request: { ...under(key), start_revision: at } });
     const [second, replay] = [await watch.next(), await watch.next()];
     expect([created.watch_id, second.watch_id]).toEqual([0n, 1n]);
@@ -118,7 +118,7 @@ describeTargets('txn execution', (target) => {
     watch.cancel();
   });
 
-  it('lets later operations see earlier writes, and reads the past where asked', async () => {
+  it('later operations see earlier writes, unless they read at an earlier revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const before = (await client.put({ key: `${key}a`, value: 'old' })).header.revision;
@@ -143,7 +143,7 @@ describeTargets('txn execution', (target) => {
     expect(read(5)).toEqual({ keys: [`${key}a`], count: 1n, revision: before + 1n });
   });
 
-  it('puts into the header of an inner delete the new revision only once something has changed', async () => {
+  it("a delete's response header has the new revision only once the txn has changed a key", async () => {
     const { client } = target();
     const key = target().prefix();
     const before = (await client.put({ key, value: '' })).header.revision;
@@ -152,7 +152,7 @@ describeTargets('txn execution', (target) => {
     expect(responses.map((r) => r.response_delete_range?.header.revision)).toEqual([before, before + 1n, before + 1n]);
   });
 
-  it('counts a key that it creates and deletes as two changes of one revision', async () => {
+  it('creating and deleting one key emits a PUT and a DELETE at the same revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const { header } = await client.txn({
@@ -191,7 +191,7 @@ describeTargets('txn execution', (target) => {
     expect(keysOf(await client.range(under(key)))).toEqual([key, `${key}saw-absent`]);
   });
 
-  it('nests deeply', async () => {
+  it('executes a put nested 20 txns deep', async () => {
     const { client } = target();
     const key = target().prefix();
     let op: RequestOp = put(`${key}leaf`, 'v');
@@ -211,7 +211,7 @@ describeTargets('txn execution', (target) => {
     expect(inner?.responses[0]?.response_put?.header.revision).toBe(header.revision);
   });
 
-  it('attaches and detaches leases', async () => {
+  it('puts in a txn attach keys to leases and detach them', async () => {
     const { client } = target();
     const key = target().prefix();
     const { ID } = await client.leaseGrant({ TTL: 60 });
@@ -225,7 +225,7 @@ describeTargets('txn execution', (target) => {
     expect(await attached()).toEqual([]);
   });
 
-  it('answers read-only txns, serializable or not, with the current revision', async () => {
+  it('a read-only txn returns the current revision, whether serializable or not', async () => {
     const { client } = target();
     const key = target().prefix();
     const { revision } = (await client.put({ key, value: 'v' })).header;

@@ -4,7 +4,7 @@ import { plainEvent, under } from '../../support/values.ts';
 import { addWatch, openWatch, takeEvents } from '../../support/watch-helpers.ts';
 
 describeTargets('watch create and cancel', (target) => {
-  it('answers a create request with created, the id and the current revision', async () => {
+  it('confirms a create request with `created`, the watch ID and the current revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const { revision } = (await client.put({ key })).header;
@@ -46,7 +46,7 @@ describeTargets('watch create and cancel', (target) => {
     other.stream.cancel();
   });
 
-  it('refuses an id in use, with -1, and keeps the stream', async () => {
+  it('refuses a duplicate watch ID with watch_id -1, and keeps the stream open', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key, watch_id: 5 });
@@ -65,7 +65,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('accepts an id again after it was cancelled', async () => {
+  it('allows a watch ID to be reused after it was cancelled', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key, watch_id: 9 });
@@ -75,7 +75,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('refuses an empty range, with -1, and keeps the stream', async () => {
+  it('refuses an empty range with watch_id -1, and keeps the stream open', async () => {
     const { client } = target();
     const stream = client.watch();
     for (const range_end of ['b', 'a']) {
@@ -105,7 +105,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('confirms a cancel with the current revision and no reason, and then is silent', async () => {
+  it('confirms a cancel with the current revision and no reason, then sends no more events', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });
@@ -125,7 +125,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('says nothing to the cancel of an unknown id, to a second cancel, and to an empty request', async () => {
+  it('ignores a cancel of an unknown ID, a repeated cancel and an empty request', async () => {
     const { client } = target();
     const { stream } = await openWatch(client, { key: target().prefix() });
     stream.send({ cancel_request: { watch_id: 99 } });
@@ -138,7 +138,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('stays open when the client half-closes', async () => {
+  it('keeps sending events after the client half-closes the stream', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });
@@ -149,7 +149,7 @@ describeTargets('watch create and cancel', (target) => {
     stream.cancel();
   });
 
-  it('takes an empty key as the start of the keyspace', async () => {
+  it('treats an empty key as the start of the keyspace', async () => {
     const { client } = target();
     const key = target().prefix();
     const single = await openWatch(client, { key: '' });
@@ -162,7 +162,7 @@ describeTargets('watch create and cancel', (target) => {
     whole.stream.cancel();
   });
 
-  it('watches exactly one key, a range, a prefix and everything from a key upward', async () => {
+  it('watches a single key, a range, a prefix and an open-ended range', async () => {
     const { client } = target();
     const p = target().prefix();
     const stream = client.watch();

@@ -4,7 +4,7 @@ import { plainEvent, plainKv, text, under } from '../../support/values.ts';
 import { addWatch, openWatch, takeEvents } from '../../support/watch-helpers.ts';
 
 describeTargets('watch events', (target) => {
-  it('shows a put with the whole key-value and a delete with key and mod_revision', async () => {
+  it('a PUT event has the full key-value, and a DELETE event only key and mod_revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });
@@ -36,7 +36,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('comes in one response per revision, with the revision of its events in the header', async () => {
+  it('are sent in one response per revision, with that revision in the header', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, under(key));
@@ -52,7 +52,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('arrives in the order of revisions, without a gap and without a repeat', async () => {
+  it('arrive in revision order, without gaps or duplicates', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, under(key));
@@ -63,7 +63,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('carries prev_kv when asked: what was before a change or a delete, nothing for a creation', async () => {
+  it('carry prev_kv on request for updates and deletes, but not for creations', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key, prev_kv: true });
@@ -77,7 +77,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('carries prev_kv from the state before the transaction as a whole', async () => {
+  it('carry prev_kv from before the transaction when it changes a key several times', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key, value: 'before' });
@@ -93,7 +93,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('passes through the filters, and no response is left where they drop everything', async () => {
+  it('respect the NOPUT and NODELETE filters, with no response if all events are filtered out', async () => {
     const { client } = target();
     const key = target().prefix();
     const stream = client.watch();
@@ -110,7 +110,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('is silent about other keys and about writes that change nothing', async () => {
+  it('are not sent for other keys or for writes that change nothing', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });
@@ -121,7 +121,7 @@ describeTargets('watch events', (target) => {
     stream.cancel();
   });
 
-  it('reaches every stream and every connection', async () => {
+  it('reach all 20 streams that watch the same key', async () => {
     const { client } = target();
     const key = target().prefix();
     const watches = await Promise.all(Array.from({ length: 20 }, () => openWatch(client, { key })));
@@ -132,12 +132,12 @@ describeTargets('watch events', (target) => {
     }
   });
 
-  it('waits for a slow reader and loses nothing', async () => {
+  it('are all delivered in order to a slow reader', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const { stream } = await openWatch(client, under(prefix));
     const other = await openWatch(client, under(prefix));
-    // Far more than the flow-control windows and the server's own queue hold.
+    // Far more than the flow-control windows and the server's queue can buffer.
     const value = 'x'.repeat(100_000);
     const count = 300;
     for (let i = 0; i < count; i++) await client.put({ key: `${prefix}${i}`, value });

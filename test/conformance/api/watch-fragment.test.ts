@@ -27,7 +27,7 @@ describeTargets('watch fragments', (target) => {
     return [responses, revision];
   }
 
-  it('split a response that is too large, and mark all but the last part', async () => {
+  it('an oversized response is split, with `fragment` set on all but the last part', async () => {
     const { client } = target();
     const [responses, revision] = await hugeRevision(
       async (prefix) => (await openWatch(client, { ...under(prefix), prev_kv: true, fragment: true })).stream,
@@ -46,7 +46,7 @@ describeTargets('watch fragments', (target) => {
     expect(events.map((event) => text(event.kv.key))).toEqual(events.map((event) => text(event.kv.key)).toSorted());
   });
 
-  it('are not made unless they were asked for', async () => {
+  it('a response is not split unless the watch requested fragments', async () => {
     const { client } = target();
     const [responses] = await hugeRevision(
       async (prefix) => (await openWatch(client, { ...under(prefix), prev_kv: true })).stream,
@@ -54,7 +54,7 @@ describeTargets('watch fragments', (target) => {
     expect(responses.map((response) => [response.fragment, response.events.length])).toEqual([[false, 20]]);
   });
 
-  it('are not made of a response that is small enough', async () => {
+  it('a response below the size limit is not split', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key, fragment: true });
@@ -64,7 +64,7 @@ describeTargets('watch fragments', (target) => {
     stream.cancel();
   });
 
-  it('split the history too', async () => {
+  it('responses that replay history are also split', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const first = (await client.put({ key: `${prefix}0`, value: VALUE })).header.revision;

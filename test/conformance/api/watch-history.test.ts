@@ -16,7 +16,7 @@ describeTargets('watch history', (target) => {
     stream.cancel();
   });
 
-  it('a start revision in the past replays from there, inclusive, then goes on live', async () => {
+  it('a past start revision replays events from that revision inclusive, then continues with live events', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = (await client.put({ key, value: '1' })).header.revision;
@@ -45,7 +45,7 @@ describeTargets('watch history', (target) => {
     stream.cancel();
   });
 
-  it('sends the created answer before any event of the watch', async () => {
+  it('sends the `created` response before any event of the watch', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = (await client.put({ key, value: '1' })).header.revision;
@@ -63,7 +63,7 @@ describeTargets('watch history', (target) => {
     stream.cancel();
   });
 
-  it('a start revision in the future waits for it', async () => {
+  it('a future start revision delivers events only from that revision on', async () => {
     const { client } = target();
     const key = target().prefix();
     const { revision } = (await client.put({ key, value: '0' })).header;
@@ -78,7 +78,7 @@ describeTargets('watch history', (target) => {
     stream.cancel();
   });
 
-  it('replays in whole revisions, with prev_kv and filters', async () => {
+  it('replays complete revisions, and honours prev_kv and filters', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key: `${key}a`, value: '0' });
@@ -107,7 +107,7 @@ describeTargets('watch history', (target) => {
     filtered.stream.cancel();
   });
 
-  it('replays thousands of revisions in order while writes go on', async () => {
+  it('replays thousands of revisions in order during concurrent writes', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = (await client.put({ key, value: 'first' })).header.revision;
@@ -155,7 +155,7 @@ describeTargets('watch and compaction', (target) => {
     stream.cancel();
   });
 
-  it('keeps the id of a watch that compaction has cancelled taken until the client cancels it too', async () => {
+  it('reserves the ID of a watch cancelled by compaction until the client also cancels it', async () => {
     const { client } = target();
     const { key, revision } = await compacted(2);
     const { stream } = await openWatch(client, { key, start_revision: 1, watch_id: 6 });
@@ -181,7 +181,7 @@ describeTargets('watch and compaction', (target) => {
     stream.cancel();
   });
 
-  it('leaves prev_kv out when it was compacted away', async () => {
+  it('omits prev_kv when the previous version was compacted', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key, value: '1' });
@@ -194,7 +194,7 @@ describeTargets('watch and compaction', (target) => {
     stream.cancel();
   });
 
-  it('does not touch watches that are up to date', async () => {
+  it('compaction does not affect synced watches', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });

@@ -6,7 +6,7 @@ import { addWatch, openWatch, takeEvents } from '../../support/watch-helpers.ts'
 const progress = { progress_request: {} };
 
 describeTargets('watch progress request', (target) => {
-  it('is answered with watch_id -1, the current revision and nothing else', async () => {
+  it('gets a response with watch_id -1, the current revision and no events', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });
@@ -23,7 +23,7 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('is answered once for all watches of the stream', async () => {
+  it('gets one response for all watches of the stream', async () => {
     const { client } = target();
     const key = target().prefix();
     const { stream } = await openWatch(client, { key });
@@ -34,7 +34,7 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('is not answered on a stream without a watch', async () => {
+  it('gets no response on a stream without watches', async () => {
     const stream = target().client.watch();
     stream.send(progress);
     await stream.expectSilence(250);
@@ -46,7 +46,7 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('is not answered while a watch waits for a revision to come', async () => {
+  it("gets no response while a watch's start revision is in the future", async () => {
     const { client } = target();
     const key = target().prefix();
     const { revision } = (await client.put({ key })).header;
@@ -61,7 +61,7 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('is answered for a watch from history only after that has been sent', async () => {
+  it('gets a response only after an unsynced watch has received its history', async () => {
     const { client } = target();
     const key = target().prefix();
     const first = (await client.put({ key, value: 'first' })).header.revision;
@@ -86,7 +86,7 @@ describeTargets('watch progress request', (target) => {
     stream.cancel();
   });
 
-  it('never comes before an event at or below its revision', async () => {
+  it('the response never overtakes an event at or below its revision', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const { stream } = await openWatch(client, under(prefix));
@@ -123,9 +123,9 @@ describeTargets('watch progress request', (target) => {
 });
 
 describeTargets(
-  'watch progress notice',
+  'periodic watch progress notification',
   (target) => {
-    it('comes to a quiet watch that asked for it, with its own id and the current revision', async () => {
+    it('is sent to an idle watch with progress_notify, with its watch ID and the current revision', async () => {
       const { client } = target();
       const key = target().prefix();
       const { revision } = (await client.put({ key: `${key}other` })).header;
@@ -144,7 +144,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('does not come to a watch whose start revision lies ahead', async () => {
+    it('is not sent to a watch whose start revision is in the future', async () => {
       const { client } = target();
       const key = target().prefix();
       const { revision } = (await client.put({ key })).header;
@@ -153,7 +153,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('comes again when a busy watch falls quiet, and never promises too much', async () => {
+    it('resumes when a busy watch becomes idle, and never reports a revision ahead of undelivered events', async () => {
       const { client } = target();
       const prefix = target().prefix();
       const { stream } = await openWatch(client, { ...under(prefix), progress_notify: true });
@@ -164,7 +164,7 @@ describeTargets(
       let sent = 0;
       let writing = true;
       const written = (async () => {
-        // A notice is not due while there are events, so on a slow machine the first may be late.
+        // No notification is due while events flow, so on a slow machine the first may be late.
         while (Date.now() < until || (notices === 0 && Date.now() < until + 15_000)) {
           await client.put({ key: `${prefix}k`, value: `${sent}` });
           sent++;
@@ -192,8 +192,8 @@ describeTargets(
   { flags: ['--experimental-watch-progress-notify-interval=100ms'] },
 );
 
-describeTargets('watch without progress notices', (target) => {
-  it('is quiet for far longer than a test when the interval is the default of 10 minutes', async () => {
+describeTargets('watch with the default progress interval of 10 minutes', (target) => {
+  it('sends no periodic notification within a second, but responds to a progress request', async () => {
     const { stream } = await openWatch(target().client, { key: target().prefix(), progress_notify: true });
     await stream.expectSilence(1_000);
     await target().client.put({ key: 'x' });

@@ -1,11 +1,11 @@
-/** Commits of batches. */
+/** Committing write batches. */
 import { expect, test } from 'vitest';
 import { WriteBatch } from '#core/mvcc/backend.ts';
 import { bytes, commit, commitBatch, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
 
 export function batchCases(subject: Subject): void {
-  test('later operations of a batch win over earlier ones', async () => {
+  test('a later operation in a batch overrides an earlier one on the same key', async () => {
     await commit(subject(), (batch) => {
       batch.put('cur', bytes('put twice'), bytes('1'));
       batch.put('cur', bytes('put then deleted'), bytes('1'));
@@ -21,7 +21,7 @@ export function batchCases(subject: Subject): void {
     });
   });
 
-  test('deleting what is absent, and an empty batch, change nothing', async () => {
+  test('deleting an absent key or committing an empty batch changes nothing', async () => {
     await commit(subject(), () => {});
     await commit(subject(), (batch) => batch.delete('cur', bytes('absent')));
     await commit(subject(), (batch) => {
@@ -32,7 +32,7 @@ export function batchCases(subject: Subject): void {
     withView(subject(), (view) => expect(scan(view, 'cur').length).toBe(2));
   });
 
-  test('the caller may reuse its buffers after done', async () => {
+  test('the caller may reuse its buffers after the commit completes', async () => {
     const key = Buffer.from('key1');
     const value = Buffer.from('value1');
     await commit(subject(), (batch) => batch.put('cur', key, value));
@@ -44,7 +44,7 @@ export function batchCases(subject: Subject): void {
     });
   });
 
-  test('a batch that nobody waits for gets there, too, and sooner once somebody does', async () => {
+  test('a background batch is committed, also when a caller starts waiting for it mid-commit', async () => {
     let isAwaited = false;
     const batch = Object.assign(new WriteBatch(), { isAwaited: () => isAwaited });
     const keys = Array.from({ length: 20_000 }, (_, i) => bytes(`key ${String(i).padStart(5, '0')}`));
@@ -62,13 +62,13 @@ export function batchCases(subject: Subject): void {
     );
   });
 
-  test('a second commit before the first is done is refused', async () => {
+  test('a commit is refused while another is in flight', async () => {
     const first = commit(subject(), (batch) => batch.put('cur', bytes('a'), bytes('1')));
     expect(() => subject().commit(new WriteBatch(), () => {})).toThrow(/commit/);
     await first;
   });
 
-  test('a large batch is one commit', async () => {
+  test('a batch of 20,000 rows becomes visible atomically', async () => {
     const rows = 20_000;
     const key = (i: number): Uint8Array => bytes(`key ${String(i).padStart(8, '0')}`);
     const seen = new Set<number>();

@@ -1,6 +1,6 @@
 /**
- * Commits batch after batch to the file given, and writes a batch's number to stdout once it is done. Meant to be killed.
- * Batch n puts n into meta/index and a row per table and i, of which batch n + KEPT deletes those again.
+ * Commits batches to the given file until it is killed, and prints each batch's number after its commit.
+ * Batch n writes n to meta/index and adds rows to every table. Batch n + KEPT deletes those rows.
  */
 import { writeSync } from 'node:fs';
 import { WriteBatch } from '#core/mvcc/backend.ts';

@@ -1,4 +1,4 @@
-/** A process killed at any moment: what it reported as done is there, a batch is there whole or not at all. */
+/** Crash safety: after a kill at any point, every acknowledged batch is present, and no batch is partially applied. */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,9 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
-/** Runs the child until `lines` lines came and `delayMs` went by, kills it; returns the last batch that it reported, if any. */
+/**
+ * Kills the child `delayMs` after it has printed `lines` lines. Returns the last batch that it acknowledged, if any.
+ */
 function runAndKill(
   path: string,
   defragmentEvery: number,
@@ -48,7 +50,7 @@ function runAndKill(
   });
 }
 
-/** Returns the newest batch. */
+/** Checks that all batches up to `reported` are complete, and returns the latest batch number. */
 function expectWhole(path: string, reported: number): number {
   const backend = openDatabase({ path });
   const index = readIndex(backend);
@@ -77,7 +79,7 @@ function expectWhole(path: string, reported: number): number {
   return index;
 }
 
-test('kill -9 during commits', async () => {
+test('kill -9 during commits loses no acknowledged batch and leaves no partial batch', async () => {
   const path = join(dir, 'data.mdb');
   const random = new SeededRandom(1);
   let newest = 0;
@@ -88,7 +90,7 @@ test('kill -9 during commits', async () => {
   expect(newest).toBeGreaterThan(5);
 });
 
-test('kill -9 during defragmentations', async () => {
+test('kill -9 during defragmentation loses no acknowledged batch and leaves no temporary file', async () => {
   const path = join(dir, 'data.mdb');
   const random = new SeededRandom(2);
   let newest = 0;

@@ -1,4 +1,4 @@
-/** Cursors, and the bytes that views give out. */
+/** Cursors, and ownership of the buffers that views return. */
 import { beforeEach, expect, test } from 'vitest';
 import { bytes, commit, lent, scan, text, withView } from './support.ts';
 import type { Subject } from './support.ts';
@@ -10,7 +10,7 @@ export function cursorCases(subject: Subject): void {
     });
   });
 
-  test('a cursor goes to the first row at or after a key, and on to the end', () => {
+  test('a cursor seeks to the first row at or after a key, and iterates to the end', () => {
     withView(subject(), (view) => {
       const cursor = view.cursor('cur');
       const seek = (key: Uint8Array): string | undefined => (cursor.seek(key) ? text(cursor.key) : undefined);
@@ -28,7 +28,7 @@ export function cursorCases(subject: Subject): void {
     });
   });
 
-  test('a cursor on no row has nothing to give', () => {
+  test('an unpositioned or exhausted cursor throws on access', () => {
     withView(subject(), (view) => {
       const cursor = view.cursor('cur');
       expect(() => cursor.key).toThrow(/on no row/);
@@ -43,7 +43,7 @@ export function cursorCases(subject: Subject): void {
     });
   });
 
-  test('cursors and gets of one view do not disturb each other', () => {
+  test('cursors and gets on one view are independent of each other', () => {
     withView(subject(), (view) => {
       const one = view.cursor('cur');
       const two = view.cursor('cur');
@@ -62,7 +62,7 @@ export function cursorCases(subject: Subject): void {
     });
   });
 
-  test('the bytes that a view gives out are the caller’s', async () => {
+  test('keys and values returned by a view stay valid after the view is closed', async () => {
     await commit(subject(), (batch) => {
       for (let i = 0; i < 300; i++) batch.put('rev', bytes('row', i >> 8, i & 255), new Uint8Array(i).fill(i & 255));
     });

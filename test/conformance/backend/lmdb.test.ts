@@ -24,8 +24,8 @@ async function create(open: (path: string) => Backend): Promise<BackendUnderTest
 }
 
 backendConformance('LMDB', () => create((path) => openLmdbBackend({ path })));
-backendConformance('LMDB, mapped anew as the file grows', () =>
+backendConformance('LMDB, remapped as the file grows', () =>
   create((path) => openLmdbBackend({ path, mapSizeBytes: 64 * 1024 })),
 );
-backendConformance('blocks in LMDB', () => create((path) => openDatabase({ path, noSync: true })));
-backendConformance('blocks and a journal in LMDB', () => create(openSmallDatabase));
+backendConformance('LMDB with block storage', () => create((path) => openDatabase({ path, noSync: true })));
+backendConformance('LMDB with block storage and a journal', () => create(openSmallDatabase));

@@ -1,4 +1,4 @@
-/** Keys longer than a store may like. */
+/** Keys longer than the storage engine's native limit. */
 import { expect, test } from 'vitest';
 import { compareBytes, concatBytes, equalBytes } from '#core/base/bytes.ts';
 import { WriteBatch } from '#core/mvcc/backend.ts';
@@ -6,7 +6,7 @@ import { bytes, commit, commitBatch, defragment, longKey, scan, text, withView }
 import type { Subject } from './support.ts';
 
 export function longKeyCases(subject: Subject): void {
-  test('keys of any length stay in order', async () => {
+  test('keys of up to 100 kB stay in byte order', async () => {
     const keys: Uint8Array[] = [];
     for (const length of [
       1, 100, 510, 511, 512, 1022, 1023, 1024, 1025, 1977, 1978, 1979, 2047, 2048, 2049, 5000, 100_000,
@@ -39,7 +39,7 @@ export function longKeyCases(subject: Subject): void {
     });
   });
 
-  test('deleting long keys leaves nothing behind', async () => {
+  test('deleting long keys leaves no rows and frees their space', async () => {
     const backend = subject();
     const keys = Array.from({ length: 40 }, (_, i) => longKey(1000 + i * 300, i & 3, 0x41 + (i & 1)));
     await commit(backend, (batch) => batch.put('rev', bytes('short'), bytes('1')));

@@ -22,7 +22,7 @@ function read(backend: MemoryBackend): string | undefined {
   return withView(backend, (view) => view.get('cur', ROW)?.toString());
 }
 
-test('a crash keeps what was done, and nothing of the commit in flight', () => {
+test('a crash keeps completed commits and discards the commit in flight', () => {
   for (const visible of ['whenDone', 'atOnce'] as const) {
     const disk: (() => void)[] = [];
     const backend = new MemoryBackend({ later: (run) => disk.push(run), visible });
@@ -38,7 +38,7 @@ test('a crash keeps what was done, and nothing of the commit in flight', () => {
   }
 });
 
-test('a commit made to fail changes nothing and ends the use of the backend', async () => {
+test('a failed commit changes nothing and makes the backend unusable', async () => {
   const backend = new MemoryBackend();
   backend.failNextCommit(new Error('EIO'));
   const error = await new Promise((resolve) => backend.commit(batchOf('1'), resolve));

@@ -12,7 +12,7 @@ import { toHex } from '../../support/hex.ts';
 
 export function modelCases(subject: Subject): void {
   for (const seed of [1, 2, 3]) {
-    test(`random operations agree with a sorted list, seed ${seed}`, async () => {
+    test(`random operations match a sorted in-memory model, seed ${seed}`, async () => {
       const random = new SeededRandom(seed);
       const model = new BackendModel();
       const open: { view: BackendView; model: BackendModel }[] = [];
@@ -47,7 +47,7 @@ function randomBatch(random: Random): WriteBatch {
   return batch;
 }
 
-/** Few distinct bytes and lengths around the limits, so that keys meet and share prefixes. */
+/** Uses few distinct bytes and lengths near the limits, so that keys collide and share prefixes. */
 function randomKey(random: Random): Uint8Array {
   const lengths = [1, 2, 3, 1022, 1023, 1024, 1025, 1026, 2047, 2048, 2049, 3100];
   const key = new Uint8Array(lengths[random.below(lengths.length)]!).fill(random.below(2) * 0xff);

@@ -1,4 +1,4 @@
-/** A Backend as slow and as plain as can be: a map per table, sorted when asked. */
+/** A naive reference Backend: one map per table, sorted on demand. */
 import { fromBinaryString, toBinaryString } from '#core/base/bytes.ts';
 import type { Table, WriteBatch } from '#core/mvcc/backend.ts';
 
@@ -7,7 +7,7 @@ interface Row {
   value: Uint8Array;
 }
 
-/** By one char per byte, so that the order of strings is that of bytes. */
+/** Keyed by one character per byte, so that string order equals byte order. */
 type Rows = Map<string, Uint8Array>;
 
 export class BackendModel {
@@ -35,7 +35,7 @@ export class BackendModel {
     return this.#rows(table).get(toBinaryString(key));
   }
 
-  /** From `from` on. */
+  /** Returns the rows at or after `from`. */
   scan(table: Table, from: Uint8Array): Row[] {
     const start = toBinaryString(from);
     return this.#sorted(table)

@@ -1,4 +1,4 @@
-/** What threads read of a data file, without LMDB: the same suite, with each view read from the pages. */
+/** Runs the backend suite on the page reader, with which worker threads read the data file without LMDB. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ class ReadFromPages extends LmdbBackend {
 
   override view(): BackendView {
     let shared: SharedPages | undefined;
-    // A meta page that is just being written is no reason to wait for long.
+    // Retry briefly, because a meta page may be in the middle of a write.
     for (let i = 0; shared === undefined && i < 100; i++) shared = sharePages(this.#path, 0, () => super.view());
     return closedBoth(must(shared, 'shared pages'));
   }
@@ -37,7 +37,7 @@ function closedBoth({ pages, close }: SharedPages): BackendView {
   });
 }
 
-backendConformance('pages of an LMDB file', () => {
+backendConformance('direct page reads of an LMDB file', () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-pages-'));
   const path = join(dir, 'data.mdb');
   let backend = new ReadFromPages(path);

@@ -16,7 +16,7 @@ export function rowCases(subject: Subject): void {
     });
   });
 
-  test('visit gives what get gives, and nothing for an absent row', async () => {
+  test('visit() passes the same value as get(), and reports an absent row', async () => {
     const keys = [bytes('short'), bytes(0), longKey(5000, 1)];
     const value = (at: number): Uint8Array => new Uint8Array([0, 10, 40_000][at] ?? 0).fill(at + 1);
     await commit(subject(), (batch) => keys.forEach((key, at) => batch.put('rev', key, value(at))));
@@ -34,7 +34,7 @@ export function rowCases(subject: Subject): void {
     });
   });
 
-  test('tables do not mix', async () => {
+  test('the same key has an independent value in each table', async () => {
     await commit(subject(), (batch) => {
       for (const table of TABLES) batch.put(table, bytes('key'), bytes(table));
     });
@@ -43,7 +43,7 @@ export function rowCases(subject: Subject): void {
     });
   });
 
-  test('order is byte order, with 0x00 and 0xff anywhere', async () => {
+  test('rows are in byte order, including keys that contain 0x00 and 0xff', async () => {
     const keys = [
       bytes(0),
       bytes(0, 0),
@@ -75,7 +75,7 @@ export function rowCases(subject: Subject): void {
     });
   });
 
-  test('values of any length', async () => {
+  test('stores and returns values from 0 bytes to 17 MiB', async () => {
     const lengths = [0, 1, 63, 64, 65, 2000, 4096, 16_384, 16_385, 70_000, 3_000_000, 17 * 1024 * 1024];
     await commit(subject(), (batch) => {
       for (const length of lengths) batch.put('rev', bytes(`${length}`), new Uint8Array(length).fill(length & 0xff));
@@ -94,7 +94,7 @@ export function rowCases(subject: Subject): void {
     });
   });
 
-  test('last() is the last row, or the last before a key', async () => {
+  test('last() returns the last row, or the last row before a given key', async () => {
     await commit(subject(), (batch) => {
       for (const key of ['b', 'd', 'f']) batch.put('hist', bytes(key), bytes(key.toUpperCase()));
     });

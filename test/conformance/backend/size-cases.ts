@@ -11,7 +11,7 @@ export function sizeCases(subject: Subject): void {
     expect(subject().sizeInUseBytes()).toBeLessThanOrEqual(subject().sizeBytes());
   });
 
-  test('deleting frees bytes for reuse, and a defragmentation gives them back', async () => {
+  test('deleting rows reduces the size in use, and defragmentation shrinks the file', async () => {
     const backend = subject();
     await commit(backend, (batch) => {
       for (let i = 0; i < 2000; i++) batch.put('rev', bytes(`k${i}`), new Uint8Array(1000));

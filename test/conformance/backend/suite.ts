@@ -1,4 +1,4 @@
-/** What every Backend has to do. Run it on each adapter with a function that makes an empty one. */
+/** The contract of Backend. Each adapter runs it with a factory for an empty backend. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { TABLES } from '#core/mvcc/backend.ts';
 import type { Backend } from '#core/mvcc/backend.ts';
@@ -13,7 +13,7 @@ import { viewCases } from './view-cases.ts';
 
 export interface BackendUnderTest {
   backend: Backend;
-  /** Closes and opens again over the same data; undefined where nothing survives a close. */
+  /** Closes and reopens the same data. Undefined for a backend that is not persistent. */
   reopen: (() => Promise<Backend>) | undefined;
   cleanUp(): void;
 }
@@ -36,13 +36,13 @@ export function backendConformance(name: string, create: () => Promise<BackendUn
     longKeyCases(backend);
     modelCases(backend);
 
-    test('a closed backend is refused', () => {
+    test('a closed backend refuses further use', () => {
       subject.backend.close();
       expect(() => subject.backend.view()).toThrow(/after close/);
     });
 
-    test('what was committed is there after a close and an open', async (context) => {
-      if (subject.reopen === undefined) return context.skip('this backend keeps nothing');
+    test('committed rows survive a close and reopen', async (context) => {
+      if (subject.reopen === undefined) return context.skip('this backend is not persistent');
       await commit(subject.backend, (batch) => {
         for (const table of TABLES) batch.put(table, bytes(table), bytes('value of ', table));
         batch.put('cur', longKey(5000, 1), bytes('long'));

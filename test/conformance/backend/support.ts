@@ -1,11 +1,11 @@
-/** What the cases of the backend suite share. */
+/** Helpers for the backend suite. */
 import { must } from '#core/base/assert.ts';
 import { compareBytes, successor } from '#core/base/bytes.ts';
 import { WriteBatch } from '#core/mvcc/backend.ts';
 import type { Backend, BackendView, Batch, Cursor, Table } from '#core/mvcc/backend.ts';
 import { toHex } from '../../support/hex.ts';
 
-/** Gives the backend of the test that runs. */
+/** Returns the backend of the current test. */
 export type Subject = () => Backend;
 
 export function bytes(...parts: (string | number | number[])[]): Uint8Array {
@@ -45,7 +45,7 @@ export function withView<T>(backend: Backend, read: (view: BackendView) => T): T
 
 export type Rows = [key: string, value: string][];
 
-/** Every row as hex, from `from` on. */
+/** Every row at or after `from`, as hex. */
 export function scan(view: BackendView, table: Table, from: Uint8Array = new Uint8Array(1)): Rows {
   const rows: Rows = [];
   const cursor = view.cursor(table);
@@ -53,12 +53,12 @@ export function scan(view: BackendView, table: Table, from: Uint8Array = new Uin
     const value = toHex(lent(cursor));
     checkLentKey(cursor, from);
     rows.push([toHex(cursor.key), toHex(cursor.value)]);
-    if (toHex(cursor.value) !== value) throw new Error(`of row ${toHex(cursor.key)} the value ${value} was lent`);
+    if (toHex(cursor.value) !== value) throw new Error(`row ${toHex(cursor.key)}: the zero-copy value ${value} differs from cursor.value`);
   }
   return rows;
 }
 
-/** What is lent and compared without a copy is the key of the row. */
+/** Checks that zero-copy access to the key, and comparison with it, agree with `cursor.key`. */
 function checkLentKey(cursor: Cursor, other: Uint8Array): void {
   let key: Uint8Array = other;
   cursor.visitKey({ take: (from, start, end) => (key = from.slice(start, end)) });
@@ -67,14 +67,14 @@ function checkLentKey(cursor: Cursor, other: Uint8Array): void {
     (probe) => Math.sign(cursor.compareKey(probe)) === Math.sign(compareBytes(key, probe)),
   );
   if (!isOrdered || toHex(key) !== toHex(cursor.key))
-    throw new Error(`row ${toHex(cursor.key)} lent the key ${toHex(key)}`);
+    throw new Error(`row ${toHex(cursor.key)}: the zero-copy key is ${toHex(key)}`);
 }
 
-/** A copy of the current row's value, as it is lent. */
+/** A copy of the current row's value, read through the zero-copy visitor. */
 export function lent(cursor: Cursor): Uint8Array {
   let value: Uint8Array | undefined;
   cursor.visitValue({ take: (from, start, end) => (value = from.slice(start, end)) });
-  return must(value, 'value lent');
+  return must(value, 'visited value');
 }
 
 export function text(value: Uint8Array | undefined): string | undefined {

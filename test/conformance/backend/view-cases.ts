@@ -1,4 +1,4 @@
-/** Views while commits and defragmentations go on. */
+/** Views during concurrent commits and defragmentation. */
 import { expect, test } from 'vitest';
 import type { BackendView } from '#core/mvcc/backend.ts';
 import { bytes, commit, defragment, longKey, scan, text, withView } from './support.ts';
@@ -32,7 +32,7 @@ export function viewCases(subject: Subject): void {
     view.close();
   });
 
-  test('a view sees every commit that is done', async () => {
+  test('a new view sees every completed commit', async () => {
     const backend = subject();
     for (let i = 0; i < 50; i++) {
       await commit(backend, (batch) => batch.put('meta', bytes('index'), bytes(`${i}`)));
@@ -40,7 +40,7 @@ export function viewCases(subject: Subject): void {
     }
   });
 
-  test('a closed view and its cursors are refused', async () => {
+  test('a closed view and its cursors throw on use', async () => {
     const backend = subject();
     await commit(backend, (batch) => batch.put('rev', bytes('a'), bytes('1')));
     const view = backend.view();
@@ -55,7 +55,7 @@ export function viewCases(subject: Subject): void {
     expect(() => view.close()).toThrow(/closed twice/);
   });
 
-  test('many views at once, closed in any order', async () => {
+  test('concurrent views each keep their own snapshot, and can be closed in any order', async () => {
     const backend = subject();
     const open: { view: BackendView; expected: string }[] = [];
     const close = (view: BackendView, expected: string): void => {
@@ -75,7 +75,7 @@ export function viewCases(subject: Subject): void {
     }
   });
 
-  test('views opened before a defragmentation stay, and nothing is lost', async () => {
+  test('views opened before a defragmentation stay readable, and no row is lost', async () => {
     const backend = subject();
     await commit(backend, (batch) => {
       for (let i = 0; i < 2000; i++) batch.put('rev', bytes(`k${i}`), new Uint8Array(200).fill(1));

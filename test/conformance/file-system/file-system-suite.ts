@@ -8,7 +8,7 @@ export interface FileSystemSubject {
   readonly cleanUp: () => void;
 }
 
-/** What every FileSystem does, whatever it stands on. */
+/** The contract of FileSystem, for every implementation. */
 export function describeFileSystem(name: string, make: () => FileSystemSubject): void {
   describe(`file system: ${name}`, () => {
     let subject: FileSystemSubject;
@@ -22,7 +22,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
     });
     afterEach(() => subject.cleanUp());
 
-    test('creates a file once, and lists it', () => {
+    test('creates and lists a file, and fails with EEXIST on a second create', () => {
       expect(fs.exists(path)).toBe(false);
       fs.open(path, 'create').close();
       expect(fs.exists(path)).toBe(true);
@@ -31,7 +31,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       expect(codeOf(() => fs.open(path, 'create'))).toBe('EEXIST');
     });
 
-    test('creates a sized file in place of another, and renames it, off the thread', async () => {
+    test('asynchronously replaces a file with a preallocated one, and renames it', async () => {
       const old = fs.open(path, 'create');
       old.write(bytes(1, 2, 3), 0);
       old.close();
@@ -50,7 +50,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       expect(await create(`${subject.dir}/none/file`)).toMatchObject({ code: 'ENOENT' });
     });
 
-    test('what is missing is ENOENT', () => {
+    test('operations on a missing path fail with ENOENT', () => {
       expect(codeOf(() => fs.open(path, 'read'))).toBe('ENOENT');
       expect(codeOf(() => fs.open(path, 'write'))).toBe('ENOENT');
       expect(codeOf(() => fs.remove(path))).toBe('ENOENT');
@@ -86,7 +86,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       file.close();
     });
 
-    test('opens for writing without losing what is there, and refuses to write what was opened to be read', () => {
+    test('opening for writing keeps the content, and writing to a read-only file fails with EBADF', () => {
       const file = fs.open(path, 'create');
       file.write(bytes(1, 2, 3), 0);
       file.close();
@@ -101,7 +101,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       reader.close();
     });
 
-    test('a rename replaces its target, and open files follow', async () => {
+    test('a rename replaces its target, and open handles stay valid', async () => {
       const old = fs.open(`${path}2`, 'create');
       old.write(bytes(1), 0);
       old.close();
@@ -116,13 +116,13 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       expect(fs.sizeOf(`${path}2`)).toBe(4);
     });
 
-    test('removes', () => {
+    test('removes a file', () => {
       fs.open(path, 'create').close();
       fs.remove(path);
       expect(fs.list(subject.dir)).toEqual([]);
     });
 
-    test('makes directories with their parents, and again without complaint', () => {
+    test('makeDir creates parent directories and is idempotent', () => {
       fs.makeDir(`${subject.dir}/a/b`, 0o700);
       fs.makeDir(`${subject.dir}/a/b`, 0o700);
       fs.open(`${subject.dir}/a/b/c`, 'create').close();
@@ -130,7 +130,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       expect(fs.list(`${subject.dir}/a/b`)).toEqual(['c']);
     });
 
-    test('syncs, and writes durably, in line and off the thread', async () => {
+    test('syncs and writes durably, both synchronously and asynchronously', async () => {
       const file = fs.open(path, 'create');
       file.write(bytes(1), 0);
       file.sync();
@@ -148,14 +148,14 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       file.close();
     });
 
-    test('removes off the thread', async () => {
+    test('removes a file asynchronously, and reports ENOENT for a missing one', async () => {
       fs.open(path, 'create').close();
       expect(await outcome((done) => fs.removeAsync(path, done))).toBeUndefined();
       expect(fs.exists(path)).toBe(false);
       expect(await outcome((done) => fs.removeAsync(path, done))).toMatchObject({ code: 'ENOENT' });
     });
 
-    test('never calls done from inside the call', async () => {
+    test('never invokes a completion callback synchronously', async () => {
       const file = fs.open(path, 'create');
       const starts: ((done: IoDone) => void)[] = [
         (done) => file.syncAsync(done),
@@ -173,7 +173,7 @@ export function describeFileSystem(name: string, make: () => FileSystemSubject):
       file.close();
     });
 
-    test('a file closed during an operation still ends it', async () => {
+    test('an asynchronous write completes even if the file is closed meanwhile', async () => {
       const file = fs.open(path, 'create');
       const ended = outcome((done) => file.writeDurableAsync(bytes(1, 2), 0, done));
       file.close();

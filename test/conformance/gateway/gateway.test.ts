@@ -1,4 +1,4 @@
-/** The same HTTP requests to a real etcd and to quorate: the answers are the same, byte for byte, but for ids and dates. */
+/** Sends the same HTTP requests to etcd and quorate. The responses must be identical, except for IDs and dates. */
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { http, type HttpResponse } from '../../support/http.ts';
@@ -12,13 +12,13 @@ interface Exchange {
 
 const FLAGS = { flags: ['--bcrypt-cost=4', '--cors=http://a.example:80', '--host-whitelist=127.0.0.1,localhost'] };
 const NOTED_HEADERS = /^(access-control-.*|content-type|grpc-metadata-.*|www-authenticate|location)$/;
-/** The answer would be a stream that stays open. */
+/** The timeout for reading from a response stream that stays open. */
 const STREAM_MS = 10_000;
 
 const reason = etcdBinDir() === undefined ? NO_ETCD : undefined;
-if (reason !== undefined) console.info(`skipped: the JSON gateway beside a real etcd: ${reason}`);
+if (reason !== undefined) console.info(`skipped: comparison of the JSON gateway with etcd: ${reason}`);
 
-describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', () => {
+describe.skipIf(reason !== undefined)('the JSON gateway returns the same responses as etcd', () => {
   let targets: Target[] = [];
 
   beforeAll(async () => {
@@ -29,7 +29,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     });
     isSpaced = body.includes('", "');
     if (!isSpaced)
-      console.info('this etcd sets JSON without spaces, as builds of it do or do not: they are not compared');
+      console.info('this etcd build prints JSON without spaces, so spaces are not compared');
   });
   afterAll(async () => {
     await Promise.all(targets.map((target) => target.stop()));
@@ -47,13 +47,13 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
       return shown(target, await http(target.server.clientUrl + path, options));
     });
 
-  /** The first lines of a stream, which stays open. */
+  /** Compares the first lines of a stream that stays open. */
   const expectSameLines = (path: string, body: string, count: number): Promise<string> =>
     onBoth(async (target) => ids(target, await firstLines(target.server.clientUrl + path, body, count)));
 
   const key = (text: string): string => Buffer.from(text).toString('base64');
 
-  it('keys', async () => {
+  it('for put, range, delete and compaction requests', async () => {
     const put = (name: string, more = ''): Promise<string> =>
       expectSame('/v3/kv/put', `{"key":"${key(name)}","value":"${key('value')}"${more}}`);
     expect(await put('a')).toContain('"revision":"2"');
@@ -81,7 +81,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     await expectSame('/v3/kv/compaction', '{"revision":3}');
   });
 
-  it('transactions', async () => {
+  it('for transactions', async () => {
     const put = `{"requestPut":{"key":"${key('t')}","value":"${key('v')}"}}`;
     const more = `{"request_range":{"key":"${key('t')}"}},{"request_delete_range":{"key":"${key('t')}","prev_kv":true}}`;
     const inner = `{"request_txn":{"success":[${more}]}}`;
@@ -96,7 +96,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     await expectSame('/v3/kv/txn', '{"success":[{}]}');
   });
 
-  it('what is no request', async () => {
+  it('for malformed and unusual JSON bodies', async () => {
     const bodies = [
       '{"key":"Zm9v"', '{"key":"Zm9v","key":"Zm9v"}', '{"key":"Zm9v","range_end":"AA==","rangeEnd":"AA=="}', '{"key":"Zm9v"}x',
       '{"key":"Zm9v",}', '{key:1}', 'x', '{"key":"Zm9v" "b"', 'null', '5', '"a"', '[]', '[1,2', '{"key":"a', '{"key":"a\\q"}',
@@ -127,7 +127,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     await expectSame('/v3/kv/range', `{"key":"${'A'.repeat(4_000_000)}"}`);
   });
 
-  it('other paths and methods', async () => {
+  it('for unknown paths and other HTTP methods', async () => {
     await expectSame('/v3/', '{}');
     await expectSame('/v3/kv', '{}');
     await expectSame('/v3/kv/range/', '{}');
@@ -136,7 +136,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     for (const method of ['GET', 'PUT', 'DELETE']) await expectSame('/v3/kv/range', '', { method });
   });
 
-  it('origins and hosts', async () => {
+  it('for allowed and forbidden Origin and Host headers', async () => {
     const range = `{"key":"${key('a')}"}`;
     await expectSame('/v3/kv/range', range, { headers: { Origin: 'http://a.example:80' } });
     await expectSame('/v3/kv/range', range, { headers: { Origin: 'http://b.example:80' } });
@@ -153,7 +153,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     }
   });
 
-  it('leases', async () => {
+  it('for lease requests', async () => {
     await expectSame('/v3/lease/grant', '{"TTL":60,"ID":"7587848390000000001"}');
     await expectSame('/v3/lease/grant', '{"TTL":60,"ID":7587848390000000001}');
     await expectSame('/v3/kv/put', `{"key":"${key('leased')}","lease":"7587848390000000001"}`);
@@ -169,7 +169,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     await expectSame('/v3/lease/revoke', '{"ID":"7587848390000000001"}');
   });
 
-  it('watches', async () => {
+  it('for watch streams', async () => {
     await expectSame('/v3/kv/put', `{"key":"${key('w')}","value":"${key('1')}"}`);
     await expectSame('/v3/kv/put', `{"key":"${key('w')}","value":"${key('2')}"}`);
     await expectSame('/v3/kv/deleterange', `{"key":"${key('w')}"}`);
@@ -186,7 +186,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     );
   });
 
-  it('locks and elections', async () => {
+  it('for lock and election requests', async () => {
     await expectSame('/v3/lease/grant', '{"TTL":60,"ID":"99"}');
     const name = key('line');
     await expectSame('/v3/lock/lock', `{"name":"${name}","lease":"99"}`);
@@ -201,7 +201,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     await expectSame('/v3/election/observe', '[]');
   });
 
-  it('cluster and maintenance', async () => {
+  it('for cluster and maintenance requests', async () => {
     await expectSame('/v3/maintenance/hashkv', '{"revision":1000}');
     await expectSame('/v3/maintenance/defragment', '{}');
     await expectSame('/v3/maintenance/alarm', '{"action":"ACTIVATE","memberID":"7","alarm":"CORRUPT"}');
@@ -223,7 +223,7 @@ describe.skipIf(reason !== undefined)('the JSON gateway answers as etcd does', (
     }
   });
 
-  it('users', async () => {
+  it('for user, role and authentication requests', async () => {
     await expectSame('/v3/auth/status', '{}');
     await expectSame('/v3/auth/enable', '{}');
     await expectSame('/v3/auth/user/add', '{"name":"a<b>&\\u2028\\ud83d\\ude00\\u0001\\u007f","password":"x"}');
@@ -285,13 +285,13 @@ function shown(target: Target, { status, headers, body }: HttpResponse): string 
 }
 
 /**
- * Protobuf for Go decides by a hash of the binary whether it puts spaces after commas, and no-break spaces into its errors. Ours
- * are as in the build of 3.5.30 that tests run with.
+ * Go's protobuf library uses a hash of the binary to decide whether to print spaces after commas, and no-break spaces
+ * in errors. quorate matches the etcd 3.5.30 build that the tests use.
  */
 let isSpaced = true;
 
 /**
- * Ids by their names, terms, which depend on how elections went, and times to live, which run. `leader_id` is removed,
+ * Replaces IDs, terms and remaining TTLs with placeholders, because they vary between runs. `leader_id` is removed,
  * because etcd 3.7 does not send it.
  */
 function ids({ clusterId, memberId }: Target, text: string): string {
@@ -314,7 +314,7 @@ function firstLines(url: string, body: string, count: number): Promise<string> {
       });
       response.on('end', () => finish());
     });
-    const timer = setTimeout(() => reject(new Error(`only this within ${STREAM_MS} ms: ${text}`)), STREAM_MS);
+    const timer = setTimeout(() => reject(new Error(`incomplete stream after ${STREAM_MS} ms: ${text}`)), STREAM_MS);
     const finish = (): void => {
       clearTimeout(timer);
       call.destroy();

@@ -1,4 +1,4 @@
-/** What holds for requests through the gateway beside the text of their answers. */
+/** Behaviour of the JSON gateway other than the text of its responses. */
 import { once } from 'node:events';
 import { request as httpRequest, type ClientRequest } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,7 +18,7 @@ function post(
   return http(target().server.clientUrl + path, { method: 'POST', body, headers });
 }
 
-/** A request whose answer nobody takes. */
+/** Starts a request without reading its response. */
 function begin(target: TargetGetter, path: string, body: string): ClientRequest {
   const call = httpRequest(target().server.clientUrl + path, { method: 'POST', agent: false });
   call.on('error', () => {});
@@ -27,7 +27,7 @@ function begin(target: TargetGetter, path: string, body: string): ClientRequest 
 }
 
 describeTargets('the JSON gateway', (target) => {
-  it('answers a long list whole, while others are served', async () => {
+  it('returns a 3 MB range completely while it serves other requests', async () => {
     const { client } = target();
     const prefix = target().prefix();
     const value = 'x'.repeat(10_000);
@@ -46,7 +46,7 @@ describeTargets('the JSON gateway', (target) => {
     expect(kvs.every((kv) => kv.value === base64(value))).toBe(true);
   });
 
-  it('takes a caller that goes away out of the line for a lock, and one whose time is up', async () => {
+  it('removes a lock waiter from the queue when it disconnects or its deadline expires', async () => {
     const { client } = target();
     const name = target().prefix();
     const lock = `{"name":"${base64(name)}"}`;
@@ -60,7 +60,7 @@ describeTargets('the JSON gateway', (target) => {
     await expect.poll(async () => (await client.range(under(name))).count, { timeout: 5000 }).toBe(1n);
   });
 
-  it('watches for a client that says no more, and forgets one that is gone', async () => {
+  it('keeps a watch open after the request body ends, and cancels it when the client disconnects', async () => {
     const watchers = async (): Promise<number> => {
       const { body } = await http(`${target().server.clientUrl}/metrics`);
       return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(body)?.[1]);
@@ -80,7 +80,7 @@ describeTargets('the JSON gateway', (target) => {
     await expect.poll(watchers, { timeout: 5000 }).toBe(before);
   });
 
-  it('refuses what is too large, and goes on serving', async () => {
+  it('refuses oversized requests and keeps serving', async () => {
     const put = (bytes: number): Promise<HttpResponse> =>
       post(target, '/v3/kv/put', `{"key":"AA==","value":"${'A'.repeat(bytes)}"}`);
     expect(await put(2_200_000)).toMatchObject({ status: 400, body: expect.stringContaining('request is too large') });
@@ -93,7 +93,7 @@ describeTargets('the JSON gateway', (target) => {
     expect((await put(4)).status).toBe(200);
   });
 
-  it('counts as calls of gRPC do', async () => {
+  it('counts its requests in grpc_server_handled_total', async () => {
     const handled = async (): Promise<number> => {
       const { body } = await http(`${target().server.clientUrl}/metrics`);
       const line = /^grpc_server_handled_total\{grpc_code="OK",grpc_method="Hash",.*\} (\d+)$/m;
@@ -104,7 +104,7 @@ describeTargets('the JSON gateway', (target) => {
     expect(await handled()).toBe(before + 1);
   });
 
-  it('leaves a server unharmed by what is no request', async () => {
+  it('returns no 5xx status for malformed bodies, and keeps serving', async () => {
     const bodies = ['{', '"', '\\', '{"key":', '[[[[', '\u0000', 'nul', '{"a":1}}', '-', '{"create_request":7}'];
     for (const path of ['/v3/kv/range', '/v3/kv/txn', '/v3/lease/grant', '/v3/maintenance/snapshot']) {
       for (const body of bodies) expect((await post(target, path, body)).status, path + body).toBeLessThan(500);
@@ -117,9 +117,9 @@ describeTargets('the JSON gateway', (target) => {
 });
 
 describeTargets(
-  'without the gateway',
+  'with --enable-grpc-gateway=false',
   (target) => {
-    it('its paths are as unknown as others', async () => {
+    it('the gateway paths return 404', async () => {
       for (const path of ['/v3/kv/range', '/v3/', '/v3']) {
         expect(await post(target, path, '{"key":"AA=="}')).toMatchObject({ status: 404, body: '404 page not found\n' });
       }
@@ -132,7 +132,7 @@ describeTargets(
 describeTargets(
   'the JSON gateway with --max-concurrent-streams',
   (target) => {
-    it('lets so many calls go on at a time, and the others wait for their turn', async () => {
+    it('queues calls beyond the limit until a running call ends', async () => {
       const range = (headers: Record<string, string> = {}): Promise<HttpResponse> =>
         post(target, '/v3/kv/range', '{"key":"YQ=="}', headers);
       const calls = [1, 2].map(() => begin(target, '/v3/watch', '{"create_request":{"key":"YQ=="}}'));

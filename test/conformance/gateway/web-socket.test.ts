@@ -1,4 +1,4 @@
-/** The gateway over WebSockets: each message in, each line out, and tokens as browsers can send them. */
+/** The gateway over WebSockets: one request per message, one message per response line, and browser-style tokens. */
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { WebSocket, type ClientOptions } from 'ws';
@@ -6,8 +6,8 @@ import { AuthClient } from '../../support/auth-client.ts';
 import { http } from '../../support/http.ts';
 import { describeTargets, type TargetGetter } from '../../support/target.ts';
 
-/** Since it reads the whole body first, which has no end here. */
-const ETCD_WAITS = 'etcd does not answer requests without a stream over WebSockets';
+/** etcd reads the entire request body first, and a WebSocket's body never ends. */
+const ETCD_WAITS = 'etcd does not respond to unary requests over WebSockets';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
@@ -23,7 +23,7 @@ class Socket {
     socket.on('error', () => {});
   }
 
-  /** Rejects if the server does not go on with a WebSocket. */
+  /** Rejects if the server refuses the WebSocket upgrade. */
   static async open(target: TargetGetter, path: string, protocols: string[] = [], options: ClientOptions = {}) {
     const socket = new WebSocket(target().server.clientUrl.replace('http', 'ws') + path, protocols, options);
     const opened = new Socket(socket);
@@ -52,7 +52,7 @@ class Socket {
 describeTargets(
   'the JSON gateway over WebSockets',
   (target) => {
-    it('watches, and takes more requests meanwhile', async () => {
+    it('streams watch events, and accepts further watch requests on the same socket', async () => {
       const { client } = target();
       const [a, b] = [`${target().prefix()}a`, `${target().prefix()}b`];
       const socket = await Socket.open(target, '/v3/watch');
@@ -62,7 +62,7 @@ describeTargets(
       expect(await socket.next()).toMatchObject({
         result: { events: [{ kv: { key: base64(a), value: base64('one') } }] },
       });
-      // Each message is a line: a value may go on in the next.
+      // Each message is one line, and a JSON value may continue in the next message.
       socket.send('{"create_request":');
       socket.send(`{"key":"${base64(b)}","watch_id":7}}`);
       expect(await socket.next()).toMatchObject({ result: { watch_id: '7', created: true } });
@@ -71,7 +71,7 @@ describeTargets(
         result: { watch_id: '7', events: [{ kv: { value: base64('two') } }] },
       });
       socket.close();
-      // etcd 3.5 goes on for ever.
+      // etcd 3.5 never closes the socket.
       if (!target().atLeast('3.6')) return;
       const watchers = async (): Promise<string | undefined> =>
         /^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(
@@ -80,7 +80,7 @@ describeTargets(
       await expect.poll(watchers, { timeout: 5000 }).toBe('0');
     });
 
-    it('answers a request without a stream, and ends', async (context) => {
+    it('responds to a unary request and then closes the socket', async (context) => {
       if (target().kind === 'etcd') context.skip(ETCD_WAITS);
       const key = target().prefix();
       await target().client.put({ key, value: 'x'.repeat(200_000) });
@@ -92,7 +92,7 @@ describeTargets(
       }
     });
 
-    it('answers for what there is not, and for what is no JSON, as over HTTP', async (context) => {
+    it('returns the same errors as over HTTP for an unknown path and invalid JSON', async (context) => {
       const unknown = await Socket.open(target, '/v3/unknown');
       expect(await unknown.next()).toMatchObject({ code: 5, message: 'Not Found' });
       if (target().kind === 'etcd') context.skip(ETCD_WAITS);
@@ -102,13 +102,13 @@ describeTargets(
       expect(await garbled.next()).toMatchObject({ code: 3 });
     });
 
-    it('asks again in HTTP/1.1 of who would rather speak HTTP/2', async () => {
+    it('ignores an h2c upgrade header and responds in HTTP/1.1', async () => {
       const headers = { Connection: 'Upgrade, HTTP2-Settings', Upgrade: 'h2c', 'HTTP2-Settings': 'AAMAAABkAAQAAP__' };
       expect((await http(`${target().server.clientUrl}/health`, { headers })).status).toBe(200);
     });
 
-    it('knows who asks by the token, beside Bearer or in a cookie', async (context) => {
-      target().requires(context, '3.6', 'a token behind Bearer');
+    it('authenticates with a token in the Bearer subprotocol or in a cookie', async (context) => {
+      target().requires(context, '3.6', 'the Bearer token prefix');
       const nobody = new AuthClient(target().client);
       await nobody.addUser('root', 'toor');
       await nobody.give('root', 'root');
@@ -133,9 +133,9 @@ describeTargets(
 );
 
 describeTargets(
-  'WebSockets of pages that --cors does not name',
+  'WebSockets from an origin that --cors does not allow',
   (target) => {
-    it('are refused; etcd lets every page in', async () => {
+    it('are refused by quorate, although etcd accepts them', async () => {
       const open = (origin: string): Promise<Socket> => Socket.open(target, '/v3/kv/range', [], { origin });
       (await open('http://a.example:80')).close();
       const other = open('http://b.example:80');

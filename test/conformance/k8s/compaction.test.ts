@@ -9,7 +9,7 @@ import { KubeStore } from './kube-store.ts';
 const KEY = 'compact_rev_key';
 
 describeTargets('kubernetes compaction', (target) => {
-  /** Wins the right to compact when the key is still at `version`; otherwise learns what the other apiserver did. */
+  /** Claims the next compaction if the key is still at `version`. Otherwise returns what the other apiserver stored. */
   function claim(version: Int, revision: Int): Promise<TxnResponse> {
     return target().client.txn({
       compare: [{ target: 'VERSION', result: 'EQUAL', key: KEY, version }],
@@ -18,7 +18,7 @@ describeTargets('kubernetes compaction', (target) => {
     });
   }
 
-  it('is agreed on between apiservers by the version of one key', async () => {
+  it('only one of two apiservers wins the compare-and-swap on the compaction key', async () => {
     const store = new KubeStore(target().client);
     const key = `/registry/${target().prefix()}a`;
     const first = (await store.create(key, '1')).header.revision;
@@ -31,7 +31,7 @@ describeTargets('kubernetes compaction', (target) => {
     expect(lost.responses[0]?.response_range?.kvs.map(plainKv)).toMatchObject([
       { key: KEY, value: String(second), version: 1n, mod_revision: won.header.revision },
     ]);
-    // The winner compacts at what it stored, and starts the next round from the revision it saw.
+    // The winner compacts at the revision that it stored, and starts the next round from the revision that it saw.
     expect((await target().client.compact({ revision: second })).header.revision).toBe(won.header.revision);
     await expectError(store.get(key, first), 'Compacted');
     expect((await store.get(key, second)).kv?.mod_revision).toBe(second);
@@ -42,7 +42,7 @@ describeTargets('kubernetes compaction', (target) => {
     await expectError(target().client.compact({ revision: second }), 'Compacted');
   });
 
-  it('is followed by a watch on that key', async () => {
+  it('a watch on the compaction key reports each claimed revision', async () => {
     const { client } = target();
     const { kvs } = await client.range({ key: KEY });
     const { stream } = await openWatch(client, { key: KEY });

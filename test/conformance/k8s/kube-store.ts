@@ -3,7 +3,7 @@ import type { RawClient } from '../../support/raw-client.ts';
 import { bytes, prefixEnd } from '../../support/values.ts';
 import type { WatchStream } from '../../support/watch-helpers.ts';
 
-/** The requests of a kube-apiserver's storage layer, in the shapes it sends them. */
+/** The requests that kube-apiserver's storage layer sends. */
 export class KubeStore {
   readonly #client: RawClient;
 
@@ -11,7 +11,7 @@ export class KubeStore {
     this.#client = client;
   }
 
-  /** GET of one object, at a revision or the newest. */
+  /** Gets one object, at `revision` or the latest revision. */
   async get(key: string, revision: Int = 0): Promise<{ kv: KeyValue | undefined; revision: bigint }> {
     const { kvs, header } = await this.#client.range({ key, limit: 1, revision });
     return { kv: kvs[0], revision: header.revision };
@@ -25,7 +25,7 @@ export class KubeStore {
     });
   }
 
-  /** Succeeds only when the object is still at `expected`; otherwise answers with what is there. */
+  /** Succeeds only if the object is still at `expected`. Otherwise returns the current object. */
   update(key: string, expected: Int, value: Bytes, lease: Int = 0): Promise<TxnResponse> {
     return this.#client.txn({
       compare: [{ target: 'MOD', result: 'EQUAL', key, mod_revision: expected }],
@@ -42,12 +42,12 @@ export class KubeStore {
     });
   }
 
-  /** One page: from `from` (the prefix, or the continue key) to the prefix's end, at `revision` or the newest. */
+  /** One page, from `from` (the prefix or the continue key) to the end of the prefix, at `revision` or the latest. */
   page(prefix: string, limit: number, from: Bytes = prefix, revision: Int = 0): Promise<RangeResponse> {
     return this.#client.range({ key: from, range_end: prefixEnd(prefix), limit, revision });
   }
 
-  /** The whole list in pages, all at the first page's revision; `between` runs after each page. */
+  /** Lists all pages at the first page's revision. `between` runs after each page. */
   async list(
     prefix: string,
     limit: number,
@@ -58,7 +58,7 @@ export class KubeStore {
     const kvs = [...page.kvs];
     while (page.count > page.kvs.length) {
       const last = page.kvs.at(-1);
-      if (!last) throw new Error('a page says that there is more, and holds nothing');
+      if (!last) throw new Error('a page has `more` set but contains no keys');
       await between?.();
       page = await this.page(prefix, limit, continueAfter(last.key), revision);
       kvs.push(...page.kvs);
@@ -96,7 +96,7 @@ export function continueAfter(key: Uint8Array): Uint8Array {
   return bytes(Buffer.concat([key, Uint8Array.of(0)]));
 }
 
-/** How Kubernetes tells a progress notice from other responses. */
+/** The test by which Kubernetes recognises a progress notification. */
 export function isProgressNotify(response: WatchResponse): boolean {
   return (
     response.events.length === 0 &&

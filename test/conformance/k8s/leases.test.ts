@@ -9,13 +9,13 @@ describeTargets('kubernetes leases', (target) => {
   const store = (): KubeStore => new KubeStore(target().client);
 
   it(
-    'are shared by many objects, never kept alive, and their end deletes all of them',
+    'a lease shared by many objects deletes all of them when it expires',
     { timeout: 120_000 },
     async () => {
       const { client } = target();
       const prefix = `/registry/${target().prefix()}events/`;
       const count = 1000;
-      // Long enough that the last creation is done before the end, also on a busy machine.
+      // Long enough to create all objects before the lease expires, even on a busy machine.
       const lease = await client.leaseGrant({ TTL: 8 });
       const { revision } = await store().list(prefix, 1);
       const stream = await store().watch(prefix, revision);
@@ -32,7 +32,7 @@ describeTargets('kubernetes leases', (target) => {
     },
   );
 
-  it('move with each update, as for the record of an apiserver', async () => {
+  it("an update moves an apiserver's masterleases key to a new lease", async () => {
     const { client } = target();
     const key = `/registry/${target().prefix()}masterleases/10.0.0.1`;
     const first = await client.leaseGrant({ TTL: 15 });
@@ -46,7 +46,7 @@ describeTargets('kubernetes leases', (target) => {
     await client.leaseRevoke(second.ID);
   });
 
-  it('that are gone are refused with the error an apiserver looks for, and nothing is created', async () => {
+  it('creating an object on an unknown lease fails with LeaseNotFound and writes nothing', async () => {
     const key = `/registry/${target().prefix()}events/late`;
     await expectError(store().create(key, 'v', 0x6e0ae), 'LeaseNotFound');
     expect((await store().get(key)).kv).toBeUndefined();

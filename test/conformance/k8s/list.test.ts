@@ -18,7 +18,7 @@ describeTargets('kubernetes lists', (target) => {
     return prefix;
   }
 
-  it('in pages give the same as at once', async () => {
+  it('a paginated list returns the same objects as a single range', async () => {
     const prefix = await pods(57);
     const whole = await target().client.range({ key: prefix, range_end: `${prefix.slice(0, -1)}0` });
     expect(whole.kvs).toHaveLength(57);
@@ -29,7 +29,7 @@ describeTargets('kubernetes lists', (target) => {
     }
   });
 
-  it('say with each page how many remain', async () => {
+  it("each page's count is the number of remaining objects", async () => {
     const prefix = await pods(10);
     const first = await store().page(prefix, 4);
     expect(first).toMatchObject({ more: true, count: 10n });
@@ -41,7 +41,7 @@ describeTargets('kubernetes lists', (target) => {
     expect(third).toMatchObject({ more: false, count: 2n });
   });
 
-  it('in pages show the state of the first page, whatever is written meanwhile', async () => {
+  it("all pages show the first page's revision despite concurrent writes", async () => {
     const prefix = await pods(30);
     const before = await store().list(prefix, 500);
     let round = 0;
@@ -58,18 +58,18 @@ describeTargets('kubernetes lists', (target) => {
     expect(await store().count(prefix)).toBe(BigInt(30 - 1 + round));
   });
 
-  it('in pages end with Compacted when compaction passes them', async () => {
+  it("the next page fails with Compacted once the list's revision is compacted", async () => {
     const prefix = await pods(10);
     const first = await store().page(prefix, 3);
     const { revision } = (await store().create(`${prefix}x`, 'x')).header;
     await target().client.compact({ revision });
     const next = continueAfter(first.kvs.at(-1)?.key ?? new Uint8Array());
     await expectError(store().page(prefix, 3, next, first.header.revision), 'Compacted');
-    // An apiserver then continues, inconsistently, at the newest revision.
+    // An apiserver then continues with an inconsistent list at the latest revision.
     expect((await store().page(prefix, 300, next)).kvs).toHaveLength(8);
   });
 
-  it('are counted, and listed without values', async () => {
+  it('objects can be counted, and listed without values', async () => {
     const prefix = await pods(12);
     expect(await store().count(prefix)).toBe(12n);
     expect(await store().count(`${prefix}ns1/`)).toBe(4n);
@@ -79,13 +79,13 @@ describeTargets('kubernetes lists', (target) => {
     expect(keys.kvs.every((kv) => kv.value.length === 0 && kv.mod_revision > 0n)).toBe(true);
   });
 
-  it('give the current revision even where nothing is stored', async () => {
+  it('an empty list returns the current revision', async () => {
     const { revision } = (await store().create(`/registry/${target().prefix()}x`, 'x')).header;
     const empty = await store().page(`/registry/${target().prefix()}none/`, 1);
     expect(empty).toMatchObject({ kvs: [], count: 0n, more: false, header: { revision } });
   });
 
-  it('of ten thousand objects', async () => {
+  it('a list of 10,000 objects returns each object once', async () => {
     const prefix = `/registry/${target().prefix()}big/`;
     const value = 'x'.repeat(300);
     for (let i = 0; i < 100; i++) {

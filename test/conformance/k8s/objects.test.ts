@@ -8,7 +8,7 @@ describeTargets('kubernetes objects', (target) => {
   const store = (): KubeStore => new KubeStore(target().client);
   const newKey = (): string => `/registry/configmaps/${target().prefix()}default/one`;
 
-  it('are created once: the second creation fails and shows nothing', async () => {
+  it('a second create of the same key fails and changes nothing', async () => {
     const key = newKey();
     const created = await store().create(key, 'v1');
     expect(created.succeeded).toBe(true);
@@ -19,7 +19,7 @@ describeTargets('kubernetes objects', (target) => {
     expect(second).toMatchObject({ succeeded: false, responses: [], header: { revision: created.header.revision } });
   });
 
-  it('are updated at the expected revision, and a conflict shows the current object', async () => {
+  it('an update succeeds at the expected revision, and a conflict returns the current object', async () => {
     const key = newKey();
     const first = (await store().create(key, 'v1')).header.revision;
     const updated = await store().update(key, first, 'v2');
@@ -33,7 +33,7 @@ describeTargets('kubernetes objects', (target) => {
     expect(retried.succeeded).toBe(true);
   });
 
-  it('updated while absent show that there is nothing', async () => {
+  it('an update of a missing object fails and returns an empty range', async () => {
     const missing = await store().update(newKey(), 5, 'v');
     expect(missing.succeeded).toBe(false);
     expect(missing.responses[0]?.response_range).toMatchObject({ kvs: [], count: 0n });
@@ -45,7 +45,7 @@ describeTargets('kubernetes objects', (target) => {
     expect((await store().update(key, 0, 'w')).succeeded).toBe(false);
   });
 
-  it('are deleted at the expected revision, and a conflict shows the current object', async () => {
+  it('a delete succeeds at the expected revision, and a conflict returns the current object', async () => {
     const key = newKey();
     const first = (await store().create(key, 'v1')).header.revision;
     const second = (await store().update(key, first, 'v2')).header.revision;
@@ -64,7 +64,7 @@ describeTargets('kubernetes objects', (target) => {
     expect(again.responses[0]?.response_range?.kvs).toEqual([]);
   });
 
-  it('let one of many concurrent updates win', async () => {
+  it('exactly one of 50 concurrent updates at the same revision succeeds', async () => {
     const key = newKey();
     const first = (await store().create(key, 'v')).header.revision;
     const answers = await Promise.all(Array.from({ length: 50 }, (_, i) => store().update(key, first, `w${i}`)));
@@ -76,7 +76,7 @@ describeTargets('kubernetes objects', (target) => {
     }
   });
 
-  it('keep every update of a loop that retries on conflict', async () => {
+  it('concurrent read-modify-write loops that retry on conflict lose no update', async () => {
     const key = newKey();
     await store().create(key, '0');
     const increment = async (): Promise<void> => {
@@ -95,7 +95,7 @@ describeTargets('kubernetes objects', (target) => {
     expect(kv && plainKv(kv)).toMatchObject({ value: '80', version: 81n });
   });
 
-  it('are read at a past revision, and not from the future', async () => {
+  it('can be read at a past revision, but not at a future one', async () => {
     const key = newKey();
     const first = (await store().create(key, 'v1')).header.revision;
     await store().update(key, first, 'v2');
@@ -105,20 +105,20 @@ describeTargets('kubernetes objects', (target) => {
     await expectError(store().get(key, first + 1000n), 'FutureRev');
   });
 
-  it('hold any bytes, up to the size that an apiserver sends', async () => {
+  it('can hold 1.5 MB of arbitrary bytes', async () => {
     const key = newKey();
     const value = Uint8Array.from({ length: 1_500_000 }, (_, i) => (i * 7) & 0xff);
     await store().create(key, value);
     expect(Buffer.compare((await store().get(key)).kv?.value ?? new Uint8Array(), value)).toBe(0);
   });
 
-  it('the health check reads a key that never exists', async () => {
+  it("the apiserver's health check, a read of a missing key, returns an empty range", async () => {
     const { client } = target();
     const health = await client.range({ key: '/registry/health' }, { timeoutMs: 2_000 });
     expect(health).toMatchObject({ kvs: [], count: 0n });
   });
 
-  it('the size of the database is in the status', async () => {
+  it('Status reports a non-zero database size', async () => {
     expect((await target().client.status()).dbSize).toBeGreaterThan(0n);
   });
 });

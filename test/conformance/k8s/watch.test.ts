@@ -22,7 +22,7 @@ describeTargets(
       expect(event.prev_kv !== undefined).toBe(!isCreate);
     }
 
-    it('go on from a list without a gap, and tell creations, changes and deletions with what was before', async () => {
+    it("continue from a list's revision without a gap, with prev_kv on updates and deletes", async () => {
       const prefix = newPrefix();
       const key = `${prefix}default/a`;
       await store().create(`${prefix}default/before`, 'b');
@@ -42,7 +42,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('are refused below a compaction in a way that becomes 410 Gone', async () => {
+    it('below the compacted revision are cancelled with compact_revision, which Kubernetes maps to 410 Gone', async () => {
       const prefix = newPrefix();
       const first = (await store().create(`${prefix}a`, '1')).header.revision;
       const second = (await store().update(`${prefix}a`, first, '2')).header.revision;
@@ -52,7 +52,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('get progress notices while nothing happens', async () => {
+    it('receive progress notifications while idle', async () => {
       const prefix = newPrefix();
       const { revision } = (await store().create(`${prefix}a`, '1')).header;
       const stream = await store().watch(prefix, revision);
@@ -64,11 +64,11 @@ describeTargets(
       stream.cancel();
     });
 
-    it('answer progress requests every 100 ms consistently while many writers write', { timeout: 20_000 }, async () => {
+    it('keep a watch cache consistent through progress requests every 100 ms during concurrent writes', { timeout: 20_000 }, async () => {
       const prefix = newPrefix();
       const { revision } = await store().list(prefix, 1);
       const stream = await store().watch(prefix, revision);
-      /** The watch cache: what the events so far add up to. */
+      /** The watch cache: the state built from the events so far. */
       const cache = new Map<string, string>();
       let fresh = revision;
       let events = 0;
@@ -77,7 +77,7 @@ describeTargets(
       const follow = (async () => {
         while (!done || events < WRITERS * WRITES) {
           const response = await stream.next(3_000).catch((error: unknown) => {
-            throw new Error(`the watch fell silent after ${events} events`, { cause: error });
+            throw new Error(`the watch stalled after ${events} events`, { cause: error });
           });
           expect(response.canceled).toBe(false);
           if (isProgressNotify(response)) {
@@ -87,7 +87,7 @@ describeTargets(
           }
           for (const event of response.events) {
             expectUsable(event);
-            // An event at or below a revision that was promised complete means stale reads.
+            // An event at or below a revision already reported as progress would cause stale reads.
             expect(event.kv.mod_revision).toBeGreaterThan(fresh);
             if (event.type === 'PUT') cache.set(text(event.kv.key), text(event.kv.value));
             else cache.delete(text(event.kv.key));
@@ -108,7 +108,7 @@ describeTargets(
       });
       await Promise.all(writers);
       done = true;
-      // A consistent read from the cache: the newest revision from the store, then the cache once it is as fresh.
+      // A consistent read from the cache: get the store's latest revision, then wait until the cache reaches it.
       const list = await store().list(prefix, 10_000);
       await follow;
       while (fresh < list.revision) {
@@ -122,7 +122,7 @@ describeTargets(
       stream.cancel();
     });
 
-    it('come by the hundred, each resource with its own connection', async () => {
+    it('100 watches on separate connections all receive an event', async () => {
       const clients = Array.from({ length: 100 }, () => new RawClient(target().server.endpoint));
       const prefix = newPrefix();
       const { revision } = await store().list(prefix, 1);
@@ -139,6 +139,6 @@ describeTargets(
       for (const client of clients) client.close();
     });
   },
-  // As short as Kubernetes' own tests make it; kubeadm sets 5 s.
+  // The interval of Kubernetes' own tests. kubeadm sets 5 s.
   { flags: ['--experimental-watch-progress-notify-interval=500ms'] },
 );

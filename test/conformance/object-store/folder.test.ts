@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
 import { objectStoreSuite } from './object-store-suite.ts';
 
-objectStoreSuite('a folder', async () => {
+objectStoreSuite('local directory', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'quorate-store-'));
   return {
     open: () => openObjectStore(pathToFileURL(join(dir, 'prod')).href),
@@ -15,21 +15,21 @@ objectStoreSuite('a folder', async () => {
   };
 });
 
-test('a folder whose parent is missing is not made: the disk may not be mounted', async () => {
+test('does not create a backup directory whose parent is missing, because the volume may be unmounted', async () => {
   await expect(openObjectStore('file:///nowhere/at/all')).rejects.toThrow('there is no folder /nowhere/at');
 });
 
-test('what is no place for backups', async () => {
+test('rejects a plain path, an unknown scheme and a file URL with a host', async () => {
   await expect(openObjectStore('/mnt/backup')).rejects.toThrow('is not a backup URL');
   await expect(openObjectStore('ftp://host/x')).rejects.toThrow('is not a backup URL');
   await expect(openObjectStore('file://mnt/backup')).rejects.toThrow('three slashes');
 });
 
-test('a folder that does not answer lets go of whoever gives up, and keeps one thread at most', async () => {
+test('calls on a hung directory can be aborted, and block at most one I/O thread', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'quorate-store-'));
   await mkdir(join(dir, 'prod'));
   const paths = ['open', 'silent'].map((name) => join(dir, 'prod', name));
-  // A pipe is as silent as a mounted folder whose server is gone: to open it takes for ever, or, once somebody could write, to read it.
+  // A FIFO hangs like a network mount whose server is down: open() blocks, or read() once there is a writer.
   for (const path of paths) execFileSync('mkfifo', [path]);
   const writer = await open(paths[1] ?? '', 'r+');
   const store = await openObjectStore(pathToFileURL(join(dir, 'prod')).href);
@@ -41,7 +41,7 @@ test('a folder that does not answer lets go of whoever gives up, and keeps one t
     for (let attempt = 0; attempt < 6; attempt++) await expect(reading('silent')).rejects.toThrow('timeout');
     await writer.close();
     for (let attempt = 0; attempt < 6; attempt++) await expect(reading('open')).rejects.toThrow('timeout');
-    // Of the four threads that all calls of this process share.
+    // All file system calls of this process share four threads.
     expect((await stat(dir)).isDirectory()).toBe(true);
   } finally {
     await (await open(paths[0] ?? '', 'r+')).close();

@@ -1,10 +1,10 @@
-/** What every place for backups has to do, whatever it is. */
+/** The contract of ObjectStore, for every kind of backup destination. */
 import { randomBytes } from 'node:crypto';
 import { afterEach, describe, expect, test } from 'vitest';
 import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.ts';
 import { bytesOf, call, chunksOf, textOf } from './objects.ts';
 
-/** `open`: a store in a place of its own, which is empty; called again with `again`, another one in the same place. */
+/** An initially empty backup destination. Each call of `open` returns another store on the same destination. */
 export interface ObjectStorePlace {
   open(): Promise<ObjectStore>;
   remove(): Promise<void>;
@@ -30,7 +30,7 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       for (const place of places.splice(0)) await place.remove();
     });
 
-    test('an object is read as it was written, by others too', async () => {
+    test('a written object can be read back, also through a second store instance', async () => {
       const place = await emptyPlace();
       const store = await openAt(place);
       expect(await store.create('a/b', chunksOf('hello ', 'world'), call)).toBe(true);
@@ -38,14 +38,14 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect(await textOf(await openAt(place), 'a/b')).toBe('hello world');
     });
 
-    test('an empty object', async () => {
+    test('stores and lists an empty object', async () => {
       const store = await openNew();
       expect(await store.create('empty', chunksOf(), call)).toBe(true);
       expect(await textOf(store, 'empty')).toBe('');
       expect(await listed(store, '')).toEqual(['empty 0']);
     });
 
-    test('an object of many megabytes, in chunks of all sizes', async () => {
+    test('stores a 21 MiB object that is written in chunks of varying size', async () => {
       const store = await openNew();
       const bytes = randomBytes(21 * 1024 * 1024);
       const cuts = [0, 1, 1000, 70_000, 9_000_000, 9_000_001, bytes.length];
@@ -55,14 +55,14 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect(await listed(store, 'l')).toEqual([`large ${bytes.length}`]);
     });
 
-    test('an object that is there stays as it is', async () => {
+    test('create() returns false for an existing name and keeps the existing object', async () => {
       const store = await openNew();
       expect(await store.create('x', chunksOf('first'), call)).toBe(true);
       expect(await store.create('x', chunksOf('second'), call)).toBe(false);
       expect(await textOf(store, 'x')).toBe('first');
     });
 
-    test('of two that write the same name at once, one has written it', async () => {
+    test('exactly one of several concurrent creates of the same name succeeds', async () => {
       const store = await openNew();
       const texts = ['one', 'two', 'three'];
       const results = await Promise.all(texts.map((text) => store.create('x', chunksOf(text), call)));
@@ -70,7 +70,7 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect(await textOf(store, 'x')).toBe(texts[results.indexOf(true)]);
     });
 
-    test('nothing is there when the chunks end with an error', async () => {
+    test('no object is created when the source stream fails', async () => {
       const store = await openNew();
       const failing = async function* (): AsyncGenerator<Uint8Array> {
         yield* chunksOf('half');
@@ -81,7 +81,7 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect(await store.create('x', chunksOf('whole'), call)).toBe(true);
     });
 
-    test('lists what begins with the prefix, by name', async () => {
+    test('lists the objects with a given prefix, sorted by name', async () => {
       const store = await openNew();
       for (const name of ['b/2', 'a/1', 'b/10', 'b-1', 'c', 'b/sub/1']) await store.create(name, chunksOf(name), call);
       expect(await listed(store, '')).toEqual(['a/1 3', 'b-1 3', 'b/10 4', 'b/2 3', 'b/sub/1 7', 'c 1']);
@@ -90,14 +90,14 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect(await listed(store, 'none')).toEqual([]);
     });
 
-    test('an object that is not there', async () => {
+    test('reading a missing object throws ObjectMissing, and removing it succeeds', async () => {
       const store = await openNew();
       await expect(textOf(store, 'x')).rejects.toThrow(ObjectMissing);
       await store.remove('x', call);
       expect(await listed(store, '')).toEqual([]);
     });
 
-    test('a removed object is gone', async () => {
+    test('a removed object cannot be read, and its name can be reused', async () => {
       const store = await openNew();
       await store.create('x', chunksOf('text'), call);
       await store.remove('x', call);
@@ -105,7 +105,7 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect(await store.create('x', chunksOf('new'), call)).toBe(true);
     });
 
-    test('reading can stop early', async () => {
+    test('abandoning a read midway does not affect later reads', async () => {
       const store = await openNew();
       await store.create('x', chunksOf(randomBytes(3 * 1024 * 1024)), call);
       for await (const chunk of store.read('x', call)) {
@@ -115,7 +115,7 @@ export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectSt
       expect((await bytesOf(store, 'x')).length).toBe(3 * 1024 * 1024);
     });
 
-    test('an aborted operation rejects, and leaves nothing half done', async () => {
+    test('an aborted create rejects and leaves no partial object', async () => {
       const store = await openNew();
       const aborting = new AbortController();
       const endless = async function* (): AsyncGenerator<Uint8Array> {

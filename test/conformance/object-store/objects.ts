@@ -1,4 +1,4 @@
-/** What the tests of all places for backups write and read. */
+/** Read and write helpers for the object store tests. */
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 
 export const call = { signal: new AbortController().signal };

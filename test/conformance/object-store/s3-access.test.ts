@@ -1,4 +1,4 @@
-/** Who the server is, and who asks it. */
+/** Server verification and client credentials for S3. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import type { ObjectStore } from '#adapters/backup/object-store.ts';
 import { openObjectStore } from '#adapters/backup/open-store.ts';
@@ -41,7 +41,7 @@ async function namesIn(store: ObjectStore): Promise<string[]> {
   return names;
 }
 
-test('a certificate of a private authority', async () => {
+test('trusts an S3 server with a private CA only when that CA is configured', async () => {
   const authority = await folder.authority('private');
   const proxy = await startProxy({ tls: await authority.issue('minio') });
   const url = newS3Url(proxy.port).replace('http:', 'https:');
@@ -50,7 +50,7 @@ test('a certificate of a private authority', async () => {
   expect(await namesIn(await open(url))).toEqual([]);
 });
 
-/** The key with which each request came; it grows. `answer`: to some of them, in place of the server's. */
+/** Records the access key of each request in the returned array. `respond` may replace the server's response. */
 function watchKeys(proxy: S3Proxy, answer: (body: string) => ProxyResponse | undefined = () => undefined): string[] {
   const keys: string[] = [];
   proxy.handler = (passing) => {
@@ -62,7 +62,7 @@ function watchKeys(proxy: S3Proxy, answer: (body: string) => ProxyResponse | und
   return keys;
 }
 
-test.skipIf(checksSignatures)('keys that are replaced in their file are taken within minutes', async () => {
+test.skipIf(checksSignatures)('S3 access keys rotated in the credentials file are picked up within minutes', async () => {
   const proxy = await startProxy();
   const keys = watchKeys(proxy);
   const writeKey = (key: string): string =>
@@ -78,7 +78,7 @@ test.skipIf(checksSignatures)('keys that are replaced in their file are taken wi
   expect(keys[0]).toBe('old-key');
 });
 
-test.skipIf(checksSignatures)('keys of a role are had for a token, and others before they expire', async () => {
+test.skipIf(checksSignatures)('exchanges a web identity token for role credentials, and renews them before they expire', async () => {
   const proxy = await startProxy();
   vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
@@ -92,12 +92,12 @@ test.skipIf(checksSignatures)('keys of a role are had for a token, and others be
   const store = await open(newS3Url(proxy.port));
   await namesIn(store);
   folder.write('token', 'token-2');
-  // The client goes on with keys that are about to expire while it asks for others.
+  // The client keeps using the expiring credentials while it requests new ones.
   await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'key-for-token-2']);
   expect(keys[0]).toBe('key-for-token-1');
 });
 
-/** As Amazon's token service answers; they expire in four minutes, and are renewed from five minutes before. */
+/** An AWS STS response. The credentials expire in four minutes, and renewal starts five minutes before expiry. */
 function keysFor(token: string): ProxyResponse {
   const keys = `<AccessKeyId>key-for-${token}</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>session</SessionToken>`;
   const expiration = new Date(Date.now() + 4 * 60_000).toISOString();

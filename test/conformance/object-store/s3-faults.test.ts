@@ -1,4 +1,4 @@
-/** What networks, servers and the death of a process do to backups in a bucket. */
+/** The S3 object store under network faults, server errors and process crashes. */
 import { spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -24,7 +24,7 @@ import { checksSignatures, newS3Url, startS3, type S3Server } from '../../suppor
 import { bytesOf, call, chunksOf, namesOf, textOf } from './objects.ts';
 
 const REPO = join(import.meta.dirname, '../../..');
-/** For tests in which a server is silent; the others must not depend on how busy the machine is. */
+/** The timeout in tests with an unresponsive server. Other tests must not depend on the machine's load. */
 const SILENCE_MS = 1000;
 
 let server: S3Server;
@@ -40,7 +40,7 @@ beforeEach(async () => {
   proxy = await S3Proxy.start(server.port);
   url = newS3Url(proxy.port);
   store = await openObjectStore(url);
-  // From here on the store knows what the server can.
+  // The first write probes the server's capabilities.
   await store.create('first', chunksOf('first'), call);
   proxy.seen.length = 0;
 });
@@ -54,12 +54,12 @@ async function becomeImpatient(): Promise<void> {
   store = await s3StoreOpener(new URL(url), SILENCE_MS)();
 }
 
-test('a small object is one request', async () => {
+test('a small object is uploaded with a single PUT', async () => {
   expect(await store.create('x', chunksOf('text'), call)).toBe(true);
   expect(proxy.seen).toEqual([expect.stringMatching(/^PUT .*\/x\?/)]);
 });
 
-test('the answer to a write is lost, or late: the object is there once', async () => {
+test('a write whose response is lost or late is retried and still reports success', async () => {
   await becomeImpatient();
   for (const fault of [CUT, SILENCE] as const) {
     proxy.handler = atFirst(isPut, async (passing) => {
@@ -71,7 +71,7 @@ test('the answer to a write is lost, or late: the object is there once', async (
   }
 });
 
-test("a write is repeated and finds somebody else's object", async () => {
+test('a retried write reports a conflict if another writer created the object meanwhile', async () => {
   proxy.handler = atFirst(isPut, async () => {
     await store.create('x', chunksOf('theirs'), call);
     return CUT;
@@ -80,7 +80,7 @@ test("a write is repeated and finds somebody else's object", async () => {
   expect(await textOf(store, 'x')).toBe('theirs');
 });
 
-test('the answer to the end of a large write is lost', async () => {
+test('a multipart upload succeeds although the response to its completion is lost', async () => {
   const bytes = randomBytes(2 * PART_BYTES);
   proxy.handler = atFirst(isCompletion, async (passing) => {
     await passing.forward();
@@ -90,7 +90,7 @@ test('the answer to the end of a large write is lost', async () => {
   expect((await bytesOf(store, 'x')).equals(bytes)).toBe(true);
 });
 
-test('a large write whose name is taken meanwhile leaves no parts', async () => {
+test('a multipart upload that loses its name to another writer leaves no parts', async () => {
   proxy.handler = atFirst(isCompletion, async (passing) => {
     await store.create('x', chunksOf('theirs'), call);
     return passing.forward();
@@ -100,12 +100,12 @@ test('a large write whose name is taken meanwhile leaves no parts', async () => 
   await expect.poll(() => uploadsIn(url)).toEqual([]);
 });
 
-test('a name that is taken costs no upload of many parts', async () => {
+test('a large write to an existing name is refused before any part is uploaded', async () => {
   expect(await store.create('first', chunksOf(randomBytes(PART_BYTES + 1)), call)).toBe(false);
   expect(proxy.seen).toHaveLength(1);
 });
 
-test('a large write that is aborted, or fails, leaves neither an object nor parts', async () => {
+test('an aborted or failed multipart upload leaves neither an object nor parts', async () => {
   const aborting = new AbortController();
   const chunks = async function* (): AsyncGenerator<Uint8Array> {
     yield randomBytes(2 * PART_BYTES);
@@ -114,7 +114,7 @@ test('a large write that is aborted, or fails, leaves neither an object nor part
   };
   await expect(store.create('x', chunks(), { signal: aborting.signal })).rejects.toThrow('enough');
   proxy.handler = (passing) => (isPut(passing) ? refusal(403, 'AccessDenied') : passing.forward());
-  /** What fails while nobody asks for it must not end the process. */
+  /** A part that fails while it is not awaited must not crash the process. */
   const slow = async function* (): AsyncGenerator<Uint8Array> {
     yield randomBytes(PART_BYTES);
     await expect.poll(() => proxy.seen.some((seen) => seen.includes('partNumber=1'))).toBe(true);
@@ -126,13 +126,13 @@ test('a large write that is aborted, or fails, leaves neither an object nor part
   await expect.poll(() => uploadsIn(url)).toEqual([]);
 });
 
-test('a server that is overloaded for a moment', async () => {
+test('a write is retried after 503 SlowDown', async () => {
   let refusals = 2;
   proxy.handler = (passing) => (refusals-- > 0 ? refusal(503, 'SlowDown') : passing.forward());
   expect(await store.create('x', chunksOf('text'), call)).toBe(true);
 });
 
-test('a server that never answers is given up, and asked again later', async () => {
+test('requests to an unresponsive server time out, and succeed once it recovers', async () => {
   await becomeImpatient();
   proxy.handler = () => Promise.resolve(SILENCE);
   await Promise.all([
@@ -143,11 +143,11 @@ test('a server that never answers is given up, and asked again later', async () 
   expect(await store.create('x', chunksOf('text'), call)).toBe(true);
 });
 
-test('whoever stops waiting for a silent server goes at once', async () => {
+test('aborting a request to an unresponsive server returns immediately', async () => {
   await store.create('x', chunksOf(randomBytes(1000)), call);
   proxy.handler = async (passing) =>
     passing.method === 'GET' ? { ...(await passing.forward()), silentAfter: 100 } : SILENCE;
-  // The store's own patience is that of the default: much longer than a test may take.
+  // The store has its default timeout, which is far longer than this test may take.
   await expect(store.create('y', chunksOf('text'), { signal: AbortSignal.timeout(50) })).rejects.toThrow('timeout');
   const aborting = new AbortController();
   const reading = async (): Promise<void> => {
@@ -161,7 +161,7 @@ test('whoever stops waiting for a silent server goes at once', async () => {
   expect(performance.now() - startMs).toBeLessThan(8000);
 });
 
-test('a server that is not there, and comes back', async () => {
+test('requests fail with ECONNREFUSED while the server is down, and succeed after it restarts', async () => {
   const { port } = proxy;
   await proxy.stop();
   await expect(store.create('x', chunksOf('text'), call)).rejects.toThrow(/ECONNREFUSED/);
@@ -170,7 +170,7 @@ test('a server that is not there, and comes back', async () => {
   expect(await store.create('x', chunksOf('text'), call)).toBe(true);
 });
 
-test('a download that breaks, or stands still, goes on where it was', async () => {
+test('an interrupted or stalled download resumes at its offset', async () => {
   await becomeImpatient();
   const bytes = randomBytes(3_000_000);
   await store.create('x', chunksOf(bytes), call);
@@ -180,7 +180,7 @@ test('a download that breaks, or stands still, goes on where it was', async () =
   expect(faults).toEqual([]);
 });
 
-test('a download that breaks again and again is an error, and no shorter object', async () => {
+test('a download that is interrupted repeatedly fails instead of returning a truncated object', async () => {
   await store.create('x', chunksOf(randomBytes(1000)), call);
   let cutAfter = 100;
   proxy.handler = async (passing) => {
@@ -191,16 +191,12 @@ test('a download that breaks again and again is an error, and no shorter object'
   await expect(bytesOf(store, 'x')).rejects.toThrow(`${placeOf(url)}/x: `);
 });
 
-// A signature covers the address, which is changed here.
-test.skipIf(checksSignatures)('pages that are empty, or come again, or without an end', async () => {
+// This test changes the URL, which the signature covers.
+test.skipIf(checksSignatures)('a listing tolerates empty and repeated pages, and fails on endless pagination', async () => {
   const names = ['first', ...Array.from({ length: 5 }, (_, i) => `name-${i}`)];
   for (const name of names.slice(1)) await store.create(name, chunksOf('x'), call);
-  /** Three names behind `after`, and the word that more follow, with the token `next`. */
-  const page = async (
-    { url: asked, forward }: PassingRequest,
-    after: string,
-    next?: string,
-  ): Promise<ProxyResponse> => {
+  /** A truncated page of the three names after `after`, with the continuation token `next`. */
+  const page = async ({ url: asked, forward }: PassingRequest, after: string, next?: string): Promise<ProxyResponse> => {
     const from = `${new URL(url).pathname.slice(1)}/${after}`;
     const answer = await forward({
       url: `${asked.replace(/&?continuation-token=[^&]*/, '')}&max-keys=3&start-after=${from}`,
@@ -225,7 +221,7 @@ test.skipIf(checksSignatures)('pages that are empty, or come again, or without a
   await expect(namesOf(store)).rejects.toThrow('no end');
 });
 
-test.skipIf(checksSignatures)('a server that would replace objects is refused', async () => {
+test.skipIf(checksSignatures)('a server that ignores If-None-Match, and so would overwrite objects, is refused', async () => {
   proxy.handler = (passing) => passing.forward({ without: 'if-none-match' });
   const own = await openObjectStore(url);
   for (const content of ['text', randomBytes(PART_BYTES + 1)]) {
@@ -271,7 +267,7 @@ test('a uid without a home directory can write', async () => {
   expect(await namesOf(store)).toEqual(['first', 'large']);
 });
 
-test('a bucket that is not there', async () => {
+test('reads, writes and listings on a missing bucket fail with NoSuchBucket', async () => {
   const elsewhere = await openObjectStore(url.replace('s3://', 's3://no-such-'));
   await expect(textOf(elsewhere, 'x')).rejects.toThrow('NoSuchBucket');
   await expect(elsewhere.create('x', chunksOf('text'), call)).rejects.toThrow('NoSuchBucket');
@@ -279,7 +275,7 @@ test('a bucket that is not there', async () => {
   await elsewhere.close();
 });
 
-test('kill -9 at any step of an upload: the object is whole or not there, and its parts are found later', async () => {
+test('kill -9 at any step of an upload leaves a complete object or none, and leftover parts are cleaned up later', async () => {
   const isSecondPart = ({ url: asked }: PassingRequest): boolean => asked.includes('partNumber=2');
   const steps = [
     { is: isSecondPart, isCarriedOut: true, names: [] },
@@ -302,7 +298,7 @@ test('kill -9 at any step of an upload: the object is whole or not there, and it
     expect(await uploadsIn(place)).toEqual(left);
     const settings = readS3Settings(new URL(place), process.env);
     const requests = new S3Requests(settings, await openClient(settings), SILENCE_MS);
-    // Another member may still be at it.
+    // A recent upload may belong to another member that is still running.
     await removeLeftUploads(requests, call.signal);
     expect(await uploadsIn(place)).toEqual(left);
     await removeLeftUploads(requests, call.signal, 0);
@@ -315,7 +311,7 @@ test('kill -9 at any step of an upload: the object is whole or not there, and it
   await Promise.all(runs);
 });
 
-/** The keys of uploads in parts that have not ended. */
+/** The keys of unfinished multipart uploads. */
 async function uploadsIn(place: string): Promise<string[]> {
   const settings = readS3Settings(new URL(place), process.env);
   const client = await openClient(settings);
@@ -324,12 +320,12 @@ async function uploadsIn(place: string): Promise<string[]> {
   return found.map(({ Key = '' }) => Key).filter((key) => key.startsWith(settings.prefix));
 }
 
-/** As messages name it. */
+/** The destination as it appears in error messages. */
 function placeOf(text: string): string {
   return text.replace(/\?.*/, '');
 }
 
-/** Only the first of these requests meets with it. */
+/** Applies `fault` only to the first matching request. */
 function atFirst(is: (passing: PassingRequest) => boolean, fault: Handler): Handler {
   let isOver = false;
   return (passing) => {

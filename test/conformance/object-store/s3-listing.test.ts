@@ -119,12 +119,12 @@ test.each(['SeaweedFS 30GB 4.18', 'nginx'])('objects behind pages of delete mark
   expect(progressReports).toBe(mock.seen.length);
 });
 
-test('a correct store is not made to list its delete markers', async () => {
+test('a correct store is listed without paging through all its delete markers', async () => {
   expect(await listed({ server: 'MinIO', dropsTails: false })).toEqual(LIVE);
   expect(mock.seen.filter((request) => request.includes('versions'))).toHaveLength(4);
 });
 
-test('Amazon S3 gets no extra requests', async () => {
+test('a listing on Amazon S3 needs no extra verification requests', async () => {
   expect(await listed({ server: 'AmazonS3', dropsTails: false })).toEqual(LIVE);
   expect(mock.seen).toHaveLength(1);
 });
@@ -153,6 +153,6 @@ test('an unversioned SeaweedFS bucket needs no permission for versions', async (
 test.each([
   ['InternalError', refusal(500, 'InternalError')],
   ['no end', xml('ListVersionsResult', '<IsTruncated>true</IsTruncated><NextKeyMarker>same</NextKeyMarker>')],
-])('a verification that fails (%s) yields no short listing', async (message, versions) => {
+])('a listing whose verification fails (%s) throws instead of returning too few objects', async (message, versions) => {
   await expect(listed({ server: 'nginx', dropsTails: true, versions })).rejects.toThrow(message);
 });

@@ -9,8 +9,8 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-objectStoreSuite('a bucket', () => {
+objectStoreSuite('S3 bucket', () => {
   const url = newS3Url(server.port);
-  // It goes with the server.
+  // The bucket is removed together with the server.
   return Promise.resolve({ open: () => openObjectStore(url), remove: () => Promise.resolve() });
 });

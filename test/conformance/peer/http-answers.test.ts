@@ -1,4 +1,4 @@
-/** The peer port answers what a real etcd's answers, to good requests and to bad ones. */
+/** The peer port returns the same responses as etcd's, for valid and invalid requests. */
 import http, { type IncomingHttpHeaders } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdError } from '#core/base/etcd-error.ts';
@@ -49,7 +49,7 @@ function ask(base: string, { method = 'GET', path, headers = {}, body = '' }: As
   });
 }
 
-/** The headers that mean something. */
+/** The status, the body and the significant headers. */
 function meaning({ status, body, headers }: Told): Record<string, unknown> {
   const names = ['content-type', 'x-content-type-options', 'allow', 'x-etcd-cluster-id', 'x-server-version'];
   const kept = Object.fromEntries(names.map((name) => [name, headers[name]]));
@@ -60,7 +60,7 @@ function meaning({ status, body, headers }: Told): Record<string, unknown> {
   };
 }
 
-/** Knows what the real etcd knows. */
+/** A peer handler with the same cluster state as the etcd member. */
 class Twin extends RecordingHandler {
   memberList: readonly Member[] = [];
   known: PeerVersions = { server: '', cluster: undefined, storage: undefined };
@@ -83,7 +83,7 @@ class Twin extends RecordingHandler {
   }
 }
 
-describe.skipIf(!available)('answers of the peer port', () => {
+describe.skipIf(!available)('the peer port returns the same HTTP response as etcd', () => {
   let etcd: ServerProcess;
   let theirs: string;
   let ours: TestNode;
@@ -126,81 +126,81 @@ describe.skipIf(!available)('answers of the peer port', () => {
     return Buffer.concat([head, body]);
   };
 
-  /** Made when the test runs: the ids are known only then. */
+  /** Built lazily, because the IDs are only known at run time. */
   const asks: Record<string, () => Ask> = {
     members: () => ({ path: '/members' }),
-    'members by POST': () => ({ path: '/members', method: 'POST' }),
-    'members with a slash': () => ({ path: '/members/' }),
-    'promote an unknown member': () => ({ path: '/members/promote/12', method: 'POST' }),
-    'promote a voter': () => ({ path: `/members/promote/${id}`, method: 'POST' }),
-    'promote what is no number': () => ({ path: '/members/promote/xyz', method: 'POST' }),
-    'promote by GET': () => ({ path: '/members/promote/12' }),
-    'hash without a body': () => ({ path: '/members/hashkv' }),
-    'hash of another cluster': () => ({
+    'POST /members': () => ({ path: '/members', method: 'POST' }),
+    'GET /members/ with a trailing slash': () => ({ path: '/members/' }),
+    'promoting an unknown member': () => ({ path: '/members/promote/12', method: 'POST' }),
+    'promoting a voter': () => ({ path: `/members/promote/${id}`, method: 'POST' }),
+    'promoting a non-numeric member ID': () => ({ path: '/members/promote/xyz', method: 'POST' }),
+    'GET /members/promote': () => ({ path: '/members/promote/12' }),
+    '/members/hashkv without a body': () => ({ path: '/members/hashkv' }),
+    "/members/hashkv with another cluster's ID": () => ({
       path: '/members/hashkv',
       headers: { 'X-Etcd-Cluster-ID': '7' },
       body: '{"revision":0}',
     }),
-    'hash by POST': () => ({ path: '/members/hashkv', method: 'POST' }),
-    'version by POST': () => ({ path: '/version', method: 'POST' }),
-    'downgrade enabled': () => ({ path: '/downgrade/enabled' }),
-    'downgrade enabled by POST': () => ({ path: '/downgrade/enabled', method: 'POST' }),
+    'POST /members/hashkv': () => ({ path: '/members/hashkv', method: 'POST' }),
+    'POST /version': () => ({ path: '/version', method: 'POST' }),
+    'GET /downgrade/enabled': () => ({ path: '/downgrade/enabled' }),
+    'POST /downgrade/enabled': () => ({ path: '/downgrade/enabled', method: 'POST' }),
     probe: () => ({ path: '/raft/probing' }),
-    'probe by POST': () => ({ path: '/raft/probing', method: 'POST' }),
-    'raft by GET': () => ({ path: '/raft' }),
-    'raft without headers': () => ({ path: '/raft', method: 'POST' }),
-    'raft of another cluster': () => ({
+    'POST /raft/probing': () => ({ path: '/raft/probing', method: 'POST' }),
+    'GET /raft': () => ({ path: '/raft' }),
+    'POST /raft without peer headers': () => ({ path: '/raft', method: 'POST' }),
+    "POST /raft with another cluster's ID": () => ({
       path: '/raft',
       method: 'POST',
       headers: { ...good, 'X-Etcd-Cluster-ID': 'abc' },
       body: message,
     }),
-    'raft that needs a newer member': () => ({
+    'POST /raft that requires a newer version': () => ({
       path: '/raft',
       method: 'POST',
       headers: { ...good, 'X-Min-Cluster-Version': '4.0.0' },
       body: message,
     }),
-    'raft with garbage': () => ({ path: '/raft', method: 'POST', headers: good, body: 'garbage' }),
-    'below raft': () => ({ path: '/raft/' }),
-    'unknown path below raft': () => ({ path: '/raft/foo' }),
-    'stream without headers': () => ({ path: '/raft/stream/message/1' }),
-    'stream by POST': () => ({ path: '/raft/stream/message/1', method: 'POST', headers: good }),
-    'stream without an id': () => ({ path: '/raft/stream/', headers: good }),
-    'stream of an unknown kind': () => ({ path: '/raft/stream/foo/1', headers: good }),
-    'stream of what is no id': () => ({ path: '/raft/stream/msgapp/zz', headers: good }),
-    'stream of an unknown sender': () => ({ path: '/raft/stream/msgapp/1', headers: good }),
-    'stream of an unknown sender to another': () => ({
+    'POST /raft with an invalid body': () => ({ path: '/raft', method: 'POST', headers: good, body: 'garbage' }),
+    'GET /raft/ with a trailing slash': () => ({ path: '/raft/' }),
+    'an unknown path under /raft': () => ({ path: '/raft/foo' }),
+    'a Raft stream request without peer headers': () => ({ path: '/raft/stream/message/1' }),
+    'a Raft stream request with POST': () => ({ path: '/raft/stream/message/1', method: 'POST', headers: good }),
+    'a Raft stream request without a member ID': () => ({ path: '/raft/stream/', headers: good }),
+    'a Raft stream request of an unknown stream type': () => ({ path: '/raft/stream/foo/1', headers: good }),
+    'a Raft stream request with an invalid member ID': () => ({ path: '/raft/stream/msgapp/zz', headers: good }),
+    'a Raft stream request from an unknown member': () => ({ path: '/raft/stream/msgapp/1', headers: good }),
+    'a Raft stream request from an unknown member with a wrong recipient': () => ({
       path: '/raft/stream/message/1',
       headers: { ...good, 'X-Raft-To': '2' },
     }),
-    'stream of an old version': () => ({
+    'a Raft stream request from an old version': () => ({
       path: '/raft/stream/message/1',
       headers: { ...good, 'X-Server-Version': '2.3.8' },
     }),
-    'stream without a cluster': () => ({ path: '/raft/stream/message/1', headers: without('X-Etcd-Cluster-ID') }),
-    'stream without a minimum version': () => ({
+    'a Raft stream request without a cluster ID': () => ({ path: '/raft/stream/message/1', headers: without('X-Etcd-Cluster-ID') }),
+    'a Raft stream request without a minimum cluster version': () => ({
       path: '/raft/stream/message/1',
       headers: without('X-Min-Cluster-Version'),
     }),
-    'snapshot by GET': () => ({ path: '/raft/snapshot' }),
-    'snapshot without headers': () => ({ path: '/raft/snapshot', method: 'POST' }),
-    'snapshot that is cut off': () => ({ path: '/raft/snapshot', method: 'POST', headers: good, body: 'abc' }),
-    'snapshot that is none': () => ({
+    'GET /raft/snapshot': () => ({ path: '/raft/snapshot' }),
+    'POST /raft/snapshot without peer headers': () => ({ path: '/raft/snapshot', method: 'POST' }),
+    'POST /raft/snapshot with a truncated body': () => ({ path: '/raft/snapshot', method: 'POST', headers: good, body: 'abc' }),
+    'POST /raft/snapshot with a message that is not a snapshot': () => ({
       path: '/raft/snapshot',
       method: 'POST',
       headers: good,
       body: sized(message.length, message),
     }),
-    'lease by GET': () => ({ path: '/leases' }),
-    'lease that is not there': () => ({
+    'GET /leases': () => ({ path: '/leases' }),
+    'renewing an unknown lease': () => ({
       path: '/leases',
       method: 'POST',
       body: encodeLeaseKeepAliveRequest({ ID: 77n }),
     }),
-    'lease with garbage': () => ({ path: '/leases', method: 'POST', body: 'zz' }),
-    'TTL by GET': () => ({ path: '/leases/internal' }),
-    'TTL of a lease that is not there': () => ({
+    'POST /leases with an invalid body': () => ({ path: '/leases', method: 'POST', body: 'zz' }),
+    'GET /leases/internal': () => ({ path: '/leases/internal' }),
+    'a TTL request for an unknown lease': () => ({
       path: '/leases/internal',
       method: 'POST',
       body: encodeLeaseInternalRequest({ leaseTimeToLiveRequest: { ID: 77n, keys: true } }),
@@ -209,13 +209,13 @@ describe.skipIf(!available)('answers of the peer port', () => {
     health: () => ({ path: '/health' }),
   };
 
-  test.for(Object.entries(asks))('%s', async ([, request]) => {
+  test.for(Object.entries(asks))('for %s', async ([, request]) => {
     const [expected, actual] = await Promise.all([ask(theirs, request()), ask(ours.url, request())]);
     expect(meaning(actual)).toEqual(meaning(expected));
     expect(expected.status).toBeGreaterThan(0);
   });
 
-  test('our calls understand etcd', async () => {
+  test("and quorate's peer client decodes etcd's member, version, hash and lease responses", async () => {
     await etcdctl(etcd.endpoint, ['put', 'a', '1']);
     const { members } = await calls.members([theirs]);
     expect(members).toMatchObject([{ id, name: 'n1', isLearner: false }]);
@@ -235,7 +235,7 @@ describe.skipIf(!available)('answers of the peer port', () => {
     const { stdout: granted } = await etcdctl(etcd.endpoint, ['lease', 'grant', '60']);
     const lease = BigInt(`0x${/lease ([0-9a-f]+) /.exec(granted)?.[1] ?? ''}`);
     expect(await calls.renewLease([theirs], lease)).toBe(60);
-    // etcd serves no batch, so these are repeated one by one.
+    // etcd has no batch endpoint, so these renewals are retried individually.
     expect(await Promise.all([1, 2, 3].map(() => calls.renewLease([theirs], lease)))).toEqual([60, 60, 60]);
     expect(await calls.leaseTimeToLive([theirs], { ID: lease, keys: true })).toMatchObject({
       ID: lease,

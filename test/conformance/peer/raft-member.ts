@@ -1,4 +1,4 @@
-/** A member that is only Raft, with its log in memory, behind the real transport: what a real etcd is given as its peer. */
+/** A Raft-only member with an in-memory log and the real transport, for use as the peer of an etcd member. */
 import { createHash } from 'node:crypto';
 import { concatBytes } from '#core/base/bytes.ts';
 import { SeededRandom } from '#core/base/random.ts';
@@ -25,16 +25,16 @@ const TICK_MS = 100;
 export const sha1 = (bytes: Uint8Array): Uint8Array => createHash('sha1').update(bytes).digest();
 
 export interface RaftMemberOptions {
-  /** Name and peer URL of every member, this one under `name`. */
+  /** The name and peer URL of every member, including this one under `name`. */
   readonly cluster: Readonly<Record<string, string>>;
   readonly name: string;
   readonly listenUrl: string;
-  /** Where this member finds the others, where that is not at their peer URLs. */
+  /** Addresses to dial instead of the other members' peer URLs. */
   readonly dial?: Readonly<Record<string, string>>;
-  /** Longer than etcd's, so that it is not this one that stands for election. */
+  /** Longer than etcd's election timeout, so that this member does not campaign. */
   readonly electionTicks?: number;
   readonly serverVersion?: string;
-  /** Joins a cluster that exists, with an empty log, instead of starting one. */
+  /** Joins an existing cluster with an empty log, instead of bootstrapping one. */
   readonly join?: { readonly id: bigint; readonly clusterId: bigint; readonly members: readonly ClusterMember[] };
 }
 
@@ -43,7 +43,7 @@ export interface SnapshotToSend {
   readonly source: OutgoingSnapshot;
 }
 
-/** What a member begins with. */
+/** A member's initial state. */
 interface Beginning {
   readonly id: bigint;
   readonly clusterId: bigint;
@@ -65,13 +65,13 @@ export class RaftMember implements PeerHandler {
   readonly id: bigint;
   readonly transport: HttpPeerTransport;
   readonly member: Member;
-  /** Everything that came in, oldest first. */
+  /** All received messages, oldest first. */
   readonly received: Message[] = [];
   readonly applied: Entry[] = [];
   readonly snapshots: { message: Message; database: Uint8Array }[] = [];
   readonly snapshotReports: { id: bigint; ok: boolean }[] = [];
   removedCalls = 0;
-  /** Makes the snapshot that a member needs; without, none is sent. */
+  /** Builds the snapshot that a follower needs. If undefined, no snapshot is sent. */
   onSnapshotDue: ((message: Message) => SnapshotToSend) | undefined;
   readonly #removed = new Set<bigint>();
   #members: readonly ClusterMember[];
@@ -118,7 +118,7 @@ export class RaftMember implements PeerHandler {
     await this.transport.stop();
   }
 
-  /** Does something with Raft, and then all that follows from it. */
+  /** Runs `action` on the Raft node, then processes the resulting output. */
   do<T>(action: (raft: Member['raft']) => T): T {
     const result = action(this.member.raft);
     if (this.#isSettling) return result;
@@ -136,7 +136,7 @@ export class RaftMember implements PeerHandler {
     return this.#payloads().flatMap((data) => decoded(data, decodeInternalRaftRequest) ?? []);
   }
 
-  /** What etcd up to 3.5 still writes in the form of its first API: what a member says of itself. */
+  /** The v2 requests with which etcd up to 3.5 publishes a member's attributes. */
   legacyRequests(): Request[] {
     const legacy = this.#payloads().filter((data) => decoded(data, decodeInternalRaftRequest) === undefined);
     return legacy.map(decodeRequest);

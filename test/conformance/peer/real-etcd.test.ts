@@ -1,6 +1,6 @@
 /**
- * A real etcd and our transport with our Raft core are the two members of one cluster: neither can commit anything without
- * the other, so whatever etcd serves has gone over this protocol, in both directions.
+ * A two-member cluster of etcd and quorate's Raft core and transport. Neither can commit without the other, so
+ * everything that etcd serves has crossed the peer protocol in both directions.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ async function until(what: string, condition: () => boolean, timeoutMs = 15_000)
   }
 }
 
-describe.skipIf(!available)('one cluster with a real etcd', () => {
+describe.skipIf(!available)("a two-member cluster of etcd and quorate's Raft", () => {
   let etcd: ServerProcess;
   let ours: RaftMember;
   let proxy: RecordingProxy;
@@ -62,7 +62,7 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     proxy?.close();
   });
 
-  /** Values of all puts to `key` that our member applied. */
+  /** The values of all puts to `key` that quorate's member applied. */
   function appliedPuts(key: string): string[] {
     const puts = ours.requests().flatMap(({ put }) => (put === undefined ? [] : [decodePutRequest(put)]));
     return puts
@@ -80,7 +80,7 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     return ours.received.filter((message) => message.type === type).length;
   }
 
-  test('our vote makes etcd the leader', () => {
+  test("etcd becomes leader with quorate's vote", () => {
     expect(received(MessageType.MsgPreVote)).toBeGreaterThan(0);
     expect(received(MessageType.MsgVote)).toBeGreaterThan(0);
     expect(received(MessageType.MsgApp)).toBeGreaterThan(0);
@@ -88,7 +88,7 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     expect(ours.member.raft.role).toBe('follower');
   });
 
-  test('what etcd commits with our acknowledgement is applied here', async () => {
+  test('quorate applies the entries that the etcd leader commits', async () => {
     for (let i = 0; i < 20; i++) {
       expect(await etcdctl(etcd.endpoint, ['put', 'theirs', `value ${i}`])).toMatchObject({ code: 0, stdout: 'OK\n' });
     }
@@ -97,23 +97,23 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     expect(ours.member.raft.status().lastIndex).toBe(ours.member.raft.appliedIndex);
   });
 
-  test('etcd lists both members and decides on a cluster version after asking ours', async () => {
+  test("etcd lists both members, and sets the cluster version after querying quorate's version", async () => {
     const { stdout } = await etcdctl(etcd.endpoint, ['member', 'list']);
     expect(stdout).toContain(ours.id.toString(16));
-    // Up to 3.5 a member's name and URLs are in the log as a request of the second API.
+    // Up to 3.5 a member's name and URLs are logged as a v2 request.
     const legacy = ours.legacyRequests().map(({ path }) => path);
     const attributes = `/0/members/${etcdId.toString(16)}/attributes`;
     if (!etcdIsAtLeast('3.6')) expect(legacy).toContain(attributes);
     else expect(ours.requests().map(({ clusterMemberAttrSet }) => clusterMemberAttrSet?.memberID)).toContain(etcdId);
     const { stdout: version } = await etcdctl(etcd.endpoint, ['endpoint', 'status', '--write-out=json']);
     expect(version).toContain(`"version":"${etcdSeries()}.`);
-    // The lower one of its own and of ours.
+    // The lower of the two members' versions.
     await until('cluster version', () => clusterVersions().at(-1) === '3.5.0');
   });
 
-  test('we take the leadership over, and etcd follows', async () => {
+  test('leadership transfers from etcd to quorate', async () => {
     ours.do((raft) => raft.transferLeader(ours.id));
-    await until('we lead', () => ours.member.raft.role === 'leader');
+    await until('quorate leads', () => ours.member.raft.role === 'leader');
     await until('etcd acknowledged', () => {
       const progress = ours.member.raft.status().progress.get(etcdId);
       return progress?.state === 'replicate' && progress.match === ours.member.raft.lastIndex;
@@ -122,18 +122,18 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     expect(stdout).toContain(`"leader":${ours.id}`);
   });
 
-  test('what we propose as the leader etcd serves', async () => {
+  test('etcd serves a write that the quorate leader proposed', async () => {
     const put = encodePutRequest({ key: utf8Encode('ours'), value: utf8Encode('from our log') });
     const data = encodeInternalRaftRequest({ header: { ID: 0x1234_5678_9abcn }, put });
     expect(ours.do((raft) => raft.propose([data]))).toBe('accepted');
     await until('applied here', () => appliedPuts('ours').length === 1);
-    // A linearizable read: etcd asks us, the leader, for the index to read at.
+    // A linearizable read: etcd requests a read index from the quorate leader.
     const { stdout } = await etcdctl(etcd.endpoint, ['get', 'ours', '--print-value-only']);
     expect(stdout).toBe('from our log\n');
     expect(received(MessageType.MsgReadIndex)).toBeGreaterThan(0);
   });
 
-  test('what etcd forwards to us is committed, small and large', async () => {
+  test('the quorate leader commits small and large proposals forwarded by etcd', async () => {
     for (let i = 0; i < 20; i++) {
       expect(await etcdctl(etcd.endpoint, ['put', 'forwarded', `value ${i}`])).toMatchObject({
         code: 0,
@@ -147,7 +147,7 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     expect(appliedPuts('large')[0]).toBe(large);
   });
 
-  test('many entries at once go over our msgapp stream', async () => {
+  test('2,000 entries proposed at once replicate to etcd over the msgapp stream', async () => {
     const puts = Array.from({ length: 2000 }, (_, i) =>
       encodeInternalRaftRequest({
         header: { ID: BigInt(0x5000_0000 + i) },
@@ -162,33 +162,33 @@ describe.skipIf(!available)('one cluster with a real etcd', () => {
     expect(stdout).toContain('"Count" : 2000');
   });
 
-  test('etcd takes the leadership back', async () => {
+  test('leadership transfers back to etcd', async () => {
     ours.do((raft) => raft.transferLeader(etcdId));
     await until('etcd leads', () => ours.member.raft.leader === etcdId && ours.member.raft.role === 'follower');
     expect(await etcdctl(etcd.endpoint, ['put', 'theirs', 'again'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     await until('applied', () => appliedPuts('theirs').at(-1) === 'again');
   });
 
-  test('after etcd crashed and came back, both go on', async () => {
+  test('replication resumes after etcd crashes and restarts', async () => {
     await etcd.kill();
-    await until('silence noticed', () => ours.transport.activeSince(etcdId) === undefined);
+    await until('the peer is reported inactive', () => ours.transport.activeSince(etcdId) === undefined);
     await etcd.restart();
     expect(await etcdctl(etcd.endpoint, ['put', 'theirs', 'after the crash'])).toMatchObject({ code: 0 });
     await until('applied', () => appliedPuts('theirs').at(-1) === 'after the crash');
     expect(ours.transport.activeSince(etcdId)).toBeDefined();
   });
 
-  test('every byte that etcd put on its streams is what our encoders write', () => {
+  test("quorate's encoders reproduce the bytes of etcd's Raft streams", () => {
     const id = ours.id.toString(16);
     const appends = expectMsgAppStream(proxy.body(`/raft/stream/msgapp/${id} `), etcdId, ours.id);
     const messages = expectMessageStream(proxy.body(`/raft/stream/message/${id} `));
-    // Puts, and the heartbeats and answers around them.
+    // The puts, plus heartbeats and responses.
     expect(appends).toBeGreaterThan(20);
     expect(messages).toBeGreaterThan(20);
   });
 
-  test('etcd answers our probes', async () => {
-    await until('a probe was answered', () => ours.transport.roundTrip(etcdId)?.isHealthy === true);
+  test("etcd responds to quorate's probes, which yields a round-trip time and a clock offset", async () => {
+    await until('a probe succeeded', () => ours.transport.roundTrip(etcdId)?.isHealthy === true);
     const roundTrip = ours.transport.roundTrip(etcdId);
     expect(roundTrip?.smoothedMs).toBeLessThan(1000);
     expect(Math.abs(roundTrip?.clockAheadMs ?? Infinity)).toBeLessThan(1000);

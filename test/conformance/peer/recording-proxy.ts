@@ -1,4 +1,4 @@
-/** A TCP proxy that keeps what the server answered on each connection. */
+/** A TCP proxy that records the server's responses on each connection. */
 import { createServer, connect, type AddressInfo, type Server } from 'node:net';
 
 export interface Recording {
@@ -35,7 +35,7 @@ export class RecordingProxy {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** The body, as far as it came, of the longest answer with status 200 to a GET of `path`. */
+  /** The body received so far of the longest 200 response to a GET of `path`. */
   body(path: string): Buffer {
     const bodies = this.recordings
       .filter(({ request }) => request.toString('latin1').startsWith(`GET ${path}`))
@@ -50,7 +50,7 @@ export class RecordingProxy {
   }
 }
 
-/** A body in HTTP's chunked coding; an incomplete chunk at the end is left out. */
+/** Decodes HTTP chunked encoding, dropping an incomplete final chunk. */
 function unchunked(bytes: Buffer): Buffer {
   const out: Buffer[] = [];
   for (let at = 0; ;) {

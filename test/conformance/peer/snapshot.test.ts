@@ -1,4 +1,4 @@
-/** Snapshots to and from a real etcd: a member that joins late, and one that our leader has to bring up. */
+/** Snapshot transfer in both directions between etcd and quorate's Raft, for members that join late. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,14 +26,14 @@ async function until(what: string, condition: () => boolean, timeoutMs = 15_000)
   }
 }
 
-/** A node of etcd's first store, as it dumps itself. */
+/** A node in the JSON dump of etcd's v2 store. */
 interface StoreNode {
   readonly Path: string;
   readonly Value: string;
   readonly Children: Record<string, StoreNode> | null;
 }
 
-/** The dump of the first store, which tells etcd up to 3.6 who the members are, with one more member. */
+/** Adds a member to a dump of the v2 store, from which etcd up to 3.6 reads the membership. */
 function withMember(dump: Uint8Array, id: bigint, peerUrl: string): Uint8Array {
   const store = JSON.parse(Buffer.from(dump).toString('utf8')) as { Root: StoreNode };
   const members = store.Root.Children?.['0']?.Children?.['members'];
@@ -58,7 +58,7 @@ function sourceOf(bytes: Uint8Array, onDone: (ok: boolean) => void): OutgoingSna
   return { sizeBytes: bytes.length, chunks, done: onDone };
 }
 
-describe.skipIf(!available)('snapshots', () => {
+describe.skipIf(!available)('snapshot transfer and member removal with etcd', () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-peer-snapshot-'));
   const servers: ServerProcess[] = [];
   const calls = new HttpPeerCalls({ clock: new NodeClock() });
@@ -73,7 +73,7 @@ describe.skipIf(!available)('snapshots', () => {
     rmSync(dir, { recursive: true });
   });
 
-  test('a real etcd brings our empty member up with a snapshot', async () => {
+  test('an etcd leader sends a snapshot to an empty quorate member', async () => {
     const first = await startEtcd({
       flags: ['--snapshot-count=10', '--experimental-snapshot-catchup-entries=5', '--strict-reconfig-check=false'],
     });
@@ -101,7 +101,7 @@ describe.skipIf(!available)('snapshots', () => {
     expect(put).toMatchObject({ code: 0, stdout: 'OK\n' });
   });
 
-  test('our leader brings an empty etcd up with a snapshot', async () => {
+  test('a quorate leader sends a snapshot to an empty etcd member', async () => {
     const first = servers[0] as ServerProcess;
     const port = await freePort();
     const peerUrl = `http://127.0.0.1:${port}`;
@@ -109,7 +109,7 @@ describe.skipIf(!available)('snapshots', () => {
     await until('member added', () => ours.members().some(({ peerURLs }) => peerURLs.includes(peerUrl)));
     thirdId = ours.members().find(({ peerURLs }) => peerURLs.includes(peerUrl))?.id ?? 0n;
     ours.do((raft) => raft.transferLeader(ours.id));
-    await until('we lead', () => ours.member.raft.role === 'leader');
+    await until('quorate leads', () => ours.member.raft.role === 'leader');
     expect(await etcdctl(first.endpoint, ['put', 'last', 'before the snapshot'])).toMatchObject({ code: 0 });
 
     const { raft } = ours.member;
@@ -146,16 +146,16 @@ describe.skipIf(!available)('snapshots', () => {
     expect(ours.member.raft.role).toBe('leader');
   });
 
-  test('an etcd that is removed learns it from us, and ends', async () => {
+  test('a removed etcd member learns of its removal from quorate and exits', async () => {
     const [first, third] = servers as [ServerProcess, ServerProcess];
     const id = thirdId;
     const removed = await etcdctl(first.endpoint, ['member', 'remove', id.toString(16)]);
     expect(removed.stdout).toContain('removed from cluster');
-    await until('it ended', () => !third.running);
+    await until('the removed member exited', () => !third.running);
     expect(third.logTail()).toContain('the member has been permanently removed from the cluster');
   });
 
-  test('when ours is removed, etcd tells us', async () => {
+  test('a removed quorate member learns of its removal from etcd', async () => {
     const [first] = servers as [ServerProcess];
     const other = ours.members().find(({ id }) => id !== ours.id)?.id ?? 0n;
     ours.do((raft) => raft.transferLeader(other));
@@ -163,7 +163,7 @@ describe.skipIf(!available)('snapshots', () => {
     expect(ours.removedCalls).toBe(0);
     const removed = await etcdctl(first.endpoint, ['member', 'remove', ours.id.toString(16)]);
     expect(removed.stdout).toContain('removed from cluster');
-    await until('we were told', () => ours.removedCalls > 0);
+    await until('the removal was reported', () => ours.removedCalls > 0);
     expect(await etcdctl(first.endpoint, ['put', 'alone', 'again'])).toMatchObject({ code: 0 });
   });
 });

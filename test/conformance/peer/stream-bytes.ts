@@ -1,4 +1,4 @@
-/** Compares bytes that a real etcd put on a stream with what our encoders make of the same messages. */
+/** Compares the bytes of etcd's Raft streams with quorate's encoding of the same messages. */
 import { expect } from 'vitest';
 import { MessageType, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from '#core/gen/raftpb.ts';
 import { FrameBuffer } from '#adapters/peer/codec/frame-buffer.ts';
@@ -6,14 +6,14 @@ import { MessageDecoder, MessageEncoder } from '#adapters/peer/codec/message-cod
 import { etcdBinDir, etcdIsAtLeast } from '../../support/real-etcd.ts';
 import { MsgAppDecoder, MsgAppEncoder } from '#adapters/peer/codec/msgapp-codec.ts';
 
-/** etcd up to 3.5 does not know Message.vote, which 3.6 and we write always: this is all that differs. */
+/** The only difference: etcd 3.6 and quorate always write Message.vote, which etcd 3.5 lacks. */
 const noVote = (): Buffer => (!etcdIsAtLeast('3.6') ? Buffer.of(0x68, 0x00) : Buffer.alloc(0));
 
-/** Since 3.7 etcd does not write fields that are zero, so that only the meaning can be compared. */
+/** Since 3.7 etcd omits zero fields, so only the decoded messages can be compared. */
 const LEAVES_OUT_ZEROS = etcdBinDir() !== undefined && etcdIsAtLeast('3.7');
-if (LEAVES_OUT_ZEROS) console.info('skipped: equal bytes on streams: since 3.7 etcd leaves out what is zero');
+if (LEAVES_OUT_ZEROS) console.info('skipped: byte-level comparison of streams: since 3.7 etcd omits zero fields');
 
-/** One frame of a msgapp stream, split the slow way. */
+/** One frame of a msgapp stream, from a naive reference parser. */
 interface Frame {
   readonly type: number;
   /** Entries, or one message. */
@@ -21,7 +21,7 @@ interface Frame {
   readonly commit: bigint | undefined;
 }
 
-/** Returns how many frames there were, without heartbeats. */
+/** Returns the number of frames, excluding heartbeats. */
 export function expectMsgAppStream(bytes: Buffer, from: bigint, to: bigint): number {
   const theirs = splitMsgApp(bytes).filter(({ type }) => type !== 0);
   const encoder = new MsgAppEncoder();
@@ -46,7 +46,7 @@ export function expectMsgAppStream(bytes: Buffer, from: bigint, to: bigint): num
   return ours.length;
 }
 
-/** Returns how many messages there were, without link heartbeats. */
+/** Returns the number of messages, excluding link heartbeats. */
 export function expectMessageStream(bytes: Buffer): number {
   const theirs = splitMessages(bytes);
   const encoder = new MessageEncoder();

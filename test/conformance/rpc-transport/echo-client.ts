@@ -1,4 +1,4 @@
-/** The npm gRPC client with encoded messages in and out. */
+/** A grpc-js client that sends and receives encoded messages. */
 
 import * as grpc from '@grpc/grpc-js';
 
@@ -34,7 +34,7 @@ export class EchoClient {
     this.grpc.close();
   }
 
-  /** Never rejects: the status is part of the answer. */
+  /** Never rejects: the result includes the status. */
   unary(method: string, request: Uint8Array, options: CallOptions = {}): Promise<Answer> {
     return new Promise((resolve) => {
       const path = method.startsWith('/') ? method : `/t.Echo/${method}`;
@@ -72,7 +72,7 @@ export class EchoClient {
   }
 }
 
-/** Everything that comes until the end. */
+/** Collects all messages and the final status of a stream. */
 export function collect(
   call: grpc.ClientReadableStream<Buffer> | grpc.ClientDuplexStream<Uint8Array, Buffer>,
 ): Promise<Answer> {

@@ -28,9 +28,9 @@ export interface EchoServer {
   readonly dispatcher: Dispatcher;
   readonly registry: MetricRegistry;
   readonly logged: { message: string; fields: Record<string, unknown> | undefined }[];
-  /** Paths of calls whose handler was told of a cancellation. */
+  /** The paths of calls whose handler was notified of a cancellation. */
   readonly cancelled: string[];
-  /** What the handlers of /t.Echo/Hold and streams have been called with. */
+  /** The contexts passed to /t.Echo/Hold and to the stream handlers. */
   readonly contexts: RpcContext[];
   /** Streams of /t.Echo/Stall and /t.Echo/Paused, in the order they opened. */
   readonly streams: StreamCall[];
@@ -44,7 +44,7 @@ export interface EchoServer {
 
 export interface EchoServerOptions extends Partial<TransportOptions> {
   readonly address?: ListenAddress;
-  /** HTTP/2 carries plain HTTP, too. */
+  /** Also serve plain HTTP over HTTP/2. */
   readonly hasHttp?: boolean;
 }
 
@@ -124,7 +124,7 @@ function addUnary(registry: ServiceRegistry, state: EchoState): void {
 
 function addStreams(registry: ServiceRegistry, state: EchoState): void {
   registry
-    // The request: how many messages, of how many bytes.
+    // The request contains the number of messages and their size.
     .serverStream('/t.Echo/Count', (call, request) => {
       const view = new DataView(request.buffer, request.byteOffset);
       const message = new Uint8Array(Math.min(view.getUint32(4), 2_000_000));

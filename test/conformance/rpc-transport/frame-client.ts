@@ -1,4 +1,4 @@
-/** An HTTP/2 client that sends whatever frames a test wants. */
+/** An HTTP/2 client that sends arbitrary frames. */
 
 import net from 'node:net';
 import { vi } from 'vitest';
@@ -6,7 +6,7 @@ import { type Frame, PREFACE, F, T, frame, settings } from '../../support/h2-fra
 
 export * from '../../support/h2-frames.ts';
 
-/** For what comes at once, but from a busy machine. */
+/** The timeout for frames that are due immediately, with a margin for a busy machine. */
 const WAIT_MS = 15_000;
 
 export class FrameClient {
@@ -23,7 +23,7 @@ export class FrameClient {
     socket.on('close', () => (this.isClosed = true));
   }
 
-  /** Connected, and unless `greeting` says otherwise with preface and SETTINGS sent. */
+  /** Connects, and sends the preface and SETTINGS unless `greeting` replaces them. */
   static async connect(
     port: number,
     greeting: Uint8Array = Buffer.concat([PREFACE, settings()]),
@@ -39,7 +39,7 @@ export class FrameClient {
     if (!this.socket.destroyed) this.socket.write(Buffer.concat(frames));
   }
 
-  /** The first frame that fits, waiting for it. */
+  /** Waits for the first matching frame. */
   async find(fits: (frame: Frame) => boolean): Promise<Frame> {
     return vi.waitFor(
       () => {
@@ -51,7 +51,7 @@ export class FrameClient {
     );
   }
 
-  /** Error code and debug text of GOAWAY, and waits for the end of the connection. */
+  /** Waits for the connection to close, and returns the error code and debug text of its GOAWAY. */
   async goaway(): Promise<[number, string]> {
     const { payload } = await this.find(({ type }) => type === T.Goaway);
     await vi.waitFor(
@@ -68,7 +68,7 @@ export class FrameClient {
     return found.payload.readUInt32BE(0);
   }
 
-  /** The end of a stream's answer: its frame with END_STREAM. */
+  /** Waits for the stream's END_STREAM frame. */
   async end(streamId: number): Promise<Frame> {
     return this.find(
       ({ type, flags, streamId: id }) => id === streamId && type <= T.Headers && (flags & F.EndStream) !== 0,
@@ -82,13 +82,13 @@ export class FrameClient {
     );
   }
 
-  /** How many, without putting them together. */
+  /** The length of `body()`, without concatenating the frames. */
   bodyBytes(streamId: number): number {
     const frames = this.frames.filter(({ type, streamId: id }) => type === T.Data && id === streamId);
     return frames.reduce((sum, { payload }) => sum + payload.length, 0);
   }
 
-  /** A PING and its answer: everything sent before has been looked at. */
+  /** A PING round trip, after which the server has processed all earlier frames. */
   async sync(): Promise<void> {
     const opaque = Buffer.alloc(8);
     opaque.writeDoubleBE(performance.now());

@@ -1,4 +1,4 @@
-/** Answers in blocks of frames, which several streams send from the same memory, over real sockets and to nghttp2. */
+/** Pre-framed responses that several streams send from one shared buffer, tested over real sockets against nghttp2. */
 import { once } from 'node:events';
 import http2 from 'node:http2';
 import net, { type AddressInfo, type Socket } from 'node:net';
@@ -21,7 +21,7 @@ const WIDE = 2 ** 30;
 const certificates = new CertificateFolder();
 afterAll(() => certificates.remove());
 
-/** A transport whose calls the test answers. */
+/** A transport whose calls the test responds to. */
 async function startRig(isTls: boolean) {
   const calls: TransportCall[] = [];
   const receiver = { heldBytes: 0, message() {}, halfClosed() {}, reset() {}, drained() {} };
@@ -46,7 +46,7 @@ async function startRig(isTls: boolean) {
     session.setLocalWindowSize(WIDE);
     return session;
   };
-  /** Resolves with the calls once so many are open. */
+  /** Resolves with the calls once `count` are open. */
   const opened = async (count: number): Promise<TransportCall[]> => {
     await vi.waitFor(() => expect(calls).toHaveLength(count), { timeout: 15_000, interval: 2 });
     return calls.splice(0);
@@ -54,7 +54,7 @@ async function startRig(isTls: boolean) {
   return { connect, opened, held };
 }
 
-/** Answers all calls with one message. Its memory is written over as soon as it is given back. */
+/** Responds to all calls with one message, whose buffer is overwritten as soon as it is released. */
 function answerAll(calls: readonly TransportCall[], bytes: number) {
   const writer = new BlockWriter(POOL);
   const field = Uint8Array.from({ length: 1009 }, (_, at) => at % 251);
@@ -73,8 +73,8 @@ function answerAll(calls: readonly TransportCall[], bytes: number) {
   return answer;
 }
 
-describe.each([false, true])('blocks of frames, over TLS: %s', (isTls) => {
-  it('reach every stream whole, whatever its number and its window, and are given back', async () => {
+describe.each([false, true])('a response buffer shared by several HTTP/2 streams (TLS: %s)', (isTls) => {
+  it('reaches every stream intact for any stream ID and window size, and is then released', async () => {
     const writeBlock = vi.spyOn(FrameWriter.prototype, 'writeBlock');
     onTestFinished(() => writeBlock.mockRestore());
     const random = new SeededRandom(isTls ? 1 : 2);
@@ -94,7 +94,7 @@ describe.each([false, true])('blocks of frames, over TLS: %s', (isTls) => {
     for (const session of sessions) session.destroy();
   });
 
-  it('reach the others when a client goes away or cancels in the middle', async () => {
+  it('reaches the remaining client intact when others disconnect or cancel midway', async () => {
     const { connect, opened } = await startRig(isTls);
     const sessions = await Promise.all([WIDE, WIDE, WIDE].map(connect));
     const [leaving, cancelling, staying] = sessions.map((session) => openCall(session, '/t/List').end());
@@ -106,7 +106,7 @@ describe.each([false, true])('blocks of frames, over TLS: %s', (isTls) => {
     for (const session of sessions) session.destroy();
   });
 
-  it('count whole while a client leaves their last bytes unread', async () => {
+  it('counts in full against the memory budget while a client has not read its last bytes', async () => {
     const { connect, opened, held } = await startRig(isTls);
     const session = await connect(0);
     const stream = openCall(session, '/t/List').end();

@@ -1,4 +1,4 @@
-/** The h2 transport against other people's HTTP/2: Node's client (nghttp2) with unusual settings, and h2load. */
+/** The h2 transport against independent HTTP/2 clients: Node's (nghttp2) with unusual settings, and h2load. */
 
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { startEchoServer, uint32s } from './echo-server.ts';
 import type { EchoServer } from './echo-server.ts';
 import { answerOf, grpcFrame, openCall, post } from './raw-http2.ts';
 
-describe('h2 transport with nghttp2 on the other side', () => {
+describe('h2 transport with an nghttp2 client', () => {
   let server: EchoServer;
   beforeEach(async () => {
     server = await startEchoServer((options) => new H2Transport(options));
@@ -25,7 +25,7 @@ describe('h2 transport with nghttp2 on the other side', () => {
     http2.connect(`http://127.0.0.1:${server.port}`, options);
 
   it.each([0, 60, 1000, 4096, 65_536])(
-    'keeps header compression in step with a table of %i bytes',
+    'keeps HPACK state in sync with a header table of %i bytes',
     async (headerTableSize) => {
       const session = open({ settings: { headerTableSize } });
       for (let i = 0; i < 30; i++) {
@@ -39,7 +39,7 @@ describe('h2 transport with nghttp2 on the other side', () => {
     },
   );
 
-  it('decodes whatever headers nghttp2 encodes: indexed, evicted, Huffman or not', async () => {
+  it('decodes random headers from nghttp2, whether indexed, evicted or Huffman-coded', async () => {
     const random = new SeededRandom(21);
     const session = open();
     const alphabet = 'abcdefghijklmnopqrstuvwxyz0123456789-_ ~!"#$%&\'()*+,./:;<=>?@[]^`{|}\\ABCXYZ\u00e9\u00ff\u0080';
@@ -63,7 +63,7 @@ describe('h2 transport with nghttp2 on the other side', () => {
     session.destroy();
   });
 
-  it.each([1, 100, 16_383, 1_000_000])('streams through a window of %i bytes', async (initialWindowSize) => {
+  it.each([1, 100, 16_383, 1_000_000])('delivers a complete stream through a flow-control window of %i bytes', async (initialWindowSize) => {
     const session = open({ settings: { initialWindowSize } });
     const messages = initialWindowSize === 1 ? 5 : 50;
     const bytes = initialWindowSize === 1 ? 20 : 5000;
@@ -73,7 +73,7 @@ describe('h2 transport with nghttp2 on the other side', () => {
     session.destroy();
   });
 
-  it('serves many streams in parallel, large both ways', async () => {
+  it('serves 30 parallel streams with large requests and responses', async () => {
     const session = open({ maxSessionMemory: 200 });
     const big = Buffer.alloc(700_000, 'x');
     const answers = await Promise.all(Array.from({ length: 30 }, () => post(session, '/t.Echo/Now', grpcFrame(big))));
@@ -81,7 +81,7 @@ describe('h2 transport with nghttp2 on the other side', () => {
     session.destroy();
   });
 
-  it('takes calls that are cancelled at any moment', async () => {
+  it('keeps serving and leaks no stream when calls are cancelled at random points', async () => {
     const random = new SeededRandom(4);
     const session = open();
     for (let i = 0; i < 300; i++) {

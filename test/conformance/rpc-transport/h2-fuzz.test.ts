@@ -1,4 +1,4 @@
-/** Clients that send nearly right and quite wrong frames must not harm the server or its other clients. */
+/** Clients that send slightly or entirely malformed frames must not harm the server or its other clients. */
 
 import { randomInt } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
@@ -35,7 +35,7 @@ class Fuzzer {
     this.#random = random;
   }
 
-  /** What one connection sends. */
+  /** The bytes that one connection sends. */
   session(): Buffer[] {
     this.#nextStream = 1;
     const out = [this.#chance(20) ? this.#bytes(24) : PREFACE];

@@ -34,7 +34,7 @@ async function connect(requestBytes = 0) {
 }
 
 describe('a connection above the memory budget', () => {
-  it('may pause in a large response until another client has waited 2 s', async () => {
+  it('with an unread large response is evicted only after another client has waited 2 s', async () => {
     const { clock, held, calls, send, evictions } = await connect();
     await send(headers(1), data(1));
     calls[0]?.sendUnary(new BufferList([Buffer.alloc(10 * BUDGET_BYTES)], true));
@@ -45,7 +45,7 @@ describe('a connection above the memory budget', () => {
     expect([held.total, evictions()]).toEqual([0, 1]);
   });
 
-  it('waits for the server only once it has ended its request', async () => {
+  it('has its request bytes attributed to the client until the request is complete', async () => {
     const { held, send } = await connect(2 * BUDGET_BYTES);
     await send(headers(1));
     await send(data(1, Buffer.alloc(5), 0), headers(3));
@@ -54,7 +54,7 @@ describe('a connection above the memory budget', () => {
     expect(held.total - held.clientBytes).toBe(2 * BUDGET_BYTES);
   });
 
-  it('is kept while it uploads a request, and closed at the ceiling once it stops', async () => {
+  it('is kept while it uploads a request, and closed at the hard memory limit once it stalls', async () => {
     const { clock, send, evictions } = await connect();
     const prefix = Buffer.of(0, 0, 0x0f, 0, 0);
     await send(headers(1), data(1, prefix, 0));
@@ -69,7 +69,7 @@ describe('a connection above the memory budget', () => {
     expect(evictions()).toBe(1);
   });
 
-  it('is closed at the ceiling although it keeps sending headers in CONTINUATION frames', async () => {
+  it('is closed at the hard memory limit although it keeps sending CONTINUATION frames', async () => {
     const { clock, send, evictions } = await connect();
     const large = field('x-large', 'x'.repeat(16_000));
     for (let id = 1; id < 40 && evictions() === 0; id += 2) {

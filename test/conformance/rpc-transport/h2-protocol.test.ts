@@ -1,4 +1,4 @@
-/** RFC 9113 by the frame: what the h2 transport must answer to each way a client can be right or wrong. */
+/** RFC 9113 at frame level: the h2 transport's reaction to valid and invalid client behaviour. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -23,7 +23,7 @@ import {
   uint32,
 } from './frame-client.ts';
 
-describe('h2 transport, frame by frame', () => {
+describe('h2 transport at frame level', () => {
   let server: EchoServer;
   const clients: FrameClient[] = [];
 
@@ -36,13 +36,13 @@ describe('h2 transport, frame by frame', () => {
     clients.push(client);
     return client;
   };
-  /** The connection's error code after these frames. */
+  /** The connection's GOAWAY error code after these frames. */
   const goawayAfter = async (...frames: Uint8Array[]): Promise<number> => {
     const client = await connect();
     client.send(...frames);
     return (await client.goaway())[0];
   };
-  /** The error code of the stream after these frames; the connection must live on. */
+  /** The stream's RST_STREAM code after these frames. The connection must stay open. */
   const rstAfter = async (streamId: number, ...frames: Uint8Array[]): Promise<number> => {
     const client = await connect();
     client.send(...frames);
@@ -62,8 +62,8 @@ describe('h2 transport, frame by frame', () => {
     if (bugs.length > 0) throw new Error(JSON.stringify(bugs));
   });
 
-  describe('the start', () => {
-    it('sends SETTINGS first and acknowledges ours', async () => {
+  describe('connection setup', () => {
+    it("sends SETTINGS first and acknowledges the client's", async () => {
       const client = await connect();
       await client.find(({ type, flags }) => type === T.Settings && flags === F.Ack);
       expect(client.frames[0]).toMatchObject({ type: T.Settings, flags: 0, streamId: 0 });
@@ -76,7 +76,7 @@ describe('h2 transport, frame by frame', () => {
       expect((await eager.goaway())[0]).toBe(E.Protocol);
     });
 
-    it('refuses SETTINGS that are wrong', async () => {
+    it('refuses invalid SETTINGS', async () => {
       expect(await goawayAfter(frame(T.Settings, 0, 1))).toBe(E.Protocol);
       expect(await goawayAfter(frame(T.Settings, F.Ack, 0, [0]))).toBe(E.FrameSize);
       expect(await goawayAfter(frame(T.Settings, 0, 0, [0, 0, 0]))).toBe(E.FrameSize);
@@ -86,7 +86,7 @@ describe('h2 transport, frame by frame', () => {
       expect(await goawayAfter(settings([5, 0x1_000_000]))).toBe(E.Protocol);
     });
 
-    it('ignores settings and frame types it does not know', async () => {
+    it('ignores unknown settings and frame types', async () => {
       const client = await connect();
       client.send(settings([0xff, 1]), frame(0xee, 0xff, 0, [1, 2, 3]), frame(0x16, 0, 77, [1]), headers(1), data(1));
       await client.end(1);
@@ -95,7 +95,7 @@ describe('h2 transport, frame by frame', () => {
   });
 
   describe('frames', () => {
-    it('takes padding and priority', async () => {
+    it('accepts padding and priority fields', async () => {
       const client = await connect();
       const padded = Buffer.concat([Buffer.from([3, 0, 0, 0, 0, 200]), block(), Buffer.alloc(3)]);
       client.send(headers(1, padded, F.EndHeaders | F.Padded | F.Priority));
@@ -106,7 +106,7 @@ describe('h2 transport, frame by frame', () => {
       await client.end(5);
     });
 
-    it('refuses padding that does not fit', async () => {
+    it('refuses padding longer than the frame', async () => {
       expect(await goawayAfter(headers(1), data(1, Buffer.from([8, 1, 2]), F.Padded))).toBe(E.Protocol);
       expect(await goawayAfter(headers(1, Buffer.from([200, 1, 2]), F.EndHeaders | F.Padded))).toBe(E.Protocol);
       expect(await goawayAfter(headers(1), data(1, Buffer.alloc(0), F.Padded))).toBe(E.FrameSize);
@@ -122,7 +122,7 @@ describe('h2 transport, frame by frame', () => {
       expect(await rstAfter(1, headers(1), frame(T.Priority, 0, 1, [1]))).toBe(E.FrameSize);
     });
 
-    it('refuses frames on streams they do not belong to', async () => {
+    it('refuses frames with a stream ID that is invalid for their type', async () => {
       expect(await goawayAfter(data(0))).toBe(E.Protocol);
       expect(await goawayAfter(headers(0))).toBe(E.Protocol);
       expect(await goawayAfter(headers(2))).toBe(E.Protocol);
@@ -157,7 +157,7 @@ describe('h2 transport, frame by frame', () => {
       expect(await rstAfter(1, headers(1), frame(T.Priority, 0, 1, [0, 0, 0, 1, 5]))).toBe(E.Protocol);
     });
 
-    it('answers PING with the same eight bytes and leaves answers alone', async () => {
+    it('acknowledges a PING with the same payload, and does not respond to a PING ACK', async () => {
       const client = await connect();
       client.send(frame(T.Ping, F.Ack, 0, Buffer.alloc(8)));
       await client.sync();
@@ -166,7 +166,7 @@ describe('h2 transport, frame by frame', () => {
   });
 
   describe('header blocks', () => {
-    it('come in as many frames as the client likes', async () => {
+    it('may be split across many CONTINUATION frames', async () => {
       const client = await connect();
       const whole = block();
       client.send(headers(1, whole.subarray(0, 1), 0));
@@ -176,7 +176,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.body(1)).toEqual(message('hi'));
     });
 
-    it('are not interrupted', async () => {
+    it('that are interleaved with other frames cause a connection error', async () => {
       expect(await goawayAfter(headers(1, block(), 0), data(1))).toBe(E.Protocol);
       expect(await goawayAfter(headers(1, block(), 0), frame(0xee, 0, 0))).toBe(E.Protocol);
       expect(await goawayAfter(headers(1, block(), 0), frame(T.Continuation, F.EndHeaders, 3))).toBe(E.Protocol);
@@ -184,7 +184,7 @@ describe('h2 transport, frame by frame', () => {
       expect(await goawayAfter(headers(1), frame(T.Continuation, F.EndHeaders, 1))).toBe(E.Protocol);
     });
 
-    it('that cannot be decoded end the connection', async () => {
+    it('that fail HPACK decoding cause a connection error', async () => {
       const bad = [
         [0x80],
         [0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
@@ -200,7 +200,7 @@ describe('h2 transport, frame by frame', () => {
         expect([bytes, await goawayAfter(headers(1, Buffer.from(bytes)))]).toEqual([bytes, E.Compression]);
     });
 
-    it('that are malformed end the stream', async () => {
+    it('that are malformed cause a stream error', async () => {
       const malformed = [
         block('/x', { ':method': undefined }),
         block('/x', { ':scheme': undefined }),
@@ -217,7 +217,7 @@ describe('h2 transport, frame by frame', () => {
       for (const bytes of malformed) expect(await rstAfter(1, headers(1, bytes))).toBe(E.Protocol);
     });
 
-    it('as trailers end the request; other second blocks are malformed', async () => {
+    it('after the first are accepted only as valid trailers that end the request', async () => {
       const client = await connect();
       client.send(headers(1), data(1, message('hi'), 0), headers(1, field('x', 'y'), F.EndHeaders | F.EndStream));
       await client.end(1);
@@ -228,7 +228,7 @@ describe('h2 transport, frame by frame', () => {
       );
     });
 
-    it('that are too large get 431, and the dynamic table stays in step', async () => {
+    it('that are too large get status 431, and the HPACK table stays in sync', async () => {
       const client = await connect();
       const indexed = Buffer.concat([Buffer.from([0x40]), field('x-kept', 'yes').subarray(1)]);
       const many = Buffer.concat([
@@ -251,7 +251,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.body(3).subarray(5).toString()).toMatch(/^\["yes",/);
     });
 
-    it('with another method than POST get 405', async () => {
+    it('with a method other than POST get status 405', async () => {
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Now', { ':method': 'GET' }), F.EndHeaders | F.EndStream));
       expect((await client.end(1)).payload.toString('latin1')).toContain('405');
@@ -267,7 +267,7 @@ describe('h2 transport, frame by frame', () => {
   });
 
   describe('flow control', () => {
-    it('keeps to the window of the stream, also when it is a byte, closed, or reduced', async () => {
+    it('respects a stream window that is one byte, zero, or reduced by SETTINGS', async () => {
       const client = await connect(Buffer.concat([PREFACE, settings([4, 1])]));
       client.send(headers(1), data(1, message('0123456789')));
       await client.sync();
@@ -283,7 +283,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.body(1)).toEqual(message('0123456789'));
     });
 
-    it('keeps to the window of the connection and shares it', async () => {
+    it('respects the connection window and shares it fairly among streams', async () => {
       const client = await connect(Buffer.concat([PREFACE, settings([4, 1_000_000])]));
       client.send(headers(1, block('/t.Echo/Count')), data(1, message(uint32s(1, 100_000))));
       client.send(headers(3, block('/t.Echo/Count')), data(3, message(uint32s(1, 100_000))));
@@ -301,7 +301,7 @@ describe('h2 transport, frame by frame', () => {
       expect(received()).toBe(2 * 100_009);
     });
 
-    it('refuses windows that are no windows', async () => {
+    it('refuses a window increment of zero and a window overflow', async () => {
       expect(await goawayAfter(frame(T.WindowUpdate, 0, 0, uint32(0)))).toBe(E.Protocol);
       expect(await goawayAfter(frame(T.WindowUpdate, 0, 0, uint32(0x7fff_ffff)))).toBe(E.FlowControl);
       const open = headers(1, block('/t.Echo/Hold'));
@@ -324,7 +324,7 @@ describe('h2 transport, frame by frame', () => {
       await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Paused']));
     });
 
-    it('gives the window back for streams that are read, and for data of streams that are gone', async () => {
+    it('replenishes the window for consumed data and for data on closed streams', async () => {
       await restart({ keepaliveMinTimeMs: 0 });
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Chat')), headers(3, block('/t.Nope/Nope')));
@@ -346,7 +346,7 @@ describe('h2 transport, frame by frame', () => {
   });
 
   describe('streams', () => {
-    it('beyond max-concurrent-streams are refused, and room comes back', async () => {
+    it('beyond max-concurrent-streams are refused until another stream closes', async () => {
       await restart({ maxConcurrentStreams: 2 });
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Hold')), data(1), headers(3, block('/t.Echo/Hold')), data(3), headers(5));
@@ -356,7 +356,7 @@ describe('h2 transport, frame by frame', () => {
       await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
     });
 
-    it('are told to stop sending when they are answered early', async () => {
+    it('get RST_STREAM(NO_ERROR) when the response ends before the request', async () => {
       const client = await connect();
       client.send(headers(1, block('/t.Nope/Nope')));
       expect(await client.rst(1)).toBe(E.NoError);
@@ -365,13 +365,13 @@ describe('h2 transport, frame by frame', () => {
       expect(client.frames.filter(({ type, streamId }) => type === T.RstStream && streamId === 1)).toHaveLength(1);
     });
 
-    it('that end within a message fail', async () => {
+    it('that end in the middle of a message fail with Internal', async () => {
       const client = await connect();
       client.send(headers(1), data(1, message('cut short').subarray(0, 8)));
       expect((await client.end(1)).payload.toString('latin1')).toContain('grpc-status\x0213');
     });
 
-    it('that have answers waiting and send too large a message end alone, whatever they go on sending', async () => {
+    it('that send an oversized message get their queued responses, then ResourceExhausted', async () => {
       const client = await connect();
       client.send(settings([4, 0]), headers(1, block('/t.Echo/Chat')), data(1, message('hi'), 0));
       const tooLarge = Buffer.concat([Buffer.from([0]), uint32(0x7fff_ffff), Buffer.alloc(1000)]);
@@ -382,7 +382,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.body(1)).toEqual(message('re:hi'));
     });
 
-    it('finish after GOAWAY; new ones are ignored', async () => {
+    it('that are open at a graceful GOAWAY finish, and new ones are ignored', async () => {
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Slow')), data(1));
       await client.sync();
@@ -400,7 +400,7 @@ describe('h2 transport, frame by frame', () => {
   describe('keepalive', () => {
     const isPing = ({ type, flags }: Frame): boolean => type === T.Ping && flags === 0;
 
-    it('pings a silent client and closes when it stays silent', async () => {
+    it('pings an idle client, and closes the connection if it does not respond', async () => {
       await restart({ keepaliveIntervalMs: 80, keepaliveTimeoutMs: 60 });
       const client = await connect();
       const startedMs = performance.now();
@@ -412,7 +412,7 @@ describe('h2 transport, frame by frame', () => {
       await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
     });
 
-    it('keeps a client that answers, or sends anything', async () => {
+    it('keeps a client that acknowledges pings or sends any other frame', async () => {
       await restart({ keepaliveIntervalMs: 100, keepaliveTimeoutMs: 300, keepaliveMinTimeMs: 0 });
       const client = await connect();
       for (let i = 0; i < 4; i++) {
@@ -420,7 +420,7 @@ describe('h2 transport, frame by frame', () => {
         client.frames.splice(client.frames.indexOf(ping), 1);
         client.send(frame(T.Ping, F.Ack, 0, ping.payload));
       }
-      // Longer than the interval and the timeout together: pings are not answered any more.
+      // For longer than the interval plus the timeout, the client sends frames but acknowledges no ping.
       for (const startedMs = performance.now(); performance.now() - startedMs < 1000;) {
         client.send(frame(T.WindowUpdate, 0, 0, uint32(1)));
         await sleep(10);
@@ -429,35 +429,35 @@ describe('h2 transport, frame by frame', () => {
     });
   });
 
-  describe('floods', () => {
+  describe('flood protection', () => {
     const floods: [string, () => Uint8Array][] = [
       ['SETTINGS', () => settings()],
       ['PRIORITY', () => frame(T.Priority, 0, 1, [0, 0, 0, 0, 0])],
       ['unknown frames', () => frame(0xee, 0, 0)],
       ['empty DATA', () => data(1, Buffer.alloc(0), 0)],
     ];
-    it.each(floods)('of %s end the connection', async (_name, make) => {
+    it.each(floods)('closes the connection on a flood of %s', async (_name, make) => {
       const client = await connect();
       client.send(headers(1, block('/t.Echo/Chat')));
       for (let i = 0; i < 8000; i++) client.send(make());
       expect((await client.goaway())[0]).toBe(E.EnhanceYourCalm);
     });
 
-    it('of PING end the connection, too_many_pings', async () => {
+    it('closes the connection with too_many_pings on a flood of PING', async () => {
       const client = await connect();
       for (let i = 0; i < 10; i++) client.send(frame(T.Ping, 0, 0, Buffer.alloc(8)));
       expect(await client.goaway()).toEqual([E.EnhanceYourCalm, 'too_many_pings']);
     });
 
-    /** What floods are allowed comes with time: without it, they are told from the rest on any machine. */
+    /** The flood allowance refills over time. A frozen clock makes the result independent of the machine's speed. */
     const stopTime = (): Promise<void> => {
       const clock = new NodeClock();
       clock.monotonicMs = () => 0;
       return restart({ clock });
     };
 
-    /** grpc-go measures the bandwidth so: with small answers there is a ping for each. */
-    it('is not what a client sends that pings at each answer', async () => {
+    /** grpc-go estimates the bandwidth this way, so small responses each cause a ping. */
+    it('tolerates a client that pings after every response', async () => {
       await stopTime();
       const client = await connect();
       client.send(frame(T.WindowUpdate, 0, 0, uint32(1_000_000)));
@@ -471,8 +471,8 @@ describe('h2 transport, frame by frame', () => {
       expect(client.isClosed).toBe(false);
     });
 
-    /** As clientv3 when it renews a lease once, before and after the server has heard that nothing more comes. */
-    it.each(['open', 'over'])('is not what a client sends that resets streams with an answer, %s', async (state) => {
+    /** clientv3 does this for a single lease renewal, before or after the server has seen the half-close. */
+    it.each(['open', 'over'])('tolerates a client that resets every stream after its response (stream state: %s)', async (state) => {
       await stopTime();
       const client = await connect();
       client.send(frame(T.WindowUpdate, 0, 0, uint32(1_000_000)));
@@ -491,7 +491,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.isClosed).toBe(false);
     });
 
-    it('of streams that are reset at once keep the connection open, also above the rate limit', async () => {
+    it('keeps the connection open when a client resets new streams faster than the rate limit', async () => {
       await stopTime();
       const client = await connect();
       const last = 2 * 20_020 + 1;
@@ -504,7 +504,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.isClosed).toBe(false);
     });
 
-    it('of resets that the client provokes end the connection, with a log line', async () => {
+    it('closes the connection and logs it when a client provokes too many server resets', async () => {
       await stopTime();
       const client = await connect();
       for (let i = 1; i < 4100; i += 2)
@@ -513,7 +513,7 @@ describe('h2 transport, frame by frame', () => {
       expect(server.logged.at(-1)?.fields).toMatchObject({ limit: 'flood', reason: 'too many streams reset' });
     });
 
-    it('of unread responses pause the connection until the client reads', async () => {
+    it('stops reading from a client with too many unread responses until it reads them', async () => {
       const client = await connect();
       client.socket.pause();
       const calls = 4000;
@@ -527,7 +527,7 @@ describe('h2 transport, frame by frame', () => {
       expect(client.isClosed).toBe(false);
     });
 
-    it('of CONTINUATION end the connection, with bytes and without', async () => {
+    it('closes the connection on a flood of CONTINUATION frames, empty or not', async () => {
       const full = await connect();
       full.send(headers(1, block(), 0));
       for (let i = 0; i < 20; i++)
@@ -539,7 +539,7 @@ describe('h2 transport, frame by frame', () => {
       expect((await empty.goaway())[0]).toBe(E.EnhanceYourCalm);
     });
 
-    it('of header references are not worth their memory', async () => {
+    it('bounds memory use for an HPACK bomb of repeated header references', async () => {
       const client = await connect();
       const bomb = Buffer.concat([
         block(),
@@ -553,7 +553,7 @@ describe('h2 transport, frame by frame', () => {
       expect(process.memoryUsage().rss - before).toBeLessThan(100_000_000);
     });
 
-    it('by a client that does not read are not answered without bound', async () => {
+    it('reports unsent data as stream backlog when a client with a huge window does not read', async () => {
       await restart({ keepaliveMinTimeMs: 0 });
       const client = await connect(
         Buffer.concat([PREFACE, settings([4, 0x7fff_ffff]), frame(T.WindowUpdate, 0, 0, uint32(0x7000_0000))]),

@@ -1,10 +1,10 @@
-/** HTTP endpoints for the transport suite: what came with a request, answers of any length, and one that never ends. */
+/** HTTP endpoints for the transport suite: a request echo, responses of any length, and an endless response. */
 
 import type { HttpHandler, HttpRequest, HttpResponse } from '#adapters/http/http-message.ts';
 import { text } from '#adapters/http/http-message.ts';
 
 export interface HttpState {
-  /** Paths of requests whose client was gone before the end of its answer. */
+  /** The paths of requests whose client disconnected before the response ended. */
   readonly gone: string[];
 }
 

@@ -1,4 +1,4 @@
-/** Plain HTTP over HTTP/2, on the connections that carry gRPC: what every RPC transport does with it. */
+/** The contract of every RPC transport for plain HTTP on the HTTP/2 connections that carry gRPC. */
 
 import type { ClientHttp2Session, OutgoingHttpHeaders } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -29,7 +29,7 @@ function ask(
 }
 
 export function httpSuite(name: string, make: MakeTransport): void {
-  describe(`plain HTTP beside gRPC: ${name}`, () => {
+  describe(`plain HTTP on a gRPC connection: ${name}`, () => {
     const cleanups: (() => unknown)[] = [];
     const start = async (options: EchoServerOptions = {}): Promise<Rig> => {
       const server = await startEchoServer(make, { hasHttp: true, ...options });
@@ -44,7 +44,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       for (const cleanup of cleanups.splice(0).toReversed()) await cleanup();
     });
 
-    it('answers with status, headers and body, and gRPC beside it', async () => {
+    it('returns status, headers and body while a gRPC call shares the connection', async () => {
       const { session, server } = await start();
       const [answer, call] = await Promise.all([
         ask(session, '/a%20b?c=d'),
@@ -62,7 +62,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       expect(call.body).toEqual(grpcFrame(Buffer.from('hi')));
     });
 
-    it('reads bodies of any size, and asks for those that wait to be asked', async () => {
+    it('reads request bodies of any size, and supports Expect: 100-continue', async () => {
       const { session } = await start();
       for (const bytes of [0, 1, 70_000, 5_000_000]) {
         expect((await ask(session, '/size', Buffer.alloc(bytes))).body.toString()).toBe(String(bytes));
@@ -73,7 +73,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       expect((await answer).body.toString()).toBe('7');
     });
 
-    it('puts a body together that comes byte by byte', async () => {
+    it('reassembles a body that arrives one byte at a time', async () => {
       const { session } = await start();
       const stream = session.request({ ':method': 'POST', ':path': '/size' });
       const answer = answerOf(stream);
@@ -82,7 +82,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       expect((await answer).body.toString()).toBe('300');
     });
 
-    it('answers although a body is not read, or has not ended', async () => {
+    it('responds even if the request body is unread or unfinished', async () => {
       const { session } = await start();
       expect((await ask(session, '/unread', Buffer.alloc(100_000))).body.toString()).toMatch(/^POST \/unread/);
       const stream = session.request({ ':method': 'POST', ':path': '/early' });
@@ -92,7 +92,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       expect((await answer).body.toString()).toMatch(/^POST \/early/);
     });
 
-    it('sends long answers, whole or in parts, and only the head to HEAD', async () => {
+    it('sends large buffered and streamed responses, and no body for HEAD', async () => {
       const { session } = await start();
       expect((await ask(session, '/bytes?count=3000000')).body).toHaveLength(3_000_000);
       const lines = (await ask(session, '/parts?count=300')).body.toString().split('\n');
@@ -103,20 +103,20 @@ export function httpSuite(name: string, make: MakeTransport): void {
       }
     });
 
-    it('sends headers that are too long for a frame, and none that end a line', async () => {
+    it('sends headers larger than one frame, and replaces line breaks in header values', async () => {
       const { session } = await start();
       const { headers } = await ask(session, '/headers');
       expect(headers).toMatchObject({ ':status': 418, 'x-long': 'l'.repeat(40_000) });
       expect(headers['x-lines']).toMatch(/^a +b$/);
     });
 
-    it('answers 500 to a mistake of a handler', async () => {
+    it('returns 500 and logs the error when a handler throws', async () => {
       const { session, server } = await start();
       expect((await ask(session, '/bug')).headers[':status']).toBe(500);
       expect(server.logged.map(({ message }) => message)).toContain('HTTP handler failed');
     });
 
-    it('tells a handler when its client is gone', async () => {
+    it('notifies the handler when the client disconnects', async () => {
       const { session, server } = await start();
       const stream = session.request({ ':path': '/never' });
       const answer = answerOf(stream);
@@ -126,7 +126,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
       await expect.poll(() => server.http.gone).toEqual(['/never']);
     });
 
-    it('counts what waits for its client, and ends it when all hold too much', async () => {
+    it('counts unread responses against the memory budget, and drops them when it is exceeded', async () => {
       const held = new MemoryBudget(new NodeClock(), 8_000_000);
       const { session } = await start({ held });
       const streams = Array.from({ length: 10 }, () => session.request({ ':path': '/bytes?count=2000000' }));
@@ -138,14 +138,14 @@ export function httpSuite(name: string, make: MakeTransport): void {
       await expect.poll(() => held.total).toBeLessThan(8_000_000);
     });
 
-    it('tells a connection to go that asks for nothing, where that is wanted', async () => {
+    it('closes an idle connection when an idle timeout is set', async () => {
       const { session } = await start({ idleTimeoutMs: 200 });
       const closed = new Promise((resolve) => session.on('close', () => resolve('closed')));
       await ask(session, '/once');
       await expect(closed).resolves.toBe('closed');
     });
 
-    it('leaves calls of gRPC with a wrong content type to gRPC', async () => {
+    it('returns 415 for a JSON request to a gRPC method, but serves it on other paths', async () => {
       const { session } = await start();
       const headers = { 'content-type': 'application/json' };
       expect((await post(session, '/t.Echo/Now', Buffer.from('{}'), headers)).headers[':status']).toBe(415);

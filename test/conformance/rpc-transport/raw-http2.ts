@@ -1,4 +1,4 @@
-/** Node's HTTP/2 client, for what a gRPC client hides: headers, trailers, frames of chosen content. */
+/** Node's HTTP/2 client, for what a gRPC client hides: headers, trailers and raw message frames. */
 
 import http2 from 'node:http2';
 

@@ -1,4 +1,4 @@
-/** What every RPC transport must do, seen by the npm gRPC client. */
+/** The contract of every RPC transport, tested with the grpc-js client. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -24,26 +24,26 @@ export function transportSuite(name: string, make: MakeTransport): void {
     });
 
     describe('unary', () => {
-      it('answers at once, later, and with an empty message', async () => {
+      it('returns synchronous, asynchronous and empty responses', async () => {
         expect(await client.unary('Now', bytes('abc'))).toEqual({ code: 0, details: '', messages: [bytes('abc')] });
         expect(await client.unary('Later', bytes('xyz'))).toEqual({ code: 0, details: '', messages: [bytes('xyz')] });
         expect(await client.unary('Now', bytes(''))).toEqual({ code: 0, details: '', messages: [bytes('')] });
       });
 
-      it('carries many calls at once on one connection, each with its own answer', async () => {
+      it('matches 500 concurrent calls on one connection with their responses', async () => {
         const requests = Array.from({ length: 500 }, (_, i) => bytes(`request ${i} ${'x'.repeat(i * 7)}`));
         const answers = await Promise.all(requests.map((request, i) => client.unary(i % 2 ? 'Now' : 'Later', request)));
         expect(answers.map(({ messages }) => messages[0])).toEqual(requests);
         expect(server.transport.connections).toBe(1);
       });
 
-      it('takes and gives messages larger than any flow control window', async () => {
+      it('receives and sends messages larger than the flow-control window', async () => {
         const big = Buffer.alloc(1_500_000, 'abcdefghij');
         const answer = await client.unary('Now', big);
         expect(answer.messages[0]?.equals(big)).toBe(true);
       });
 
-      it('takes a request of exactly the limit and refuses one byte more in the words of grpc-go', async () => {
+      it("accepts a request at the size limit, and refuses one byte more with grpc-go's error text", async () => {
         const atLimit = await client.unary('Size', Buffer.alloc(RECEIVE_BYTES_MAX));
         expect(atLimit.messages[0]?.toString()).toBe(String(RECEIVE_BYTES_MAX));
         const over = await client.unary('Size', Buffer.alloc(RECEIVE_BYTES_MAX + 1));
@@ -54,7 +54,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect((await client.unary('Now', bytes('still here'))).code).toBe(0);
       });
 
-      it('answers with the code and the exact text of an EtcdError', async () => {
+      it('returns the status code and exact message of an EtcdError', async () => {
         for (const text of ['etcdserver: no leader', '100% übel, 日本\n\t"quoted"', '%41 stays', 'a']) {
           const answer = await client.unary('Fail', Buffer.concat([Buffer.from([14]), bytes(text)]));
           expect(answer).toEqual({ code: 14, details: text, messages: [] });
@@ -65,7 +65,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         });
       });
 
-      it('answers Internal to a bug, logs it, and lives on', async () => {
+      it('returns Internal when a handler throws, logs the error and keeps serving', async () => {
         const answer = await client.unary('Bug', bytes(''));
         expect(answer.code).toBe(13);
         const entry = server.logged.find(({ message }) => message === 'handler failed');
@@ -76,7 +76,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect((await client.unary('Now', bytes('x'))).code).toBe(0);
       });
 
-      it('answers Unimplemented in the words of grpc-go', async () => {
+      it("returns Unimplemented with grpc-go's error text for an unknown service or method", async () => {
         expect(await client.unary('/t.Nope/Now', bytes(''))).toMatchObject({
           code: 12,
           details: 'unknown service t.Nope',
@@ -87,7 +87,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         });
       });
 
-      it('shows metadata, token, peer and path to the handler', async () => {
+      it('passes metadata, token, peer address and path to the handler', async () => {
         const ask = async (header: string, metadata: Record<string, string>): Promise<unknown[]> => {
           const answer = await client.unary('Metadata', bytes(header), { metadata });
           return JSON.parse(answer.messages[0]?.toString() ?? '') as unknown[];
@@ -102,7 +102,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
     });
 
     describe('checks before the handler', () => {
-      it('refuses calls that want a leader when there is none', async () => {
+      it('refuses calls with `hasleader` metadata while there is no leader', async () => {
         server.member.hasLeader = false;
         const metadata = { hasleader: 'true' };
         const refused = { code: 14, details: 'etcdserver: no leader' };
@@ -112,7 +112,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect((await client.unary('Now', bytes(''), { metadata: { hasleader: 'false' } })).code).toBe(0);
       });
 
-      it('ends streams that want a leader once it has been gone for three election timeouts', async () => {
+      it('ends streams with `hasleader` metadata after three election timeouts without a leader', async () => {
         const wanting = client.bidi('Chat', { metadata: { hasleader: 'true' } });
         const other = client.bidi('Chat');
         wanting.write(bytes('1'));
@@ -130,7 +130,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         other.end();
       });
 
-      it('lets a learner answer only what it may', async () => {
+      it('on a learner, refuses every call that is not allowed for learners', async () => {
         server.member.isLearner = true;
         const refused = { code: 9, details: 'etcdserver: rpc not supported for learner' };
         expect(await client.unary('Now', bytes(''))).toMatchObject(refused);
@@ -139,7 +139,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(await collect(client.bidi('Chat'))).toMatchObject(refused);
       });
 
-      it('counts what happened', async () => {
+      it('counts started and handled calls in the gRPC metrics', async () => {
         await client.unary('Now', bytes('12345'), { metadata: { 'client-api-version': '3.5' } });
         await client.unary('FailLater', bytes(''));
         const chat = client.bidi('Chat');
@@ -163,7 +163,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
     });
 
     describe('deadlines and cancellation', () => {
-      it('tells the handler when the client cancels', async () => {
+      it('notifies the handler when the client cancels', async () => {
         const abort = new AbortController();
         const answer = client.unary('Hold', bytes(''), { signal: abort.signal });
         await vi.waitFor(() => expect(server.contexts).toHaveLength(1));
@@ -174,7 +174,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(server.contexts[0]?.cancelled).toBe(true);
       });
 
-      it('tells the handlers when the connection breaks', async () => {
+      it('notifies all handlers when the connection is lost', async () => {
         const session = await connect(server.port);
         for (const method of ['Hold', 'Stall']) {
           const stream = openCall(session, `/t.Echo/${method}`);
@@ -188,7 +188,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(server.transport.connections).toBe(0);
       });
 
-      it('gives the deadline to the handler and ends the call there', async () => {
+      it('passes the deadline to the handler, and ends the call when it expires', async () => {
         const before = performance.now();
         const answer = await client.unary('Hold', bytes(''), { timeoutMs: 150 });
         expect(answer.code).toBe(4);
@@ -207,19 +207,19 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(messages.every((message, i) => message.length === 104 && message.readUInt32BE(0) === i)).toBe(true);
       });
 
-      it('delivers large messages whole', async () => {
+      it('delivers 1 MB messages intact', async () => {
         const { code, messages } = await collect(client.serverStream('Count', uint32s(20, 1_000_000)));
         expect(code).toBe(0);
         expect(messages.map((message) => message.length)).toEqual(Array.from({ length: 20 }, () => 1_000_004));
       });
 
-      it('delivers what came before a failure', async () => {
+      it('delivers the messages sent before a failure, then the error status', async () => {
         const answer = await collect(client.serverStream('FailAfter', Buffer.from([3])));
         expect(answer.messages.map((message) => message.readUInt32BE(0))).toEqual([0, 1, 2]);
         expect(answer).toMatchObject({ code: 11, details: 'etcdserver: mvcc: required revision has been compacted' });
       });
 
-      it('talks both ways and ends after the half-close', async () => {
+      it('exchanges messages in both directions, and ends after the client half-closes', async () => {
         const chat = client.bidi('Chat');
         const first = new Promise<Buffer>((resolve) => chat.once('data', resolve));
         chat.write(bytes('hello'));
@@ -232,14 +232,14 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(messages.map(String)).toEqual(Array.from({ length: 200 }, (_, i) => `re:m${i}`));
       });
 
-      it('ends a stream whose handler has a bug', async () => {
+      it('ends a stream with Internal when its handler throws', async () => {
         const answer = await collect(client.bidi('BadStream'));
         expect(answer.code).toBe(13);
         expect(answer.messages.map(String)).toEqual(['one']);
         expect(server.dispatcher.openStreams).toBe(0);
       });
 
-      it('shows the backlog of a slow reader and says when it has drained', async () => {
+      it("exposes a slow reader's backlog to the handler, and signals when it has drained", async () => {
         const session = await connect(server.port);
         const stream = openCall(session, '/t.Echo/Stall');
         stream.on('error', () => {});
@@ -262,7 +262,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         session.close();
       });
 
-      it('holds a client back while its handler does not read', async () => {
+      it('applies backpressure to the client while the handler is paused', async () => {
         const chat = client.bidi('Paused');
         const done = collect(chat);
         const message = Buffer.alloc(64 * 1024);
@@ -279,7 +279,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect(server.received.every((received) => received.length === message.length)).toBe(true);
       });
 
-      it('one stalled stream does not hold up others on the connection', async () => {
+      it('a stalled stream does not block other calls on the connection', async () => {
         const stream = client.serverStream('Stall', numbered(0));
         stream.on('error', () => {});
         stream.pause();
@@ -292,8 +292,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
       });
     });
 
-    describe('stop', () => {
-      it('lets unary calls finish, ends streams, and refuses what comes after', async () => {
+    describe('shutdown', () => {
+      it('lets unary calls finish, ends streams with Unavailable, and refuses new calls', async () => {
         const slow = client.unary('Slow', bytes('done'));
         const stream = collect(client.serverStream('Stall', bytes('x')));
         await vi.waitFor(() => expect(server.streams).toHaveLength(1));
@@ -307,7 +307,7 @@ export function transportSuite(name: string, make: MakeTransport): void {
         expect((await client.unary('Now', bytes(''), { timeoutMs: 500 })).code).not.toBe(0);
       });
 
-      it('ends by force after the grace', async () => {
+      it('forcibly closes remaining calls after the grace period', async () => {
         const held = client.unary('Hold', bytes(''));
         await vi.waitFor(() => expect(server.contexts).toHaveLength(1));
         const startedMs = performance.now();

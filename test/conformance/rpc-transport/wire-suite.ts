@@ -1,4 +1,4 @@
-/** What every RPC transport must do on the wire: headers, compression, keepalive, limits, port sharing. */
+/** The wire-level contract of every RPC transport: headers, compression, keepalive, limits and port sharing. */
 
 import http from 'node:http';
 import net from 'node:net';
@@ -31,7 +31,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       for (const cleanup of cleanups.splice(0).toReversed()) await cleanup();
     });
 
-    it('sends headers, message and trailers as gRPC wants them', async () => {
+    it('sends headers, message and trailers as the gRPC protocol specifies', async () => {
       const session = await open((await start()).port);
       const answer = await post(session, '/t.Echo/Now', grpcFrame(bytes('hi')));
       expect(answer.headers).toMatchObject({
@@ -43,7 +43,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(answer.rstCode).toBe(0);
     });
 
-    it('sends errors with percent-encoded text in trailers only', async () => {
+    it('sends an error as a trailers-only response with a percent-encoded message', async () => {
       const session = await open((await start()).port);
       const answer = await post(session, '/t.Echo/Fail', grpcFrame(Buffer.concat([Buffer.from([3]), bytes('50% ü')])));
       expect(answer.headers).toMatchObject({ ':status': 200, 'grpc-status': '3' });
@@ -51,14 +51,14 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(answer.trailers).toBeUndefined();
     });
 
-    it('takes gzip requests', async () => {
+    it('accepts gzip-compressed requests', async () => {
       const session = await open((await start()).port);
       const body = grpcFrame(gzipSync(bytes('squeezed '.repeat(1000))), true);
       const answer = await post(session, '/t.Echo/Size', body, { 'grpc-encoding': 'gzip' });
       expect(answer.body).toEqual(grpcFrame(bytes('9000')));
     });
 
-    it('refuses what unpacks to more than the limit, what does not unpack, and unknown encodings', async () => {
+    it('refuses gzip data that is invalid or exceeds the size limit, and unknown encodings', async () => {
       const session = await open((await start()).port);
       const bomb = grpcFrame(gzipSync(Buffer.alloc(RECEIVE_BYTES_MAX + 1)), true);
       expect((await post(session, '/t.Echo/Size', bomb, { 'grpc-encoding': 'gzip' })).headers['grpc-status']).toBe('8');
@@ -72,7 +72,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect((await post(session, '/t.Echo/Now', grpcFrame(bytes('fine')))).body).toEqual(grpcFrame(bytes('fine')));
     });
 
-    it('puts a message together from pieces of any size', async () => {
+    it('reassembles a message that is split across DATA frames', async () => {
       const session = await open((await start()).port);
       const stream = openCall(session, '/t.Echo/Now');
       const answer = answerOf(stream);
@@ -85,7 +85,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect((await answer).body).toEqual(body);
     });
 
-    it('refuses a unary call with no message or two', async () => {
+    it('refuses a unary call with zero or two request messages', async () => {
       const session = await open((await start()).port);
       const none = await post(session, '/t.Echo/Now', Buffer.alloc(0));
       expect(none.headers['grpc-status']).toBe('13');
@@ -93,7 +93,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(two.headers['grpc-status']).toBe('13');
     });
 
-    it('answers at the deadline itself, in the words of grpc-go', async () => {
+    it("returns DeadlineExceeded with grpc-go's error text when grpc-timeout expires", async () => {
       const session = await open((await start()).port);
       const startedMs = performance.now();
       const answer = await post(session, '/t.Echo/Hold', grpcFrame(bytes('')), { 'grpc-timeout': '100m' });
@@ -103,7 +103,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(performance.now() - startedMs).toBeLessThan(1000);
     });
 
-    it('answers 415 to a content type that is not gRPC', async () => {
+    it('returns 415 for a non-gRPC content type', async () => {
       const session = await open((await start()).port);
       const answer = await post(session, '/t.Echo/Now', grpcFrame(bytes('x')), { 'content-type': 'application/json' });
       expect(answer.headers[':status']).toBe(415);
@@ -119,7 +119,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(answers.every(({ trailers }) => trailers?.['grpc-status'] === '0')).toBe(true);
     });
 
-    it('sends a client that pings too often away: ENHANCE_YOUR_CALM, too_many_pings', async () => {
+    it('sends GOAWAY (ENHANCE_YOUR_CALM, too_many_pings) to a client that pings too often', async () => {
       const server = await start({ keepaliveMinTimeMs: 60_000 });
       const session = await open(server.port);
       const goaway = new Promise<[number, string]>((resolve) => {
@@ -135,7 +135,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       await closed;
     });
 
-    it('answers pings that come at the allowed pace, and any that follow data', async () => {
+    it('acknowledges pings at the allowed rate, and pings that follow data', async () => {
       const server = await start({ keepaliveMinTimeMs: 20 });
       const session = await open(server.port);
       const onGoaway = vi.fn<() => void>();
@@ -156,7 +156,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(onGoaway).not.toHaveBeenCalled();
     });
 
-    it('shares its port with HTTP/1.1, whatever way the first bytes come', async () => {
+    it('serves HTTP/1.1 on the same port, even if the first bytes arrive in fragments', async () => {
       const server = await start();
       const body = await new Promise<string>((resolve, reject) => {
         http
@@ -178,7 +178,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       expect(await received).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
     });
 
-    it('takes the HTTP/2 preface byte by byte', async () => {
+    it('accepts an HTTP/2 preface that arrives one byte at a time', async () => {
       const server = await start();
       const socket = net.connect(server.port, '127.0.0.1');
       cleanups.push(() => socket.destroy());
@@ -193,14 +193,14 @@ export function wireSuite(name: string, make: MakeTransport): void {
         socket.write(Buffer.from([byte]));
         await new Promise(setImmediate);
       }
-      // A SETTINGS frame of the server, and one that acknowledges ours.
+      // The server's SETTINGS frame, and its acknowledgement of the client's.
       await vi.waitFor(() =>
         expect(Buffer.concat(received).includes(Buffer.from([0, 0, 0, 4, 1, 0, 0, 0, 0]))).toBe(true),
       );
       expect(Buffer.concat(received)[3]).toBe(4);
     });
 
-    it('closes a connection that speaks no HTTP/2 after all', async () => {
+    it('closes a connection whose HTTP/2 preface is invalid', async () => {
       const server = await start();
       const socket = net.connect(server.port, '127.0.0.1');
       const closed = new Promise((resolve) => socket.on('close', resolve));
@@ -210,7 +210,7 @@ export function wireSuite(name: string, make: MakeTransport): void {
       await vi.waitFor(() => expect(server.transport.connections).toBe(0));
     });
 
-    it('serves a unix socket, also over the file of a dead server', async () => {
+    it('listens on a Unix socket, and replaces a stale socket file', async () => {
       const socketPath = path.join(os.tmpdir(), `rpc-${process.pid}-${Math.floor(performance.now() * 1000)}.sock`);
       const first = await startEchoServer(make, { address: { path: socketPath } });
       const client = new EchoClient(`unix:${socketPath}`);

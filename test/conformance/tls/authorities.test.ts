@@ -1,18 +1,21 @@
-/** Files of authorities that hold no root, as those of Vault or of a company's own authority do: the same on quorate and on a real etcd. */
+/** CA files that contain no root certificate, as issued by Vault or a corporate CA. quorate must behave like etcd. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { x509 } from '#adapters/platform/tls/x509.ts';
 import { type Authority, CertificateFolder, type CertificateOptions, type Issued } from '../../support/certificates.ts';
 import { describeSecureServers, type SecureServer } from '../../support/secure-server.ts';
 
-/** Nobody knows it, and it must not be ignored. */
+/** An unknown critical extension. */
 const UNKNOWN = new x509.Extension('1.2.3.4', true, Buffer.from('0500', 'hex'));
-/** An authority with this one vouches for hosts in the domain `good` alone. */
+/** A name constraint that limits a CA to hosts in the domain `good`. */
 const ONLY_GOOD = new x509.Extension('2.5.29.30', true, Buffer.from('300aa00830068204676f6f64', 'hex'));
-/** What OpenSSL refuses and Go, and so etcd, takes: quorate looks at these itself, and must find all else that is wrong with them. */
+/**
+ * Certificates that OpenSSL refuses but Go, and so etcd, accepts. quorate verifies these itself, so it must detect
+ * every other defect in them.
+ */
 const DOUBTS = {
-  'named like its authority': { isSelfIssued: true },
-  'whose key may encipher and not sign': { isForEncipherment: true },
-  'for any use': { usages: ['any'] },
+  'with the same subject as its CA': { isSelfIssued: true },
+  'with key usage encipherment only': { isForEncipherment: true },
+  'with extended key usage "any"': { usages: ['any'] },
 } as const satisfies Record<string, CertificateOptions>;
 type Doubt = keyof typeof DOUBTS;
 
@@ -23,7 +26,7 @@ let issuing: Authority;
 let server: Issued;
 let crlFile: string;
 const revokedSerials: string[] = [];
-/** Several certificates, none of which signed itself. */
+/** A CA file with several certificates, none of them self-signed. */
 let mixedFile: string;
 
 beforeAll(async () => {
@@ -37,13 +40,13 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-/** Clients that know the root alone need the authority in between, too. */
+/** Clients that trust only the root also need the intermediate CA. */
 async function renewServer(): Promise<void> {
   const issued = await issuing.issue('server');
   server = { ...issued, certFile: folder.write('server-chain.pem', issued.cert + '\n' + issuing.cert) };
 }
 
-/** As a client shows it that sends its authorities along. */
+/** Appends the CA chain that the client sends with its certificate. */
 function withChain(issued: Issued, ...authorities: readonly Authority[]): Issued {
   return { ...issued, cert: [issued, ...authorities].map(({ cert }) => cert).join('\n') };
 }
@@ -54,37 +57,37 @@ function client(authority: Authority, name: string, options: CertificateOptions 
 
 async function issueBelow(authority: Authority): Promise<void> {
   const good = await client(authority, 'good');
-  shown['a good one'] = good;
-  shown['a good one with its authority'] = withChain(good, authority);
-  shown['a good one with all authorities up to the root'] = withChain(good, authority, root);
-  shown['one signed with SHA-1'] = await client(authority, 'weak', { hash: 'SHA-1' });
-  shown['an expired one'] = await client(authority, 'expired', { days: -1 });
-  shown['one for servers alone'] = await client(authority, 'misused', { usages: ['server'] });
+  shown['valid'] = good;
+  shown['valid, sent with its CA'] = withChain(good, authority);
+  shown['valid, sent with the full chain'] = withChain(good, authority, root);
+  shown['signed with SHA-1'] = await client(authority, 'weak', { hash: 'SHA-1' });
+  shown['expired'] = await client(authority, 'expired', { days: -1 });
+  shown['for server use only'] = await client(authority, 'misused', { usages: ['server'] });
   const gone = await client(authority, 'gone');
-  shown['a revoked one'] = gone;
+  shown['revoked'] = gone;
   const below = await authority.authority('below');
   const deep = await client(below, 'deep');
-  shown['one of an authority below, which comes along'] = withChain(deep, below);
-  shown['one of an authority below, alone'] = deep;
+  shown['from a sub-CA sent in the chain'] = withChain(deep, below);
+  shown['from a sub-CA missing from the chain'] = deep;
   const revoked = await authority.authority('revoked');
-  shown['one of a revoked authority below, which comes along'] = withChain(
+  shown['from a revoked sub-CA sent in the chain'] = withChain(
     await client(revoked, 'of-revoked'),
     revoked,
   );
   revokedSerials.push(gone.serial, revoked.serial);
   const late = await authority.authority('late', { days: -1 });
-  shown['one of an expired authority below, which comes along'] = withChain(await client(late, 'of-late'), late);
+  shown['from an expired sub-CA sent in the chain'] = withChain(await client(late, 'of-late'), late);
 }
 
 async function issueElsewhere(): Promise<void> {
-  shown['one of the root'] = withChain(await client(root, 'of-root'), root);
+  shown['from the untrusted root CA'] = withChain(await client(root, 'of-root'), root);
   const sibling = await root.authority('sibling');
-  shown['one of another authority of the root'] = withChain(await client(sibling, 'of-sibling'), sibling, root);
+  shown['from a sibling CA under the same root'] = withChain(await client(sibling, 'of-sibling'), sibling, root);
   const elsewhere = new CertificateFolder();
   const forgedRoot = await elsewhere.authority('root');
   const forged = await forgedRoot.authority('issuing');
-  shown['one of an authority with the same name'] = await client(forged, 'forged');
-  shown['one of an authority with the same name, which comes along'] = withChain(
+  shown['from a forged CA with the same name'] = await client(forged, 'forged');
+  shown['from a forged CA with the same name sent in the chain'] = withChain(
     await client(forged, 'forged'),
     forged,
     forgedRoot,
@@ -101,17 +104,17 @@ async function issueByOddAuthorities(): Promise<void> {
     root.authority('limited', { extensions: [ONLY_GOOD] }),
     root.authority('old', { hash: 'SHA-1' }),
   ]);
-  shown['one of an expired authority'] = await client(late, 'of-expired');
-  shown['one of an authority for servers alone'] = await client(forServers, 'of-for-servers');
-  shown['one of an authority for clients alone'] = await client(forClients, 'of-for-clients');
-  shown['one of an authority that allows none below'] = await client(shallow, 'of-shallow');
+  shown['from an expired CA'] = await client(late, 'of-expired');
+  shown['from a CA for server use only'] = await client(forServers, 'of-for-servers');
+  shown['from a CA for client use only'] = await client(forClients, 'of-for-clients');
+  shown['from a CA with path length 0'] = await client(shallow, 'of-shallow');
   const below = await shallow.authority('below-shallow');
-  shown['one of an authority below that one'] = withChain(await client(below, 'of-below-shallow'), below);
+  shown['from a sub-CA of a CA with path length 0'] = withChain(await client(below, 'of-below-shallow'), below);
   await issueDoubtful({ late, forServers, limited, old });
   const listed = await client(root, 'listed');
   const expired = await client(root, 'listed-expired', { days: -1 });
-  shown['one that is in the file itself'] = listed;
-  shown['an expired one that is in the file itself'] = expired;
+  shown['listed in the CA file itself'] = listed;
+  shown['expired and listed in the CA file itself'] = expired;
   const all = [late, forServers, forClients, shallow, limited, old, listed, expired, issuing];
   mixedFile = folder.write('mixed-ca.pem', all.map(({ cert }) => cert).join('\n'));
 }
@@ -124,19 +127,19 @@ async function issueDoubtful(
   for (const doubt of Object.keys(DOUBTS) as Doubt[]) {
     const issue = (by: Authority, more: CertificateOptions = {}): Promise<Issued> =>
       client(by, 'doubtful', { ...DOUBTS[doubt], ...more });
-    shown[`one ${doubt}`] = await issue(issuing);
-    shown[`one ${doubt}, expired`] = await issue(issuing, { days: -1 });
-    shown[`one ${doubt}, for servers alone`] = await issue(issuing, { usages: ['server'] });
-    shown[`one ${doubt}, with an unknown extension`] = await issue(issuing, { extensions: [UNKNOWN] });
-    shown[`one ${doubt}, signed with SHA-1`] = await issue(issuing, { hash: 'SHA-1' });
-    shown[`one ${doubt}, of an expired authority`] = await issue(late);
-    shown[`one ${doubt}, of an authority for servers alone`] = await issue(forServers);
-    shown[`one ${doubt}, of an authority for other hosts`] = await issue(limited, { hosts: ['bad', '127.0.0.1'] });
-    shown[`one ${doubt}, of an authority that was signed with SHA-1`] = await issue(old);
-    shown[`one ${doubt}, of the root`] = await issue(root);
-    shown[`one ${doubt}, of an authority that comes along`] = withChain(await issue(below), below);
+    shown[doubt] = await issue(issuing);
+    shown[`${doubt}, expired`] = await issue(issuing, { days: -1 });
+    shown[`${doubt}, for server use only`] = await issue(issuing, { usages: ['server'] });
+    shown[`${doubt}, with an unknown extension`] = await issue(issuing, { extensions: [UNKNOWN] });
+    shown[`${doubt}, signed with SHA-1`] = await issue(issuing, { hash: 'SHA-1' });
+    shown[`${doubt}, from an expired CA`] = await issue(late);
+    shown[`${doubt}, from a CA for server use only`] = await issue(forServers);
+    shown[`${doubt}, from a CA for other hosts`] = await issue(limited, { hosts: ['bad', '127.0.0.1'] });
+    shown[`${doubt}, from a CA that was signed with SHA-1`] = await issue(old);
+    shown[`${doubt}, from the untrusted root CA`] = await issue(root);
+    shown[`${doubt}, from a sub-CA sent in the chain`] = withChain(await issue(below), below);
     const gone = await issue(issuing);
-    shown[`one ${doubt}, revoked`] = gone;
+    shown[`${doubt}, revoked`] = gone;
     revokedSerials.push(gone.serial);
   }
 }
@@ -162,76 +165,76 @@ async function expectBothPorts(rig: SecureServer, which: string, isLetIn: boolea
 }
 
 describeSecureServers(
-  'with an authority that another one signed',
+  'with an intermediate CA as the trusted CA',
   () => root,
   () => flags(issuing.caFile),
   (rig) => {
     const CERTIFICATES: [string, boolean][] = [
-      ['a good one', true],
-      ['a good one with its authority', true],
-      ['a good one with all authorities up to the root', true],
-      ['one of an authority below, which comes along', true],
-      ['one of an authority below, alone', false],
-      ['one of an expired authority below, which comes along', false],
-      ['one of a revoked authority below, which comes along', false],
+      ['valid', true],
+      ['valid, sent with its CA', true],
+      ['valid, sent with the full chain', true],
+      ['from a sub-CA sent in the chain', true],
+      ['from a sub-CA missing from the chain', false],
+      ['from an expired sub-CA sent in the chain', false],
+      ['from a revoked sub-CA sent in the chain', false],
       ['none', false],
-      ['one signed with SHA-1', false],
-      ['an expired one', false],
-      ['one for servers alone', false],
-      ['a revoked one', false],
-      ['one of the root', false],
-      ['one of another authority of the root', false],
-      ['one of an authority with the same name', false],
-      ['one of an authority with the same name, which comes along', false],
+      ['signed with SHA-1', false],
+      ['expired', false],
+      ['for server use only', false],
+      ['revoked', false],
+      ['from the untrusted root CA', false],
+      ['from a sibling CA under the same root', false],
+      ['from a forged CA with the same name', false],
+      ['from a forged CA with the same name sent in the chain', false],
     ];
-    describe.each(['as it started', 'after its certificate was renewed'])('%s', (when) => {
+    describe.each(['with its initial certificate', 'after its certificate was renewed'])('server %s', (when) => {
       beforeAll(async () => {
-        if (when !== 'as it started') await renewServer();
+        if (when !== 'with its initial certificate') await renewServer();
       });
-      test.each(CERTIFICATES)('%s', (which, isLetIn) => expectBothPorts(rig(), which, isLetIn));
+      test.each(CERTIFICATES)('client certificate: %s; accepted: %s', (which, isLetIn) => expectBothPorts(rig(), which, isLetIn));
 
-      test('gRPC is let in and kept out alike', async () => {
-        expect(await rig().range(shown['a good one'])).toBe(true);
-        expect(await rig().range(shown['one of another authority of the root'])).toBe(false);
+      test('gRPC accepts a valid client certificate, and rejects one from a sibling CA', async () => {
+        expect(await rig().range(shown['valid'])).toBe(true);
+        expect(await rig().range(shown['from a sibling CA under the same root'])).toBe(false);
       });
     });
   },
 );
 
 describeSecureServers(
-  'with several authorities, none of them a root',
+  'with several trusted CAs, none of them a root',
   () => root,
   () => flags(mixedFile),
   (rig) => {
     test.each([
-      ['a good one', true],
-      ['one of an expired authority', false],
-      ['one of an authority for servers alone', false],
-      ['one of an authority for clients alone', true],
-      ['one of an authority that allows none below', true],
-      ['one of an authority below that one', false],
-      ['one that is in the file itself', true],
-      ['an expired one that is in the file itself', false],
-      ['one of the root', false],
-    ])('%s', (which, isLetIn) => expectBothPorts(rig(), which, isLetIn));
+      ['valid', true],
+      ['from an expired CA', false],
+      ['from a CA for server use only', false],
+      ['from a CA for client use only', true],
+      ['from a CA with path length 0', true],
+      ['from a sub-CA of a CA with path length 0', false],
+      ['listed in the CA file itself', true],
+      ['expired and listed in the CA file itself', false],
+      ['from the untrusted root CA', false],
+    ])('client certificate: %s; accepted: %s', (which, isLetIn) => expectBothPorts(rig(), which, isLetIn));
 
-    describe.each(Object.keys(DOUBTS))('one %s', (doubt) => {
-      test('is let in', () => expectBothPorts(rig(), `one ${doubt}`, true));
-      test('of an authority that was signed with SHA-1 is let in', () =>
-        expectBothPorts(rig(), `one ${doubt}, of an authority that was signed with SHA-1`, true));
-      test('of an authority that comes along: etcd lets it in, quorate does not', () =>
-        expectBothPorts(rig(), `one ${doubt}, of an authority that comes along`, rig().process.kind === 'etcd'));
+    describe.each(Object.keys(DOUBTS))('a client certificate %s', (doubt) => {
+      test('is accepted', () => expectBothPorts(rig(), doubt, true));
+      test('is accepted if its trusted CA was signed with SHA-1', () =>
+        expectBothPorts(rig(), `${doubt}, from a CA that was signed with SHA-1`, true));
+      test('is accepted by etcd but not by quorate if it is from a sub-CA sent in the chain', () =>
+        expectBothPorts(rig(), `${doubt}, from a sub-CA sent in the chain`, rig().process.kind === 'etcd'));
       test.each([
         'expired',
-        'for servers alone',
+        'for server use only',
         'with an unknown extension',
         'signed with SHA-1',
-        'of an expired authority',
-        'of an authority for servers alone',
-        'of an authority for other hosts',
-        'of the root',
+        'from an expired CA',
+        'from a CA for server use only',
+        'from a CA for other hosts',
+        'from the untrusted root CA',
         'revoked',
-      ])('%s', (flaw) => expectBothPorts(rig(), `one ${doubt}, ${flaw}`, false));
+      ])('is rejected if it is also: %s', (flaw) => expectBothPorts(rig(), `${doubt}, ${flaw}`, false));
     });
   },
 );

@@ -1,4 +1,4 @@
-/** The common name of a client's certificate as the name of a user. */
+/** Authentication by the common name of the client certificate. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { AuthClient } from '../../support/auth-client.ts';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
@@ -57,17 +57,17 @@ describeSecureServers(
   () => authority,
   () => [...FLAGS(), '--client-cert-auth'],
   (rig) => {
-    test('a certificate is as good as a login', async () => {
+    test("the certificate's common name authenticates the user without a token", async () => {
       await enableAuth(rig());
       await as(rig(), 'alice', put('a/1'));
       await expect(as(rig(), 'alice', put('b'))).rejects.toMatchObject(PERMISSION_DENIED);
       await as(rig(), 'root', put('b'));
       await expect(as(rig(), 'nobody', put('a/1'))).rejects.toMatchObject(PERMISSION_DENIED);
-      // One without a name is a user that does not exist, too.
+      // An empty common name is also an unknown user.
       await expect(as(rig(), '', put('a/1'))).rejects.toMatchObject(PERMISSION_DENIED);
     });
 
-    test('counts on every connection, for watches too, and after what was changed', async () => {
+    test("the certificate's user applies to new connections and watches, also after an auth change", async () => {
       await as(rig(), 'root', (client) => new AuthClient(client).call('RoleAdd', { name: 'later' }));
       for (let i = 0; i < 2; i++) await as(rig(), 'alice', put('a/1'));
       await as(rig(), 'alice', async (client) => {
@@ -78,7 +78,7 @@ describeSecureServers(
       });
     });
 
-    test('what comes through the gateway has the certificate of the gateway, which counts for nothing', async () => {
+    test("the certificate is ignored for requests that carry the gateway's metadata", async () => {
       const metadata = { 'grpcgateway-accept': '*/*' };
       await as(rig(), 'alice', async (client) => {
         await expect(client.put({ key: 'a/1' }, { metadata })).rejects.toMatchObject(USER_EMPTY);
@@ -86,7 +86,7 @@ describeSecureServers(
       });
     });
 
-    test('the gateway serves who has a token, whatever name the certificate has; etcd does not', async () => {
+    test("the gateway accepts a token from a client whose certificate has a common name, unlike etcd's", async () => {
       const tls = { ca: authority.cert, cert: users['alice']?.cert, key: users['alice']?.key };
       const ask = (path: string, body: object, authorization?: string): Promise<HttpResponse> =>
         http2(`${rig().process.clientUrl}/v3/${path}`, {
@@ -110,7 +110,7 @@ describeSecureServers(
       });
     });
 
-    test('a token wins over the certificate', async () => {
+    test('a token takes precedence over the certificate', async () => {
       await as(rig(), 'root', async (client) => {
         const { options } = await new AuthClient(client).login('alice', 'secret');
         await client.put({ key: 'a/2', value: 'x' }, options);
@@ -121,11 +121,11 @@ describeSecureServers(
 );
 
 describeSecureServers(
-  'with --trusted-ca-file alone',
+  'with --trusted-ca-file but without --client-cert-auth',
   () => authority,
   FLAGS,
   (rig) => {
-    test('a certificate is asked for, and is nobody', async () => {
+    test('a client certificate is required but does not authenticate a user', async () => {
       await enableAuth(rig());
       await expect(as(rig(), 'alice', put('a/1'))).rejects.toMatchObject(USER_EMPTY);
     });

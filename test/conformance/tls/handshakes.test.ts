@@ -1,4 +1,4 @@
-/** Handshakes that are cut short: by a session of earlier, by silence, by the other side's refusal. */
+/** Incomplete TLS handshakes: session resumption, a silent client, and rejection by either side. */
 import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +9,7 @@ import { type Authority, CertificateFolder, type Issued } from '../../support/ce
 import { describeSecureServers } from '../../support/secure-server.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
-if (!hasOpenssl) console.info('skipped: a client that refuses the server: there is no openssl');
+if (!hasOpenssl) console.info("skipped: a client that rejects the server's certificate: openssl is not installed");
 
 const SECOND = 1 / 86_400;
 const folder = new CertificateFolder();
@@ -27,7 +27,7 @@ interface Visit {
   readonly session: Buffer | undefined;
 }
 
-/** Asks for /health. */
+/** Requests /health. */
 function visit(url: string, own: Issued, session?: Buffer): Promise<Visit> {
   return new Promise((resolve) => {
     let latest: Buffer | undefined;
@@ -56,12 +56,12 @@ function alertFor(url: string, own: Issued): Promise<string> {
     const pair = { ca: authority.cert, cert: own.cert, key: own.key };
     const socket = connectTls({ host: '127.0.0.1', port: Number(port), ...pair });
     socket.on('error', (error) => resolve('reason' in error ? String(error.reason) : error.message)).resume();
-    socket.on('close', () => resolve('closed without a word'));
+    socket.on('close', () => resolve('closed without an alert'));
   });
 }
 
 describeSecureServers(
-  'handshakes',
+  'TLS handshakes',
   () => authority,
   () => [
     `--cert-file=${server.certFile}`,
@@ -73,7 +73,7 @@ describeSecureServers(
     `--peer-trusted-ca-file=${authority.caFile}`,
   ],
   (rig) => {
-    test('who is refused reads why', async () => {
+    test('a rejected client receives a TLS alert that states the reason', async () => {
       const stranger = await (await folder.authority('strangers')).issue('stranger', { hosts: [] });
       const expired = await authority.issue('expired', { hosts: [], days: -1 });
       const misused = await authority.issue('misused', { hosts: [], usages: ['server'] });
@@ -84,7 +84,7 @@ describeSecureServers(
       }
     });
 
-    test('a session that outlives its certificate lets nobody in', async () => {
+    test('a session cannot be resumed after its client certificate has expired', async () => {
       const brief = await authority.issue('brief', { hosts: [], days: 6 * SECOND });
       const first = await visit(rig().process.clientUrl, brief);
       expect(first.isServed).toBe(true);
@@ -93,7 +93,7 @@ describeSecureServers(
       expect((await visit(rig().process.clientUrl, brief, first.session)).isServed).toBe(false);
     });
 
-    test('who says nothing on the peer port is let go after 5 seconds', async () => {
+    test('the peer port closes a connection that sends nothing for 5 seconds', async () => {
       const { hostname: host, port } = new URL(rig().peerUrl);
       const startMs = performance.now();
       const socket = connect({ host, port: Number(port) });
@@ -104,7 +104,7 @@ describeSecureServers(
       expect(heldMs).toBeLessThan(9000);
     });
 
-    test('a member that refuses another says so', async () => {
+    test('a bad_certificate alert from a peer is logged', async () => {
       const { hostname: host, port } = new URL(rig().peerUrl);
       await sendBadCertificate({ host, port: Number(port) });
       await expect
@@ -112,7 +112,7 @@ describeSecureServers(
         .toMatch(/"error":"remote error: tls: bad certificate"/);
     });
 
-    test.skipIf(!hasOpenssl)('who refuses the server is quoted in its log', async () => {
+    test.skipIf(!hasOpenssl)('the server logs the alert of a client that rejects its certificate', async () => {
       const connected = rig().peerUrl.replace('https://', '');
       const stranger = await folder.authority('stranger');
       const options = ['-connect', connected, '-CAfile', stranger.caFile, '-verify_return_error', '-tls1_2'];

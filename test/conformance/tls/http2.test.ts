@@ -1,4 +1,4 @@
-/** One port with TLS for gRPC and HTTP: HTTP/2 with whoever can do that, for all paths. */
+/** One TLS port serves gRPC and HTTP, and uses HTTP/2 for all paths if the client supports it. */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -33,7 +33,7 @@ describeSecureServers(
   (rig) => {
     const tls = (): { ca: string } => ({ ca: authority.cert });
 
-    test('HTTP/2 is chosen whenever it is offered', async () => {
+    test('ALPN selects HTTP/2 whenever the client offers it', async () => {
       for (const url of [rig().process.clientUrl, metricsUrl]) {
         const choose = (...offered: string[]): Promise<string | undefined> =>
           chosenProtocol(url, authority.cert, offered);
@@ -45,7 +45,7 @@ describeSecureServers(
     });
 
     test.each(['/health', '/version', '/livez', '/readyz?verbose', '/metrics', '/debug/vars', '/debug/pprof/cmdline'])(
-      'the client port answers %s',
+      'the client port serves %s',
       async (path) => {
         const answer = await http2(rig().process.clientUrl + path, { tls: tls() });
         expect(answer.status).toBe(200);
@@ -54,7 +54,7 @@ describeSecureServers(
       },
     );
 
-    test('the client port answers the gateway, and unknown paths with 404', async () => {
+    test('the client port serves the JSON gateway, and returns 404 for unknown paths', async () => {
       const url = rig().process.clientUrl;
       const put = await http2(`${url}/v3/kv/put`, { tls: tls(), body: '{"key":"Zm9v","value":"YmFy"}' });
       expect(put).toMatchObject({ status: 200, headers: { 'content-type': 'application/json' } });
@@ -66,11 +66,11 @@ describeSecureServers(
       });
     });
 
-    test.each(['/health', '/livez', '/readyz', '/metrics'])('the metrics port answers %s', async (path) => {
+    test.each(['/health', '/livez', '/readyz', '/metrics'])('the metrics port serves %s', async (path) => {
       expect((await http2(metricsUrl + path, { tls: tls() })).status).toBe(200);
     });
 
-    test('clients may ping as often as they like', async () => {
+    test('frequent pings do not cause a GOAWAY', async () => {
       const session = connect(rig().process.clientUrl, { servername: '', ca: authority.cert });
       await once(session, 'connect');
       const goaways: number[] = [];
@@ -81,7 +81,7 @@ describeSecureServers(
       session.destroy();
     });
 
-    test('gRPC is served beside it', async () => {
+    test('the client port also serves gRPC', async () => {
       expect(await rig().range(undefined)).toBe(true);
     });
   },

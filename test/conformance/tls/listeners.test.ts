@@ -1,4 +1,4 @@
-/** Who is let in at the client port and at the peer port: the same on quorate and on a real etcd. */
+/** Which certificates the client and peer ports accept. quorate must behave like etcd. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Authority, CertificateFolder, type Issued } from '../../support/certificates.ts';
 import { RawClient } from '../../support/raw-client.ts';
@@ -14,19 +14,19 @@ beforeAll(async () => {
   authority = await folder.authority('ours');
   const others = await folder.authority('others');
   server = await authority.issue('server', { hosts: ['127.0.0.1'] });
-  shown['a good one'] = await authority.issue('good', { hosts: [] });
-  shown['one for 127.0.0.1'] = await authority.issue('here', { hosts: ['127.0.0.1'] });
-  shown['one for localhost'] = await authority.issue('local', { hosts: ['localhost'] });
-  shown['one for 10.0.0.1'] = await authority.issue('there', { hosts: ['10.0.0.1'] });
-  shown['one for 10.0.0.1 and localhost'] = await authority.issue('both', { hosts: ['10.0.0.1', 'localhost'] });
-  shown['one for nowhere.invalid'] = await authority.issue('nowhere', { hosts: ['nowhere.invalid'] });
-  shown['one for a.example'] = await authority.issue('a', { hosts: ['a.example', '127.0.0.1'] });
-  shown["another authority's"] = await others.issue('stranger', { hosts: [] });
-  shown['an expired one'] = await authority.issue('expired', { hosts: [], days: -1 });
-  shown['one for servers alone'] = await authority.issue('misused', { hosts: [], usages: ['server'] });
-  shown['one named like its authority'] = await authority.issue('alike', { hosts: [], isSelfIssued: true });
-  shown['a revoked one'] = await authority.issue('revoked', { hosts: [] });
-  crlFile = await authority.revoke([shown['a revoked one'].serial, '5000']);
+  shown['valid'] = await authority.issue('good', { hosts: [] });
+  shown['issued for 127.0.0.1'] = await authority.issue('here', { hosts: ['127.0.0.1'] });
+  shown['issued for localhost'] = await authority.issue('local', { hosts: ['localhost'] });
+  shown['issued for 10.0.0.1'] = await authority.issue('there', { hosts: ['10.0.0.1'] });
+  shown['issued for 10.0.0.1 and localhost'] = await authority.issue('both', { hosts: ['10.0.0.1', 'localhost'] });
+  shown['issued for nowhere.invalid'] = await authority.issue('nowhere', { hosts: ['nowhere.invalid'] });
+  shown['issued for a.example'] = await authority.issue('a', { hosts: ['a.example', '127.0.0.1'] });
+  shown['from an untrusted CA'] = await others.issue('stranger', { hosts: [] });
+  shown['expired'] = await authority.issue('expired', { hosts: [], days: -1 });
+  shown['for server use only'] = await authority.issue('misused', { hosts: [], usages: ['server'] });
+  shown['with the same subject as its CA'] = await authority.issue('alike', { hosts: [], isSelfIssued: true });
+  shown['revoked'] = await authority.issue('revoked', { hosts: [] });
+  crlFile = await authority.revoke([shown['revoked'].serial, '5000']);
 });
 afterAll(() => folder.remove());
 
@@ -38,7 +38,7 @@ const PAIR = (): string[] => [
 ];
 
 describeSecureServers(
-  'with authorities and revocation lists',
+  'with trusted CAs and revocation lists',
   () => authority,
   () => [
     ...PAIR(),
@@ -49,52 +49,52 @@ describeSecureServers(
   ],
   (rig) => {
     const CLIENTS: [string, boolean][] = [
-      ['a good one', true],
-      ['one for 10.0.0.1', true],
-      ['one for nowhere.invalid', true],
-      ['one named like its authority', true],
+      ['valid', true],
+      ['issued for 10.0.0.1', true],
+      ['issued for nowhere.invalid', true],
+      ['with the same subject as its CA', true],
       ['none', false],
-      ["another authority's", false],
-      ['an expired one', false],
-      ['one for servers alone', false],
-      ['a revoked one', false],
+      ['from an untrusted CA', false],
+      ['expired', false],
+      ['for server use only', false],
+      ['revoked', false],
     ];
-    test.each(CLIENTS)('the client port and %s', async (which, isLetIn) => {
+    test.each(CLIENTS)('client port, certificate: %s; accepted: %s', async (which, isLetIn) => {
       const own = shown[which];
       expect(own === undefined).toBe(which === 'none');
       expect(await rig().isServed(`${rig().process.clientUrl}/health`, own)).toBe(isLetIn);
       expect(await rig().isServed(`${rig().process.clientUrl}/version`, own)).toBe(isLetIn);
     });
 
-    test('gRPC is let in and kept out alike', async () => {
-      expect(await rig().range(shown['a good one'])).toBe(true);
+    test('gRPC accepts a valid client certificate, and rejects a missing or revoked one', async () => {
+      expect(await rig().range(shown['valid'])).toBe(true);
       expect(await rig().range(undefined)).toBe(false);
-      expect(await rig().range(shown['a revoked one'])).toBe(false);
+      expect(await rig().range(shown['revoked'])).toBe(false);
     });
 
     const PEERS: [string, boolean][] = [
-      ['a good one', true],
-      ['one for 127.0.0.1', true],
-      ['one for localhost', true],
-      ['one for 10.0.0.1', false],
-      ['one for 10.0.0.1 and localhost', true],
-      ['one for nowhere.invalid', false],
-      ['one named like its authority', true],
+      ['valid', true],
+      ['issued for 127.0.0.1', true],
+      ['issued for localhost', true],
+      ['issued for 10.0.0.1', false],
+      ['issued for 10.0.0.1 and localhost', true],
+      ['issued for nowhere.invalid', false],
+      ['with the same subject as its CA', true],
       ['none', false],
-      ["another authority's", false],
-      ['an expired one', false],
-      ['one for servers alone', false],
-      ['a revoked one', false],
+      ['from an untrusted CA', false],
+      ['expired', false],
+      ['for server use only', false],
+      ['revoked', false],
     ];
-    test.each(PEERS)('the peer port and %s', async (which, isLetIn) => {
+    test.each(PEERS)('peer port, certificate: %s; accepted: %s', async (which, isLetIn) => {
       const own = shown[which];
       expect(await rig().isServed(`${rig().peerUrl}/members`, own)).toBe(isLetIn);
       expect(await rig().isServed(`${rig().peerUrl}/version`, own)).toBe(isLetIn);
     });
 
-    test('the log tells of each refusal, and where it came from', async () => {
-      await rig().isServed(`${rig().process.clientUrl}/health`, shown['a revoked one']);
-      await rig().isServed(`${rig().peerUrl}/members`, shown['one for nowhere.invalid']);
+    test('each rejected certificate is logged with the reason and the remote address', async () => {
+      await rig().isServed(`${rig().process.clientUrl}/health`, shown['revoked']);
+      await rig().isServed(`${rig().peerUrl}/members`, shown['issued for nowhere.invalid']);
       await expect.poll(() => rig().rejected('client').at(-1), { timeout: 10_000 }).toMatch(/serial .* revoked/);
       await expect
         .poll(() => rig().rejected('peer').at(-1), { timeout: 10_000 })
@@ -104,8 +104,8 @@ describeSecureServers(
       }
     });
 
-    test('the longer key, which costs more, is not what a client gets without asking', async () => {
-      const { cipher } = await rig().get(`${rig().process.clientUrl}/health`, shown['a good one']);
+    test('TLS 1.3 defaults to AES-128 or ChaCha20 rather than the slower AES-256', async () => {
+      const { cipher } = await rig().get(`${rig().process.clientUrl}/health`, shown['valid']);
       expect(cipher).toMatch(/^TLS_(?:AES_128_GCM|CHACHA20_POLY1305)_SHA256$/);
     });
 
@@ -118,7 +118,7 @@ describeSecureServers(
 );
 
 describeSecureServers(
-  'with allowed names, and one cipher suite of TLS 1.2',
+  'with allowed certificate names and a single TLS 1.2 cipher suite',
   () => authority,
   () => [
     ...PAIR(),
@@ -128,28 +128,28 @@ describeSecureServers(
     '--peer-client-cert-auth',
     '--peer-cert-allowed-cn=here',
     '--tls-max-version=TLS1.2',
-    // etcd's HTTP/2 needs this one.
+    // etcd's HTTP/2 requires this suite.
     '--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256',
   ],
   (rig) => {
     test.each([
-      ['one for a.example', true],
-      ['one for 127.0.0.1', false],
-      ['a good one', false],
-    ])('the client port and %s', async (which, isLetIn) => {
+      ['issued for a.example', true],
+      ['issued for 127.0.0.1', false],
+      ['valid', false],
+    ])('client port, certificate: %s; accepted: %s', async (which, isLetIn) => {
       expect(await rig().isServed(`${rig().process.clientUrl}/health`, shown[which])).toBe(isLetIn);
       expect(await rig().range(shown[which])).toBe(isLetIn);
     });
 
     test.each([
-      ['one for 127.0.0.1', true],
-      ['one for a.example', false],
-    ])('the peer port and %s', async (which, isLetIn) => {
+      ['issued for 127.0.0.1', true],
+      ['issued for a.example', false],
+    ])('peer port, certificate: %s; accepted: %s', async (which, isLetIn) => {
       expect(await rig().isServed(`${rig().peerUrl}/members`, shown[which])).toBe(isLetIn);
     });
 
-    test('the suite is used, and no other', async () => {
-      const own = shown['one for a.example'];
+    test('only the configured cipher suite is negotiated', async () => {
+      const own = shown['issued for a.example'];
       const url = `${rig().process.clientUrl}/health`;
       expect((await rig().get(url, own)).cipher).toBe('TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256');
       await expect(rig().get(url, own, { ciphers: 'ECDHE-ECDSA-AES256-GCM-SHA384' })).rejects.toThrow();
@@ -159,11 +159,11 @@ describeSecureServers(
 );
 
 describeSecureServers(
-  'with certificates made at the start',
+  'with --auto-tls and --peer-auto-tls',
   () => authority,
   () => ['--auto-tls', '--peer-auto-tls'],
   (rig) => {
-    test('everyone is let in who does not ask whom they talk to', async () => {
+    test('both ports serve clients that skip verification of the self-signed certificate', async () => {
       const url = `${rig().process.clientUrl}/health`;
       await expect(rig().get(url, undefined)).rejects.toThrow(/self-signed/);
       expect(await rig().get(url, undefined, { rejectUnauthorized: false })).toMatchObject({ status: 200 });

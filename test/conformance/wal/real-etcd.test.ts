@@ -1,4 +1,4 @@
-/** The WAL is etcd's: quorate reads what a real etcd wrote, and a real etcd starts on what quorate wrote. */
+/** WAL compatibility: quorate reads a WAL that etcd wrote, and etcd starts from a WAL that quorate wrote. */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -73,7 +73,7 @@ function puts(entries: readonly Entry[]): string[] {
   return out;
 }
 
-/** Encodes the file's records again, one by one; returns the bytes, and those of the file up to the same length. */
+/** Re-encodes each record of the file. Returns the result, and the file's own bytes up to the same length. */
 function encodedAgain(path: string): { again: Buffer; file: Buffer; records: number } {
   const reader = new SegmentReader(fs.open(path, 'read'), path, true, undefined);
   let encoder: RecordEncoder | undefined;
@@ -93,12 +93,12 @@ async function finished(wal: Wal): Promise<void> {
   await new Promise<void>((resolve, reject) => wal.close((error) => (error ? reject(error) : resolve())));
 }
 
-describe.runIf(available)('with a real etcd', () => {
+describe.runIf(available)('WAL compatibility with etcd', () => {
   let dataDir: string;
   const expected = Array.from({ length: 60 }, (_, i) => `key${i}=${'v'.repeat(i * 7)}`);
   let log: RecoveredLog;
 
-  test('what it wrote is read, and encodes to the same bytes', async () => {
+  test("quorate reads etcd's WAL and re-encodes it to the same bytes", async () => {
     dataDir = mkdtempSync(join(root, 'etcd-'));
     const { server, client } = await start(dataDir, ['--snapshot-count=20']);
     for (const pair of expected) {
@@ -114,7 +114,7 @@ describe.runIf(available)('with a real etcd', () => {
     expect(log.metadata.nodeID).toBe(status.header.member_id);
     expect(log.metadata.clusterID).toBe(status.header.cluster_id);
     expect(log.hardState.vote).toBe(log.metadata.nodeID);
-    // The newest commit index goes to disk with what is written next.
+    // The latest commit index is only persisted with the next write.
     expect(Number(status.raftIndex) - log.hardState.commit).toBeOneOf([0, 1]);
     expect(log.entries.map((entry) => entry.index)).toEqual(Array.from(log.entries, (_, i) => i + 1));
 
@@ -128,15 +128,15 @@ describe.runIf(available)('with a real etcd', () => {
     for (const name of walFiles(dataDir)) {
       const { again, file, records } = encodedAgain(join(walDir(dataDir), name));
       expect(records).toBeGreaterThan(60);
-      if (etcdIsAtLeast('3.7')) console.info('skipped: equal bytes: since 3.7 etcd leaves out what is zero');
+      if (etcdIsAtLeast('3.7')) console.info('skipped: byte-level comparison: since 3.7 etcd omits zero fields');
       else expect(again.equals(file)).toBe(true);
     }
   });
 
-  test('its snapshot files are read, and encode to the same bytes', () => {
+  test("quorate reads etcd's snapshot files and re-encodes them to the same bytes", () => {
     const dir = join(dataDir, 'member', 'snap');
     const snaps = new StoredSnapshots(fs, dir);
-    // The file comes before the mark in the WAL: a killed etcd may have one more than it has marks.
+    // The file is written before its WAL marker, so a killed etcd member may have one file without a marker.
     const marked = snaps.list().filter(({ index }) => log.marks.some((mark) => mark.index === index));
     const file = marked.at(-1);
     const snapshot = file && snaps.read(file);
@@ -146,7 +146,7 @@ describe.runIf(available)('with a real etcd', () => {
     expect(readFileSync(join(root, 'snap', name)).equals(readFileSync(join(dir, name)))).toBe(true);
   });
 
-  test('it goes on where quorate appended to its log', async () => {
+  test('etcd restarts from its own WAL after quorate has appended entries', async () => {
     const copy = mkdtempSync(join(root, 'gone-on-'));
     cpSync(dataDir, copy, { recursive: true });
     const { wal } = openWal(options(copy), undefined);
@@ -165,7 +165,7 @@ describe.runIf(available)('with a real etcd', () => {
     expect(puts(read.entries)).toEqual([...expected, 'added1-0=x', 'added1-1=x', 'added1-2=x', 'after=etcd']);
   });
 
-  test('it starts on a log that quorate wrote, in many files, torn at the end', async () => {
+  test('etcd starts from a multi-segment WAL with a torn tail that quorate wrote', async () => {
     const copy = mkdtempSync(join(root, 'torn-'));
     mkdirSync(join(copy, 'member', 'snap'), { recursive: true, mode: 0o700 });
     const wal = createWal(options(copy, { segmentBytes: 4096 }), log.metadata);
@@ -190,14 +190,15 @@ describe.runIf(available)('with a real etcd', () => {
     client.close();
     await server.kill();
 
-    // etcd has truncated the file, which quorate takes for damage below the segment size. to-etcd writes a segment that is exempt.
+    // etcd has truncated the file, and quorate treats a file shorter than the segment size as damaged. to-etcd writes a
+    // segment that is exempt.
     const { wal: again, log: both } = openWal(options(copy, { segmentBytes: 64 }), 0);
     expect(puts(both.entries)).toEqual([...found, 'after=etcd']);
     await finished(again);
   });
 });
 
-/** Three puts, not yet committed: whoever opens the log next has to commit them. */
+/** Appends three uncommitted puts, which the next server to open the log must commit. */
 async function appendPuts(wal: Wal, last: Entry, hardState: HardState, run: number): Promise<void> {
   const entries = [0, 1, 2].map((i) => {
     const put = encodePutRequest({ key: Buffer.from(`added${run}-${i}`), value: Buffer.from('x') });
@@ -209,7 +210,7 @@ async function appendPuts(wal: Wal, last: Entry, hardState: HardState, run: numb
   });
 }
 
-/** Adds a record of which only the first sector reached the disk. */
+/** Appends a record of which only the first sector reached the disk. */
 function tearEnd(path: string): void {
   const reader = new SegmentReader(fs.open(path, 'read'), path, true, undefined);
   while (reader.next() === 'record');

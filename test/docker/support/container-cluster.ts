@@ -1,6 +1,6 @@
 /**
- * Members of a cluster as containers. They know each other by names on a network of their own (`m1`, `m2`, …), from which each can
- * be cut off; clients reach them through another one, at addresses that stay.
+ * Cluster members as containers. They reach each other by name (`m1`, `m2`, …) on a peer network, from which each can
+ * be disconnected. Clients use a second network with stable addresses.
  */
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,7 @@ const DATA_DIR = '/var/lib/quorate';
 
 export interface ContainerClusterOptions {
   readonly size: number;
-  /** For every member, beyond what a cluster needs. */
+  /** Additional flags for every member. */
   readonly flags?: readonly string[];
 }
 
@@ -50,7 +50,7 @@ export class ContainerCluster {
     }
   }
 
-  /** Containers, volumes and networks are gone afterwards. */
+  /** Removes the containers, volumes and networks. */
   async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => member.destroy()));
     await this.#place.peers.stop();
@@ -71,7 +71,7 @@ export class ContainerCluster {
     return this.members.filter((one) => !members.includes(one));
   }
 
-  /** The one that these members all take for the leader, one of them. */
+  /** Waits until these members agree on a leader among themselves. */
   async leader(among: readonly ContainerMember[] = this.members, timeoutMs = 30_000): Promise<ContainerMember> {
     let found: ContainerMember | undefined;
     await until(
@@ -88,10 +88,10 @@ export class ContainerCluster {
     return found;
   }
 
-  /** A member whose data are lost leaves, and a new one of its name takes its place. */
+  /** Removes a member that has lost its data, and adds a new one with the same name. */
   async replace(member: ContainerMember): Promise<void> {
     const [other] = this.others(member);
-    if (other === undefined) throw new Error('nobody is left to ask');
+    if (other === undefined) throw new Error('no other member is left');
     await member.destroy();
     const { members } = await other.client.memberList();
     const id = members.find(({ name }) => name === member.name)?.ID ?? 0n;
@@ -100,7 +100,7 @@ export class ContainerCluster {
     await member.create(this.#initialCluster(), 'existing');
   }
 
-  /** HashKV of every member at one revision, when all have it. */
+  /** Every member's HashKV at one revision, once all have applied it. */
   async hashes(): Promise<number[]> {
     const headers = await Promise.all(this.members.map(({ client }) => client.range({ key: 'any' })));
     const revision = headers.reduce((max, { header }) => (header.revision > max ? header.revision : max), 0n);
@@ -122,7 +122,7 @@ export class ContainerCluster {
   }
 }
 
-/** While the cluster has no leader, or thinks itself too weak for it, one asks again. */
+/** Resolves to false if the change must be retried, because the cluster has no leader or is unhealthy. */
 async function changed(client: RawClient, method: string, request: object): Promise<boolean> {
   await client.unary('etcdserverpb.Cluster', method, request, { timeoutMs: 5000 });
   return true;
@@ -131,7 +131,7 @@ async function changed(client: RawClient, method: string, request: object): Prom
 export class ContainerMember {
   readonly name: string;
   readonly peerUrl: string;
-  /** Stays through restarts. */
+  /** Stable across restarts. */
   readonly endpoint: string;
   readonly client: RawClient;
   readonly #place: Place;
@@ -149,9 +149,9 @@ export class ContainerMember {
     this.client = new RawClient(this.endpoint);
   }
 
-  /** A container for it, on its volume; resolves when it serves. */
+  /** Creates the member's container on its volume, and resolves when it is ready. */
   async create(initial = this.#initial, state: 'new' | 'existing' = 'new'): Promise<void> {
-    if (this.#id !== undefined) throw new Error(`${this.name} has a container`);
+    if (this.#id !== undefined) throw new Error(`${this.name} already has a container`);
     this.#initial = initial;
     const container = new MemberContainer(this.#place.image, async (id) => {
       this.#id = id;
@@ -167,7 +167,7 @@ export class ContainerMember {
       .start();
   }
 
-  /** SIGKILL to its process. */
+  /** Sends SIGKILL to the member's process. */
   async kill(): Promise<void> {
     await docker('kill', this.id);
   }
@@ -182,7 +182,7 @@ export class ContainerMember {
         await docker('pause', this.id);
         return;
       } catch (error) {
-        // A process that waits for its disk cannot be frozen at that moment.
+        // A process that is blocked on disk I/O cannot be frozen.
         if (triesLeft === 0 || !String(error).includes('unable to freeze')) throw error;
         await sleep(100);
       }
@@ -193,7 +193,7 @@ export class ContainerMember {
     await docker('unpause', this.id);
   }
 
-  /** Cut off from the other members; clients still reach it. */
+  /** Disconnects the member from its peers. Clients still reach it. */
   async isolate(): Promise<void> {
     await docker('network', 'disconnect', this.#place.peers.getName(), this.id);
   }
@@ -202,14 +202,14 @@ export class ContainerMember {
     await docker('network', 'connect', '--alias', this.name, this.#place.peers.getName(), this.id);
   }
 
-  /** The container is gone, as with a pod that is deleted; its volume stays. */
+  /** Removes the container but keeps its volume, like deleting a pod. */
   async remove(): Promise<void> {
     const { id } = this;
     this.#id = undefined;
     await docker('rm', '--force', id);
   }
 
-  /** Without its volume too. */
+  /** Removes the container and its volume. */
   async destroy(): Promise<void> {
     if (this.#id !== undefined) await this.remove();
     await docker('volume', 'rm', '--force', this.#volume);
@@ -220,7 +220,7 @@ export class ContainerMember {
     return this.#id;
   }
 
-  /** When its process was started. */
+  /** The start time of the member's process. */
   async startedMs(): Promise<number> {
     return Date.parse(await inspect(this.id, '{{.State.StartedAt}}'));
   }
@@ -256,7 +256,7 @@ export class ContainerMember {
   }
 }
 
-/** Tells its id before it starts. */
+/** A container that reports its ID before it starts. */
 class MemberContainer extends GenericContainer {
   readonly #onCreated: (id: string) => Promise<void>;
 
@@ -268,7 +268,7 @@ class MemberContainer extends GenericContainer {
   protected override containerCreated = (id: string): Promise<void> => this.#onCreated(id);
 }
 
-/** With addresses that can be chosen, which needs a range of one's own. */
+/** A network with its own subnet, which Docker requires for fixed addresses. */
 class ClientNetwork {
   readonly name: string;
   readonly #range: string;
@@ -286,7 +286,7 @@ class ClientNetwork {
         await docker('network', 'create', '--subnet', `${range}.0/24`, name);
         return new ClientNetwork(name, range);
       } catch (error) {
-        // The range may be somebody else's.
+        // The subnet may already be in use.
         if (attempt === 10) throw error;
       }
     }

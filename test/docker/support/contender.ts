@@ -1,7 +1,8 @@
 /**
- * Those who want to lead, as controllers do: by a coordination Lease, in the requests of a kube-apiserver and the rules of its client
- * library; or by etcd's election service. Both believe that they lead no longer than the store could: by their own clock, from
- * before the request that renewed it.
+ * Candidates in a controller's leader election. They use either a coordination Lease, with kube-apiserver's requests
+ * and client-go's rules, or etcd's election service.
+ *
+ * Each measures its term on its own clock from before the renewal request, so the term never outlasts the lease.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KubeStore } from '../../conformance/k8s/kube-store.ts';
@@ -10,31 +11,31 @@ import { text } from '../../support/values.ts';
 import type { Holders } from './holders.ts';
 
 export interface LeaseTimes {
-  /** Others take over when the record has not changed for so long. */
+  /** Other contenders take over when the record is unchanged for this long. */
   readonly leaseMs: number;
-  /** The holder gives up when it could not renew for so long; less than leaseMs. */
+  /** The holder steps down if it cannot renew for this long. Less than leaseMs. */
   readonly renewDeadlineMs: number;
   readonly retryMs: number;
 }
 
-/** Those of Kubernetes' own controllers. */
+/** The defaults of Kubernetes' controllers. */
 export const KUBERNETES_TIMES: LeaseTimes = { leaseMs: 15_000, renewDeadlineMs: 10_000, retryMs: 2000 };
 
 export interface Contender {
   readonly name: string;
-  /** It leaves in order: what it holds is free at once. */
+  /** Stops gracefully, and releases the leadership immediately. */
   stop(): Promise<void>;
-  /** It is gone without a word. What it has under way may still happen. */
+  /** Simulates a crash. Requests in flight may still take effect. */
   kill(): void;
 }
 
 interface Record_ {
-  /** Empty: free. */
+  /** Empty if there is no holder. */
   readonly holder: string;
   readonly renewals: number;
 }
 
-/** What both kinds have in common: holding until a deadline of their own, on performance.now(). */
+/** The base of both kinds: it holds the leadership until a local deadline, measured with performance.now(). */
 abstract class HoldingContender implements Contender {
   readonly name: string;
   readonly #holders: Holders;
@@ -70,7 +71,7 @@ abstract class HoldingContender implements Contender {
     return this.#isHolding;
   }
 
-  /** Until then, unless prolonged. */
+  /** Holds the leadership until the deadline, unless it is renewed. */
   protected holdUntil(deadlineMs: number): void {
     clearTimeout(this.#deadline);
     const leftMs = deadlineMs - performance.now();
@@ -98,7 +99,7 @@ export class LeaseContender extends HoldingContender {
   readonly #store: KubeStore;
   readonly #key: string;
   readonly #times: LeaseTimes;
-  /** The record as last seen, and when that was first. */
+  /** The last observed record, and when it was first observed. */
   #seen: { readonly text: string; readonly sinceMs: number } = { text: '', sinceMs: 0 };
   #renewals = 0;
 
@@ -178,7 +179,7 @@ export class ElectionContender extends HoldingContender {
     this.#abort.abort();
   }
 
-  /** From a new lease until it may have ended. */
+  /** Campaigns with a new lease, until that lease may have expired. */
   async #candidacy(): Promise<void> {
     let deadlineMs = performance.now() + this.#ttlS * 1000;
     const { ID } = await this.#client.leaseGrant({ TTL: this.#ttlS }, { timeoutMs: CALL_TIMEOUT_MS });
@@ -206,7 +207,7 @@ export class ElectionContender extends HoldingContender {
     }
   }
 
-  /** The lease's new deadline, or the old one. */
+  /** Resolves to the lease's new deadline, or to the old one if the renewal fails. */
   async #renew(
     renewals: ApiStream<{ ID?: bigint | number | string }, { readonly TTL: bigint }>,
     id: bigint,
@@ -215,7 +216,7 @@ export class ElectionContender extends HoldingContender {
     const sentMs = performance.now();
     renewals.send({ ID: id });
     const { TTL } = await renewals.next(Math.max(1, deadlineMs - sentMs));
-    if (TTL <= 0n) throw new Error('the lease has ended');
+    if (TTL <= 0n) throw new Error('the lease has expired');
     return sentMs + this.#ttlS * 1000;
   }
 

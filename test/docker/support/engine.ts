@@ -1,4 +1,4 @@
-/** The Docker engine that these tests run on, and why there may be none. */
+/** The Docker engine for these tests, or the reason why there is none. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -8,7 +8,7 @@ const REPO = join(import.meta.dirname, '../../..');
 const IMAGE = 'quorate:test';
 const run = promisify(execFile);
 
-/** Why there is no engine; undefined: there is one. scripts/docker/with-engine.sh tells. */
+/** Why there is no engine, as reported by scripts/docker/with-engine.sh. Undefined if there is one. */
 export const NO_ENGINE =
   process.env['QUORATE_DOCKER'] === 'yes'
     ? undefined
@@ -16,10 +16,10 @@ export const NO_ENGINE =
 
 if (NO_ENGINE !== undefined) console.warn(`skipped: ${NO_ENGINE}`);
 
-/** Longer tests, by command: DOCKER_TESTS=long. */
+/** DOCKER_TESTS=long selects the longer tests. */
 export const isLong = process.env['DOCKER_TESTS'] === 'long';
 
-/** The docker command; resolves to what it printed. */
+/** Runs the docker command, and resolves to its output. */
 export async function docker(...args: readonly string[]): Promise<string> {
   const { stdout, stderr } = await run('docker', args, { maxBuffer: 1 << 28 });
   return (stdout + stderr).trim();
@@ -31,7 +31,7 @@ export async function inspect(id: string, format: string): Promise<string> {
 
 const built = new Map<string, Promise<string>>();
 
-/** Builds the image as the Dockerfile says, or one of its targets; resolves to its tag. What has not changed is not built again. */
+/** Builds the image, or another target of the Dockerfile, and resolves to its tag. Unchanged layers are cached. */
 export function image(target?: string): Promise<string> {
   const tag = target === undefined ? IMAGE : `${IMAGE}-${target}`;
   let building = built.get(tag);

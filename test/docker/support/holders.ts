@@ -1,21 +1,21 @@
-/** Who held what when, as the contenders themselves believed, all by one clock. */
+/** The leadership terms that the contenders believed they held, on one clock. */
 
 export interface Term {
   readonly holder: string;
   readonly fromMs: number;
-  /** Undefined: still. */
+  /** Undefined while the term lasts. */
   readonly untilMs: number | undefined;
 }
 
 interface Current {
   readonly term: number;
-  /** It does not believe to hold any longer than this, even if it has not looked at the clock since. */
+  /** The holder's own deadline. Its term ends then, even if it has not checked the clock yet. */
   untilMs: number;
 }
 
 export class Holders {
   readonly terms: Term[] = [];
-  /** Two at a time; empty when all is well. */
+  /** Overlapping terms. Empty if there are none. */
   readonly violations: string[] = [];
   readonly #current = new Map<string, Current>();
   readonly #nowMs: () => number;
@@ -24,7 +24,7 @@ export class Holders {
     this.#nowMs = nowMs;
   }
 
-  /** It holds until then, from now on or still. */
+  /** Starts or extends the holder's term until `untilMs`. */
   holds(holder: string, untilMs: number): void {
     const nowMs = this.#nowMs();
     const current = this.#current.get(holder);
@@ -40,7 +40,7 @@ export class Holders {
     this.terms.push({ holder, fromMs: nowMs, untilMs: undefined });
   }
 
-  /** Nothing happens if it does not hold. */
+  /** Does nothing unless `holder` has a current term. */
   released(holder: string): void {
     const current = this.#current.get(holder);
     if (current === undefined) return;
@@ -49,7 +49,7 @@ export class Holders {
     this.terms[current.term] = { ...term, untilMs: Math.min(this.#nowMs(), current.untilMs) };
   }
 
-  /** Undefined: nobody, or more than one. */
+  /** Undefined unless there is exactly one holder. */
   get holder(): string | undefined {
     const nowMs = this.#nowMs();
     const [one, ...more] = [...this.#current].filter(([, { untilMs }]) => nowMs < untilMs);

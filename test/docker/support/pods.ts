@@ -1,4 +1,4 @@
-/** Pods of the examples below deploy/kubernetes, for containers. */
+/** Converts the example pods in deploy/kubernetes to container arguments. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
@@ -8,7 +8,7 @@ interface StatefulSet {
   readonly spec: { readonly template: { readonly spec: { readonly containers: readonly { args: string[] }[] } } };
 }
 
-/** What the manifests take from a pod beyond its user, who is the image's. */
+/** The manifests' security restrictions, except for the user, which the image sets. */
 export const RESTRICTIONS: readonly string[] = [
   '--read-only',
   '--cap-drop=ALL',

@@ -1,7 +1,6 @@
 /**
  * Every response equals the store at the revision in its header, and revisions follow real time: no response has an
- * older revision than any client had observed before the request. That is strict serializability, in the order of
- * the revisions.
+ * older revision than any client had observed before the request. This is strict serializability in revision order.
  */
 import type { Answer, Entry, History, Operation, RangeQuestion } from '../history.ts';
 import type { Ledger } from './ledger.ts';
@@ -24,12 +23,12 @@ function expectRight(operation: Operation, ledger: Ledger): void {
     const { guard, change } = request;
     const before = ledger.get(guard.key, answer.succeeded === true ? revision - 1 : revision)?.[guard.target] ?? 0;
     const holds = before === guard.equals;
-    hold(holds === answer.succeeded, 'a guard', () => `${shown(operation)}, but it was ${before}`);
+    hold(holds === answer.succeeded, 'wrong compare result', () => `${shown(operation)}, but it was ${before}`);
     if (!holds) expectEntries(operation, ledger.range(change.key, undefined, revision), answer.entries);
   }
   if (request.kind === 'change' && request.change.kind === 'delete') {
     const had = ledger.get(request.change.key, answer.deleted === 0 ? revision : revision - 1) !== undefined;
-    hold(had === (answer.deleted === 1), 'a deletion', () => shown(operation));
+    hold(had === (answer.deleted === 1), 'wrong delete count', () => shown(operation));
   }
 }
 
@@ -39,11 +38,11 @@ function expectRange(operation: Operation, question: RangeQuestion, answer: Answ
   const some = limit === 0 ? all : all.slice(0, limit);
   expectEntries(operation, some, answer.entries);
   const isRight = answer.count === all.length && answer.more === some.length < all.length;
-  hold(isRight, 'count and more', () => `${shown(operation)} of ${all.length}`);
+  hold(isRight, 'wrong count or more flag', () => `${shown(operation)} of ${all.length}`);
 }
 
 function expectEntries(operation: Operation, expected: readonly Entry[], got: readonly Entry[] = []): void {
-  hold(shown(got) === shown(expected), 'an answer', () => `${shown(operation)}, should be ${shown(expected)}`);
+  hold(shown(got) === shown(expected), 'wrong response', () => `${shown(operation)}, should be ${shown(expected)}`);
 }
 
 /** Sweeps over time: `newest` is the highest revision that a client had observed when an operation began. */
@@ -63,11 +62,11 @@ function expectRealTime(history: History, effects: ReadonlyMap<Operation, number
     const known = newest?.answer?.revision ?? 0;
     const effect = effects.get(operation);
     if (effect !== undefined) {
-      hold(effect > known, 'a write before it was asked for', () => `${shown(operation)} after ${shown(newest)}`);
+      hold(effect > known, 'write applied before it was sent', () => `${shown(operation)} after ${shown(newest)}`);
       continue;
     }
     const { request, answer } = operation;
     if (answer === undefined || (request.kind === 'range' && request.serializable === true)) continue;
-    hold(answer.revision >= known, 'a stale answer', () => `${shown(operation)} after ${shown(newest)}`);
+    hold(answer.revision >= known, 'stale response', () => `${shown(operation)} after ${shown(newest)}`);
   }
 }

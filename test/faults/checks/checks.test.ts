@@ -1,4 +1,4 @@
-/** The checks can fail: a good history passes, and each way in which it may be spoilt is found by the right rule. */
+/** Tests the checkers: a valid history passes, and each kind of corruption violates the expected rule. */
 import { describe, expect, test } from 'vitest';
 import { type Answer, type Entry, History, type Operation, type Request, type WatchedEvent } from '../history.ts';
 import { check } from '../round.ts';
@@ -46,7 +46,7 @@ class Story {
   }
 }
 
-/** Of the events above, as two clients and a watch see it. */
+/** The events above, as two clients and a watch observe them. */
 function good(): History {
   const one = { count: 1, more: false };
   const { history } = new Story()
@@ -104,7 +104,7 @@ function verdict(spoil: (history: History) => void, events = EVENTS, revision = 
 function alter(at: number, answer: Partial<Answer>, times: { callMs?: number; returnMs?: number } = {}) {
   return (history: History): void => {
     const operation = history.operations[at];
-    if (operation?.answer === undefined) throw new Error(`operation ${at} has no answer`);
+    if (operation?.answer === undefined) throw new Error(`operation ${at} has no response`);
     history.operations[at] = { ...operation, ...times, answer: { ...operation.answer, ...answer } };
   };
 }
@@ -115,64 +115,64 @@ function deliver(at: number, count: number, ...instead: History['watches'][numbe
   };
 }
 
-describe('a history', () => {
-  test('that is good passes, an operation of which nobody knows included', () => {
+describe('the history checker', () => {
+  test('accepts a valid history that includes an operation with an unknown outcome', () => {
     expect(verdict(() => {})).toBe('good');
   });
 
-  test('with an acknowledged write that is not there', () => {
+  test('detects a lost acknowledged write', () => {
     const lost = (history: History): void => {
       const operation = history.begin('c', 'm1', put('r/1', 'v4'));
       history.end(operation, { revision: 4 });
     };
-    expect(verdict(lost)).toBe('acknowledged and lost');
+    expect(verdict(lost)).toBe('acknowledged write lost');
   });
 
-  test('with a write that nobody made, or one that was made twice', () => {
-    expect(verdict((history) => history.operations.splice(2, 1))).toBe('nobody wrote it, or it was written twice');
+  test('detects a write that no client sent, or that was applied twice', () => {
+    expect(verdict((history) => history.operations.splice(2, 1))).toBe('unrequested or duplicate put');
     const twice = entry('r/0', 'v1', 7);
     const events = [...EVENTS, { type: 'PUT', entry: twice, prev: undefined } as const];
-    expect(verdict(() => {}, events, 7)).toBe('nobody wrote it, or it was written twice');
+    expect(verdict(() => {}, events, 7)).toBe('unrequested or duplicate put');
   });
 
-  test('with a deletion that nobody asked for', () => {
-    expect(verdict((history) => history.operations.splice(5, 1))).toBe('nobody deleted it, or it was deleted twice');
+  test('detects a delete that no client sent', () => {
+    expect(verdict((history) => history.operations.splice(5, 1))).toBe('unrequested or duplicate delete');
   });
 
-  test('with an answer that is older than what somebody knew', () => {
-    expect(verdict(alter(3, { revision: 2, entries: [A1] }, { callMs: 18, returnMs: 19 }))).toBe('a stale answer');
+  test('detects a response older than a revision that a client had already observed', () => {
+    expect(verdict(alter(3, { revision: 2, entries: [A1] }, { callMs: 18, returnMs: 19 }))).toBe('stale response');
   });
 
-  test('with an answer that does not fit its revision', () => {
-    expect(verdict(alter(3, { entries: [A1] }))).toBe('an answer');
-    expect(verdict(alter(3, { entries: [] }))).toBe('an answer');
-    expect(verdict(alter(3, { count: 2 }))).toBe('count and more');
+  test('detects a response that does not match the store at its revision', () => {
+    expect(verdict(alter(3, { entries: [A1] }))).toBe('wrong response');
+    expect(verdict(alter(3, { entries: [] }))).toBe('wrong response');
+    expect(verdict(alter(3, { count: 2 }))).toBe('wrong count or more flag');
     const nothingDeleted = (history: History): void => {
       history.end(history.begin('c', 'm1', remove('l/x')), { revision: 5, deleted: 0 });
       alter(8, {}, { callMs: 102, returnMs: 103 })(history);
     };
-    expect(verdict(nothingDeleted)).toBe('a deletion');
-    expect(verdict(alter(4, { succeeded: true, revision: 3 }))).toBe('acknowledged and lost');
+    expect(verdict(nothingDeleted)).toBe('wrong delete count');
+    expect(verdict(alter(4, { succeeded: true, revision: 3 }))).toBe('acknowledged write lost');
     expect(verdict(alter(6, { revision: 9 }))).toBe('a revision that does not exist');
   });
 
-  test('with a guard that was not heeded', () => {
+  test('detects a txn that succeeded although its compare was false', () => {
     const heedless = (history: History): void => {
       history.operations.splice(2, 1);
       history.end(history.begin('c', 'm1', swap('r/0', 1, 'v2')), { revision: 3, succeeded: true });
     };
-    expect(verdict(heedless)).toBe('a guard');
+    expect(verdict(heedless)).toBe('wrong compare result');
   });
 
-  test('with a write that came about before it was asked for', () => {
+  test('detects a write that took effect before it was sent', () => {
     const operationsLater = (history: History): void => {
       const [first] = history.operations.splice(2, 1);
       if (first !== undefined) history.operations.push({ ...first, callMs: 12 });
     };
-    expect(verdict(operationsLater)).toBe('a write before it was asked for');
+    expect(verdict(operationsLater)).toBe('write applied before it was sent');
   });
 
-  test('whose values cannot be put in order, whatever the revisions say', () => {
+  test('detects a non-linearizable key from values and times alone, ignoring revisions', () => {
     expect(checkSingleKeys(good())).toBe(7);
     const late = good();
     alter(6, {}, { callMs: 7, returnMs: 8 })(late);
@@ -180,7 +180,7 @@ describe('a history', () => {
   });
 });
 
-describe('a read of the past', () => {
+describe('the compaction checker', () => {
   const past = (revision: number, callMs: number): Operation => {
     const { history } = new Story().tell(
       callMs,
@@ -192,15 +192,15 @@ describe('a read of the past', () => {
   };
   const compacted = (revision: number, returnMs: number) => ({ revision, callMs: 102, returnMs });
 
-  test('that is answered although its revision was compacted', () => {
+  test('detects a successful read of a compacted revision', () => {
     const late = (history: History): void => {
       history.compactions.push(compacted(3, 103));
       history.operations.push(past(2, 104));
     };
-    expect(verdict(late)).toBe('compacted, and answered');
+    expect(verdict(late)).toBe('compacted revision was served');
   });
 
-  test('may be answered at the compaction, before it, and while nobody knows of it', () => {
+  test('accepts reads at the compaction revision, before a compaction, and during an unacknowledged one', () => {
     const inTime = (history: History): void => {
       history.compactions.push(compacted(2, 103), compacted(3, 110), compacted(4, Infinity));
       history.operations.push(past(2, 104), past(2, 109));
@@ -208,32 +208,32 @@ describe('a read of the past', () => {
     expect(verdict(inTime)).toBe('good');
   });
 
-  test('that is refused although nobody asked for a compaction', () => {
+  test('detects a Compacted error for a revision that no client compacted', () => {
     const refused = (asked: number) => (history: History) => {
       history.compactions.push(compacted(asked, 103));
       const error = '11 etcdserver: mvcc: required revision has been compacted';
       history.operations.push({ ...past(2, 104), answer: undefined, returnMs: Infinity, error });
     };
-    expect(verdict(refused(2))).toBe('compacted without being asked');
+    expect(verdict(refused(2))).toBe('unrequested compaction');
     expect(verdict(refused(3))).toBe('good');
   });
 });
 
-describe('a watch', () => {
-  test('that misses an event', () => {
-    expect(verdict(deliver(3, 1))).toBe('a bookmark comes after all events');
-    expect(verdict(deliver(3, 2))).toBe('a watch gets everything');
+describe('the watch checker', () => {
+  test('detects a missed event', () => {
+    expect(verdict(deliver(3, 1))).toBe('progress notification follows all events');
+    expect(verdict(deliver(3, 2))).toBe('a watch receives every event');
     expect(verdict(deliver(1, 1))).toBe('a watch has no gap');
   });
 
-  test('that gets an event twice, or in the wrong order', () => {
+  test('detects duplicate and reordered events', () => {
     const again = { kind: 'events', events: EVENTS.slice(2, 3), revision: 4, member: 'm2' } as const;
     expect(verdict(deliver(4, 0, again))).toBe('events in order, once each');
     const reversed = { kind: 'events', events: EVENTS.slice(0, 2).toReversed(), revision: 3, member: 'm1' } as const;
     expect(verdict(deliver(1, 1, reversed))).toBe('events in order, once each');
   });
 
-  test('that gets a wrong previous value', () => {
+  test('detects a wrong prev_kv', () => {
     const [first, second] = EVENTS as [WatchedEvent, WatchedEvent];
     const without = {
       kind: 'events',
@@ -245,15 +245,15 @@ describe('a watch', () => {
   });
 });
 
-describe('a lease', () => {
-  test('that ends before its time', () => {
+describe('the lease checker', () => {
+  test('detects a lease that expires before its TTL', () => {
     const early = (history: History): void => {
       history.seen.splice(-1, 1, { atMs: 2000, revision: 6 });
     };
     expect(verdict(early)).toBe('a lease ended early');
   });
 
-  test('that is renewed when it is over', () => {
+  test('detects a successful renewal of a lease that has already expired', () => {
     const late = (history: History): void => {
       const [lease] = history.leases;
       if (lease !== undefined) lease.protectedFromMs = 2190;
@@ -261,7 +261,7 @@ describe('a lease', () => {
     expect(verdict(late)).toBe('a lease ended early');
   });
 
-  test('that was revoked may end at once', () => {
+  test('accepts that a revoked lease ends before its TTL', () => {
     const revoked = (history: History): void => {
       history.seen.splice(-1, 1, { atMs: 150, revision: 6 });
       const [lease] = history.leases;
@@ -271,14 +271,14 @@ describe('a lease', () => {
   });
 });
 
-describe('a lock', () => {
-  test('that two hold, or whose tokens do not grow', () => {
+describe('the lock checker', () => {
+  test('detects two simultaneous holders, and fencing tokens that do not increase', () => {
     const overlap = { lock: 'plain', holder: 'three', token: 13, fromMs: 65, untilMs: 80 };
-    expect(verdict((history) => history.holdings.push(overlap))).toBe('two hold a lock');
-    expect(verdict((history) => history.holdings.push({ ...overlap, token: 11, fromMs: 75 }))).toBe('tokens grow');
+    expect(verdict((history) => history.holdings.push(overlap))).toBe('two holders of one lock');
+    expect(verdict((history) => history.holdings.push({ ...overlap, token: 11, fromMs: 75 }))).toBe('fencing tokens increase');
   });
 
-  test('whose last holder still writes', () => {
+  test("detects a write by a former holder after its successor's write", () => {
     const events: WatchedEvent[] = [12, 10].map((token, i) => {
       const now = entry('fenced/plain', `${token} v${10 + i}`, 7 + i, 7, 1 + i);
       const before = i === 0 ? undefined : entry('fenced/plain', '12 v10', 7);
@@ -292,8 +292,8 @@ describe('a lock', () => {
   });
 });
 
-describe('a ledger', () => {
-  test('has no gap, and versions and previous values that follow from each other', () => {
+describe("the check of the store's event history", () => {
+  test('detects revision gaps, wrong versions and wrong previous values', () => {
     const rule = (events: readonly WatchedEvent[], revision = 6): string => verdict(() => {}, events, revision);
     expect(rule(EVENTS.toSpliced(1, 1))).toBe('history without gaps');
     expect(rule(EVENTS, 7)).toBe('history without gaps');

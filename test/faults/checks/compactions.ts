@@ -12,11 +12,11 @@ export function checkCompactions({ operations, compactions }: History): number {
     reads++;
     if (answer !== undefined && !serializable) {
       const before = compactions.find((one) => one.revision > revision && one.returnMs < callMs);
-      hold(before === undefined, 'compacted, and answered', () => `${shown(operation)} after ${shown(before)}`);
+      hold(before === undefined, 'compacted revision was served', () => `${shown(operation)} after ${shown(before)}`);
     }
     if (error?.includes('has been compacted') === true) {
       const isAsked = compactions.some((one) => one.revision > revision);
-      hold(isAsked, 'compacted without being asked', () => shown(operation));
+      hold(isAsked, 'unrequested compaction', () => shown(operation));
     }
   }
   return reads;

@@ -4,7 +4,7 @@ import type { Ledger } from './ledger.ts';
 import { FENCED } from '../traffic/locks.ts';
 import { hold, shown } from './violation.ts';
 
-/** Returns how many keys were seen to end with their leases. */
+/** Returns the number of keys that were deleted by their leases. */
 export function checkLeases(history: History, ledger: Ledger): number {
   const byKey = new Map<string, LeaseRecord[]>();
   for (const lease of history.leases) {
@@ -20,7 +20,7 @@ export function checkLeases(history: History, ledger: Ledger): number {
     if (lease.revokedMs < knownMs) continue;
     const aliveUntilMs = lease.protectedFromMs + lease.ttlMs;
     hold(knownMs >= aliveUntilMs, 'a lease ended early', () => {
-      return `${entry.key} was deleted at revision ${entry.mod}, known at ${knownMs}, alive until ${aliveUntilMs}: ${shown(lease)}`;
+      return `${entry.key} was deleted at revision ${entry.mod}, observed at ${knownMs}, lease valid until ${aliveUntilMs}: ${shown(lease)}`;
     });
   }
   return ended;
@@ -41,8 +41,8 @@ function expectOneHolder(holdings: readonly Holding[]): void {
   for (const [i, holding] of sorted.entries()) {
     const next = sorted[i + 1];
     if (next === undefined) continue;
-    hold(holding.untilMs <= next.fromMs, 'two hold a lock', () => `${shown(holding)} and ${shown(next)}`);
-    hold(holding.token < next.token, 'tokens grow', () => `${shown(holding)} and ${shown(next)}`);
+    hold(holding.untilMs <= next.fromMs, 'two holders of one lock', () => `${shown(holding)} and ${shown(next)}`);
+    hold(holding.token < next.token, 'fencing tokens increase', () => `${shown(holding)} and ${shown(next)}`);
   }
 }
 

@@ -32,7 +32,7 @@ export class Ledger {
     return this.#byRevision.get(revision) ?? [];
   }
 
-  /** The key as it was at a revision. */
+  /** The key's state at a revision. */
   get(key: string, revision: number): Entry | undefined {
     const event = this.#byKey.get(key)?.findLast(({ entry }) => entry.mod <= revision);
     return event?.type === 'PUT' ? event.entry : undefined;
@@ -43,7 +43,7 @@ export class Ledger {
     return keys.map((each) => this.get(each, revision)).filter((entry) => entry !== undefined);
   }
 
-  /** Events of keys from `key` to before `end`, from a revision on. */
+  /** The events of the keys in [key, end), starting at `fromRevision`. */
   changes(key: string, end: string, fromRevision: number): WatchedEvent[] {
     return this.events.filter(({ entry }) => entry.mod >= fromRevision && entry.key >= key && entry.key < end);
   }
@@ -53,7 +53,7 @@ export class Ledger {
     const old = before?.type === 'PUT' ? before.entry : undefined;
     hold(shown(prev) === shown(old), 'prev_kv', () => `${shown(entry)} came after ${shown(old)}, not ${shown(prev)}`);
     if (type === 'DELETE') {
-      hold(old !== undefined, 'history', () => `the deletion of ${entry.key}@${entry.mod}, which was not there`);
+      hold(old !== undefined, 'history', () => `the deletion of ${entry.key}@${entry.mod}, which did not exist`);
       return;
     }
     const version = (old?.version ?? 0) + 1;

@@ -1,4 +1,4 @@
-/** Linearizability of each key from values and times alone: no revision is believed. */
+/** Checks each key's linearizability from values and times alone, without trusting revisions. */
 import type { RegisterOperation } from '../../support/linearizable.ts';
 import { isLinearizable } from '../../support/linearizable.ts';
 import type { Change, Entry, History, Operation } from '../history.ts';
@@ -6,7 +6,7 @@ import { OBJECTS } from '../traffic/objects.ts';
 import { REGISTERS } from '../traffic/registers.ts';
 import { shown, Violation } from './violation.ts';
 
-/** Returns the number of operations that were placed. */
+/** Returns the number of operations that were linearized. */
 export function checkSingleKeys(history: History): number {
   const values = new ValuesByRevision(history);
   const byKey = new Map<string, RegisterOperation[]>();

@@ -1,4 +1,4 @@
-/** Something that must never be was seen. */
+/** A safety property was violated. */
 export class Violation extends Error {
   override readonly name = 'Violation';
   readonly rule: string;
@@ -13,7 +13,7 @@ export function hold(condition: boolean, rule: string, detail: () => string): as
   if (!condition) throw new Violation(rule, detail());
 }
 
-/** For messages. */
+/** Formats a value for failure messages. */
 export function shown(value: unknown): string {
   return JSON.stringify(value, (_name, inner: unknown) => {
     if (typeof inner === 'bigint') return inner.toString(16);

@@ -5,10 +5,10 @@ import type { Change, History, Operation, WatchedEvent } from '../history.ts';
 import type { Ledger } from './ledger.ts';
 import { hold, shown, Violation } from './violation.ts';
 
-/** Puts that the server makes for a client: waiting for a lock is a key. */
+/** The lock service writes these keys on behalf of waiting clients. */
 const BY_SERVER = `${LOCKS}service/`;
 
-/** Returns the revision at which each operation came about, as far as that is known: acknowledged or found in the history. */
+/** Returns the revision at which each operation took effect, if it was acknowledged or appears in the history. */
 export function checkWrites(history: History, ledger: Ledger): Map<Operation, number> {
   const effects = new Map<Operation, number>();
   const candidates = new Candidates(history);
@@ -16,7 +16,7 @@ export function checkWrites(history: History, ledger: Ledger): Map<Operation, nu
     if (operation.answer !== undefined) expectAcknowledged(operation, ledger, effects);
   }
   const byRevision = new Map([...effects].map(([operation, revision]) => [revision, operation]));
-  hold(byRevision.size === effects.size, 'a revision of one write', () => sharedRevision(effects));
+  hold(byRevision.size === effects.size, 'one write per revision', () => sharedRevision(effects));
   for (const event of ledger.events) {
     if (byRevision.has(event.entry.mod)) continue;
     const cause = candidates.explain(event);
@@ -25,7 +25,7 @@ export function checkWrites(history: History, ledger: Ledger): Map<Operation, nu
   return effects;
 }
 
-/** The change that an answered operation has made; undefined if none. */
+/** The change that an acknowledged operation made, or undefined if it made none. */
 function effectOf({ request, answer }: Operation): Change | undefined {
   if (answer === undefined) return undefined;
   if (request.kind === 'change') {
@@ -38,10 +38,10 @@ function expectAcknowledged(operation: Operation, ledger: Ledger, effects: Map<O
   const change = effectOf(operation);
   const revision = operation.answer?.revision ?? 0;
   if (change === undefined) return;
-  // A guarded deletion of what is not there succeeds and changes nothing; clients make none.
+  // A guarded delete of a missing key would succeed without a change, but the clients send none.
   const events = ledger.at(revision);
   const isThere = events.length === 1 && events.every((event) => isEffect(event, change));
-  hold(isThere, 'acknowledged and lost', () => `${shown(operation)}, but revision ${revision} is ${shown(events)}`);
+  hold(isThere, 'acknowledged write lost', () => `${shown(operation)}, but revision ${revision} is ${shown(events)}`);
   effects.set(operation, revision);
 }
 
@@ -88,7 +88,7 @@ class Candidates {
     const operation = this.#puts.get(entry.value);
     const { request } = operation ?? {};
     const isIt = request?.kind === 'change' || request?.kind === 'guarded' ? isEffect(event, request.change) : false;
-    hold(operation !== undefined && isIt, 'nobody wrote it, or it was written twice', () => shown(event));
+    hold(operation !== undefined && isIt, 'unrequested or duplicate put', () => shown(event));
     this.#puts.delete(entry.value);
     return operation;
   }
@@ -101,7 +101,7 @@ class Candidates {
     const possible = operations.find(({ request }) => {
       return request.kind !== 'guarded' || request.guard.equals === event.prev?.mod;
     });
-    if (possible === undefined) throw new Violation('nobody deleted it, or it was deleted twice', shown(event));
+    if (possible === undefined) throw new Violation('unrequested or duplicate delete', shown(event));
     operations.splice(operations.indexOf(possible), 1);
     return possible;
   }

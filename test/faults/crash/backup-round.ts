@@ -16,7 +16,7 @@ import { CrashingMember } from './crashing-member.ts';
 import type { LoadResult } from './load.ts';
 
 const LOAD_MS_MAX = 4000;
-/** The backup may lack the writes of this long before the crash. */
+/** The backup may lack the writes from this interval before the crash. */
 const LOSS_MS_MAX = 2000;
 const SAMPLE_MS = 50;
 const ROUNDS_PER_DATA_LOSS = 4;
@@ -44,7 +44,7 @@ export class BackupFaults implements FaultType {
   summary(): string {
     const lost = this.reports.map(({ lostMs }) => lostMs).sort((a, b) => a - b);
     const missing = `median ${lost[lost.length >> 1] ?? 0} ms, at most ${lost.at(-1) ?? 0} ms`;
-    return `${lost.length} restores equal the model; missing at the end: ${missing}`;
+    return `${lost.length} restores match the model; writes missing before the crash: ${missing}`;
   }
 
   async close(): Promise<void> {

@@ -18,7 +18,7 @@ export interface Granted {
   readonly id: bigint;
 }
 
-/** What a round of load sent, and what came back before the server died. */
+/** The requests of one round of load, and the responses that arrived before the crash. */
 export interface LoadResult {
   readonly writes: Write[];
   readonly leases: Granted[];
@@ -37,7 +37,7 @@ export class Load {
   #nextId: number;
   #stopped = false;
 
-  /** `checkedRevision`: up to here the history has been checked and may be compacted. */
+  /** The history up to `checkedRevision` has been checked, and may be compacted. */
   constructor(seed: number, firstId: number, checkedRevision: number) {
     this.#random = new SeededRandom(seed);
     this.#nextId = firstId;
@@ -48,7 +48,7 @@ export class Load {
     return this.#result.writes.filter((write) => write.revision !== undefined).length;
   }
 
-  /** Runs `writers` at once; resolves when all of them have met a dead server, or after stop(). */
+  /** Runs `writers` concurrent writers until all of them lose their connection, or until stop(). */
   async run(endpoint: string, writers: number): Promise<LoadResult> {
     const client = new RawClient(endpoint);
     try {

@@ -7,7 +7,7 @@ import type { LoadResult, Write } from './load.ts';
 
 export interface RoundReport {
   readonly acknowledged: number;
-  /** Writes that the server had kept though their acknowledgement never arrived. */
+  /** Writes that were applied although their acknowledgement never arrived. */
   readonly unacknowledgedKept: number;
   readonly revision: number;
 }
@@ -19,9 +19,10 @@ const BALLAST_VALUES = 17;
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /**
- * Follows the server's history over all crashes with a model of its own. After each restart every revision that the server
- * has beyond the last check must be the effect of exactly one write that was sent, in full; every acknowledged write must be
- * among them at the revision it was told; and the store, its HashKV and its leases must be what those writes add up to.
+ * Tracks the server's history across crashes with a reference model. After each restart:
+ * - every new revision must be the complete effect of exactly one write that was sent;
+ * - every acknowledged write must be present at its acknowledged revision;
+ * - the keys, HashKV and leases must equal the result of those writes.
  */
 export class CrashVerifier {
   readonly model = new HistoryModel();
@@ -54,7 +55,7 @@ export class CrashVerifier {
     return { acknowledged: acknowledged.length, unacknowledgedKept: kept, revision: this.model.revision };
   }
 
-  /** Explains each new revision by a write; returns how many of those had not been acknowledged. */
+  /** Matches each new revision with a write. Returns the number of unacknowledged writes among them. */
   async #follow(client: RawClient, writes: readonly Write[], upTo: bigint): Promise<number> {
     const byRevision = new Map<bigint, Write>();
     const unknown = new Set<Write>();
@@ -70,7 +71,7 @@ export class CrashVerifier {
       let write = byRevision.get(revision);
       if (!write) {
         write = [...unknown].find((candidate) => this.#explains(candidate, events));
-        if (!write) throw new Error(`nothing that was sent explains revision ${revision}: ${show(events)}`);
+        if (!write) throw new Error(`no write explains revision ${revision}: ${show(events)}`);
         unknown.delete(write);
         kept++;
       } else if (!this.#explains(write, events)) {
@@ -80,7 +81,7 @@ export class CrashVerifier {
       this.model.apply(this.#effective(write.changes));
       this.#expectModelled(events);
     }
-    if (byRevision.size > 0) throw new Error(`acknowledged and lost: ${show([...byRevision.values()])}`);
+    if (byRevision.size > 0) throw new Error(`acknowledged writes are lost: ${show([...byRevision.values()])}`);
     return kept;
   }
 
@@ -103,7 +104,7 @@ export class CrashVerifier {
     return groups;
   }
 
-  /** Deletions of keys that are not there change nothing. */
+  /** Deleting a missing key changes nothing. */
   #effective(changes: readonly Change[]): Change[] {
     return changes.filter((change) => 'put' in change || this.model.get(change.delete) !== undefined);
   }
@@ -121,7 +122,7 @@ export class CrashVerifier {
     );
   }
 
-  /** Versions and create revisions, which the write itself does not tell. */
+  /** Checks versions and create revisions, which the write does not contain. */
   #expectModelled(events: readonly Event[]): void {
     for (const { type, kv } of events) {
       if (type === 'DELETE') continue;
@@ -152,7 +153,7 @@ export class CrashVerifier {
     if (compacted > this.model.compactRevision) this.model.compact(compacted);
     const { hash } = this.model.hashKv();
     for (let wait = 0; answer.hash !== hash && wait < 20; wait++) {
-      // The background work of the compaction may be going on.
+      // The compaction may still be running in the background.
       await new Promise((resolve) => setTimeout(resolve, 50));
       answer = await client.hashKv();
     }
@@ -163,6 +164,6 @@ export class CrashVerifier {
     for (const lease of load.leases) this.#leases.add(lease.id);
     const present = new Set((await client.leaseLeases()).leases.map((lease) => lease.ID));
     const lost = [...this.#leases].filter((id) => !present.has(id));
-    if (lost.length > 0) throw new Error(`granted and lost: leases ${lost.join(', ')}`);
+    if (lost.length > 0) throw new Error(`granted leases are lost: ${lost.join(', ')}`);
   }
 }

@@ -88,7 +88,7 @@ async function failReads({ disks, random }: InjectDeps, members: readonly Cluste
   // EIO behind a readable header is the easiest to mistake for damage.
   const errno = random.below(4) > 0 ? 'EIO' : otherErrno;
   const fromOffset = random.below(4) > 0 && calls === 'read' && files !== 'markers' ? 2 * PAGE_BYTES : 0;
-  // A member retries for 10 s before it turns to a source.
+  // A member retries for 10 s before it starts a repair.
   const durationMs = pick(random, [1000, 12_000]) + random.below(6000);
   // A scrub or a start makes a member read its files. Only a start reads the markers.
   const signal = pick(

@@ -1,4 +1,4 @@
-/** How a fault ended, whether that breaks a promise, and the totals of a campaign. */
+/** The outcome of a fault, whether it violates a guarantee, and the totals of a campaign. */
 
 /**
  * - `damage`: bytes of one member change.

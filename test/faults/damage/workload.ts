@@ -1,4 +1,4 @@
-/** Writes and reads while a fault runs its course, and holds every response to a model of the acknowledged writes. */
+/** Writes and reads during a fault, and checks every response against a model of the acknowledged writes. */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SeededRandom } from '#core/base/random.ts';

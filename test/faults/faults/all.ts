@@ -39,7 +39,7 @@ export const FAULTS: readonly Fault[] = [
 export function faultNamed(name: string): Fault {
   const fault = FAULTS.find((each) => each.name === name);
   if (fault === undefined)
-    throw new Error(`no fault "${name}"; there are ${FAULTS.map((each) => each.name).join(', ')}`);
+    throw new Error(`unknown fault "${name}"; choose from: ${FAULTS.map((each) => each.name).join(', ')}`);
   return fault;
 }
 

@@ -3,7 +3,7 @@ import type { ServerKind } from '../../support/server-process.ts';
 import type { FaultCluster, Member } from '../cluster.ts';
 import type { Network } from '../network/network.ts';
 
-/** What a fault works on. */
+/** The context in which a fault is injected. */
 export interface Scene {
   readonly cluster: FaultCluster;
   /** Derived from the round's seed. */
@@ -31,7 +31,7 @@ export interface Fault {
   readonly make: (scene: Scene) => Promise<void>;
 }
 
-/** The leader half of the time, else any. */
+/** Picks the leader half of the time, and otherwise a random member. */
 export async function victim({ cluster, random }: Scene): Promise<Member> {
   const wantsLeader = random.below(2) === 0;
   const index = random.below(cluster.members.length);

@@ -6,11 +6,11 @@ import { type Environment, type Fault, minority, named, others, type Scene, vict
 function needs(...conditions: (keyof LinkCondition)[]): (environment: Environment) => string | undefined {
   return ({ network }) => {
     const absent = conditions.filter((condition) => !network.conditions.has(condition));
-    return absent.length === 0 ? undefined : `links by ${network.kind} cannot do ${absent.join(', ')}`;
+    return absent.length === 0 ? undefined : `the ${network.kind} network does not support ${absent.join(', ')}`;
   };
 }
 
-/** Bytes wait, as when TCP sends them again later; or are lost, and the connection breaks in the end. */
+/** Either delays bytes, as TCP retransmission does, or drops them so that the connection eventually breaks. */
 function blocking({ random }: Scene): LinkCondition {
   return { blocked: random.below(2) === 0 ? 'hold' : 'drop' };
 }
@@ -87,7 +87,7 @@ export const delay: Fault = {
   async make(scene) {
     const { members } = scene.cluster;
     const delayMs = 20 + scene.random.below(180);
-    scene.note(`every link ${delayMs} to ${2 * delayMs} ms slower`);
+    scene.note(`every link is delayed by ${delayMs} to ${2 * delayMs} ms`);
     await during(scene, members, members, { delayMs, jitterMs: delayMs });
   },
 };
@@ -99,7 +99,7 @@ export const loss: Fault = {
   async make(scene) {
     const { members } = scene.cluster;
     const lossChance = 0.01 + scene.random.fraction() * 0.1;
-    scene.note(`every link loses ${(lossChance * 100).toFixed(0)} % of all pieces`);
+    scene.note(`every link loses ${(lossChance * 100).toFixed(0)}% of its segments`);
     await during(scene, members, members, { lossChance });
   },
 };
@@ -111,7 +111,7 @@ export const slow: Fault = {
   async make(scene) {
     const member = await victim(scene);
     const bytesPerSecond = 4000 + scene.random.below(60_000);
-    scene.note(`${member.name} sends ${bytesPerSecond} bytes/s to each`);
+    scene.note(`${member.name} is limited to ${bytesPerSecond} bytes/s per link`);
     await during(scene, [member], others(scene.cluster, member), { bytesPerSecond });
   },
 };
@@ -119,9 +119,9 @@ export const slow: Fault = {
 export const cuts: Fault = {
   name: 'cuts',
   takesMembers: false,
-  missing: ({ network }) => (network.kind === 'proxy' ? undefined : 'connections are reset by proxies only'),
+  missing: ({ network }) => (network.kind === 'proxy' ? undefined : 'only the proxy network can reset connections'),
   async make({ cluster, random, forMs, note }) {
-    note('connections are reset again and again');
+    note('connections are reset repeatedly');
     const untilMs = performance.now() + forMs;
     while (performance.now() < untilMs) {
       const names = [CLIENTS, ...cluster.members.map(({ name }) => name)];

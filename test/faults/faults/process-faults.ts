@@ -34,7 +34,7 @@ export const killAll: Fault = {
   name: 'kill-all',
   takesMembers: true,
   async make({ cluster, note, random }) {
-    note('kill -9 of all');
+    note('kill -9 of all members');
     const members = [...cluster.members];
     await Promise.all(members.map((member) => cluster.kill(member)));
     await Promise.all(
@@ -67,7 +67,7 @@ export const leaderChurn: Fault = {
     const untilMs = performance.now() + forMs;
     do {
       const leader = await cluster.leader();
-      note(`kill -9 ${leader.name}, which leads`);
+      note(`kill -9 of the leader ${leader.name}`);
       await cluster.kill(leader);
       await sleep(cluster.options.electionMs);
       await cluster.restart(leader);
@@ -85,7 +85,7 @@ export const handOver: Fault = {
       const candidates = cluster.running.filter((member) => member !== leader && !member.paused);
       const next = candidates[random.below(Math.max(1, candidates.length))];
       if (leader !== undefined && next !== undefined) {
-        note(`${leader.name} hands over to ${next.name}`);
+        note(`${leader.name} transfers leadership to ${next.name}`);
         await leader.client.moveLeader(next.id, { timeoutMs: 3000 }).catch((error: unknown) => note(String(error)));
       }
       await sleep(300 + random.below(700));
@@ -102,7 +102,7 @@ export const rollingRestart: Fault = {
       note(`SIGTERM ${member.name}`);
       member.server?.signal('SIGTERM');
       const stopped = await Promise.race([member.server?.exited().then(() => true), sleep(STOP_MS, false)]);
-      if (stopped === false) throw new Error(`${member.name} has not ended ${STOP_MS} ms after SIGTERM`);
+      if (stopped === false) throw new Error(`${member.name} has not exited ${STOP_MS} ms after SIGTERM`);
       await cluster.restart(member);
       await cluster.leader();
     }
@@ -115,17 +115,17 @@ export const diskFull: Fault = {
   missing: () => smallVolumesMissing(),
   async make({ cluster, note, forMs }) {
     const member = cluster.members.find(({ volume }) => volume !== undefined);
-    // It may have been replaced by one with another disk.
+    // The member may have been replaced by one without a small volume.
     if (member?.volume === undefined) return;
-    note(`no room on the disk of ${member.name}`);
+    note(`the disk of ${member.name} is full`);
     member.volume.fill();
     await sleep(forMs);
     const survived = member.running;
-    note(survived ? `${member.name} went on` : `${member.name} ended itself`);
+    note(survived ? `${member.name} kept running` : `${member.name} exited`);
     member.volume.release();
     if (!survived) await cluster.restart(member);
     // A concurrent link fault can make this fail. The round clears the alarms again at its end.
-    await disarm(cluster, 2000).catch(() => note('an alarm stays'));
+    await disarm(cluster, 2000).catch(() => note('an alarm could not be cleared'));
   },
 };
 
@@ -138,7 +138,7 @@ export const clockStep: Fault = {
   missing: ({ kind }) =>
     kind === 'quorate'
       ? undefined
-      : "the wall clock of one process can be stepped only from inside it, and not of a Go program, which asks the kernel's vDSO",
+      : "a process's wall clock can only be stepped from inside it, which is impossible in a Go program that uses the vDSO",
   async make(scene) {
     const { cluster, random, note, forMs } = scene;
     for (let steps = 0; steps < 3; steps++) {

@@ -8,7 +8,7 @@ import { type Fault, others, type Scene, victim } from './fault.ts';
 const PATIENCE_MS = 30_000;
 const PEERS_UNREACHABLE = /no member answered GET|its members say (unknown, )+this one/;
 
-/** A member is lost with its disk: it is removed, and an empty one is added and joins. */
+/** A member loses its disk. It is removed, and a new empty member is added. */
 export const replaceMember: Fault = {
   name: 'replace-member',
   takesMembers: true,
@@ -24,7 +24,7 @@ export const replaceMember: Fault = {
   },
 };
 
-/** Likewise, but the new member has the old one's address, and starts the moment that it is added. */
+/** Likewise, but the new member reuses the old address, and starts as soon as it is added. */
 export const readdMember: Fault = {
   name: 'readd-member',
   takesMembers: true,
@@ -41,7 +41,7 @@ export const readdMember: Fault = {
 async function removeVictim(scene: Scene): Promise<Member> {
   const { cluster, note } = scene;
   const lost = await victim(scene);
-  note(`${lost.name} is gone, with its disk`);
+  note(`${lost.name} is lost with its disk`);
   await cluster.kill(lost);
   await sleep(cluster.options.electionMs);
   await ask(cluster, lost, (member) =>

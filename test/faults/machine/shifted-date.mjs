@@ -1,4 +1,4 @@
-/** Loaded into a server before anything else: its Date is off by the milliseconds in the file SHIFTED_DATE_FILE. */
+/** Preloaded into a server: shifts its Date by the milliseconds in the file SHIFTED_DATE_FILE. */
 import { readFileSync } from 'node:fs';
 
 const LOOK_AGAIN_MS = 20;

@@ -2,11 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Two segments of the log and some more. */
+/** Slightly more than two WAL segments. */
 const VOLUME_MB = 256;
 const BLOCK = Buffer.alloc(1024 * 1024);
 
-/** A file system in memory that can be filled up. */
+/** A tmpfs volume that a test can fill. */
 export class SmallVolume {
   readonly #path: string;
 
@@ -14,7 +14,7 @@ export class SmallVolume {
     this.#path = path;
   }
 
-  /** undefined where it cannot be had: it needs Linux and root. */
+  /** Returns undefined without Linux and root. */
   static mount(path: string): SmallVolume | undefined {
     if (smallVolumesMissing() !== undefined) return undefined;
     mkdirSync(path, { recursive: true });
@@ -22,7 +22,7 @@ export class SmallVolume {
     return status === 0 ? new SmallVolume(path) : undefined;
   }
 
-  /** Until not a block is left. */
+  /** Writes until no block is free. */
   fill(): void {
     const file = openSync(this.#filler, 'a');
     try {

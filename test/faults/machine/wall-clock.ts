@@ -3,14 +3,14 @@ import { rmSync, writeFileSync } from 'node:fs';
 const PRELOAD = new URL('shifted-date.mjs', import.meta.url).href;
 
 /**
- * A member's wall clock, which can be stepped while it runs. The machine's own is not to be touched, and Linux' time namespaces
- * shift only the monotonic clock; so a module that Node loads first puts a shifted Date before the real one. That is all that a
- * JavaScript server sees of the wall clock. For other servers nothing of this works.
+ * A member's wall clock, which can be stepped while it runs. The host's clock must not change, and Linux time
+ * namespaces shift only the monotonic clock, so a preloaded module replaces Date instead. This only works for a
+ * JavaScript server.
  */
 export class WallClock {
   readonly #file: string;
 
-  /** `file` holds by how many milliseconds it is off. */
+  /** `file` contains the offset in milliseconds. */
   constructor(file: string) {
     this.#file = file;
   }
@@ -19,7 +19,7 @@ export class WallClock {
     return { NODE_OPTIONS: `--import=${PRELOAD}`, SHIFTED_DATE_FILE: this.#file };
   }
 
-  /** How many milliseconds it is ahead of the real one from now on. */
+  /** Sets the clock's offset from the real time. */
   set(offsetMs: number): void {
     writeFileSync(this.#file, String(offsetMs));
   }

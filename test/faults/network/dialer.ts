@@ -1,8 +1,8 @@
 import { readdir, readFile, readlink } from 'node:fs/promises';
 
 /**
- * Which of some processes has made the connection whose near end is 127.0.0.1:`port`: the kernel's table names the socket, and
- * the process that holds it has it among its files. undefined when none has, or it is gone already.
+ * Finds which of `pids` opened the connection from 127.0.0.1:`port`, by matching the socket's inode in the kernel's TCP
+ * table with each process's descriptors. Resolves to undefined if none did, or the connection has closed.
  */
 export async function dialerOf(port: number, pids: ReadonlyMap<string, number>): Promise<string | undefined> {
   const inode = await inodeOf(port);

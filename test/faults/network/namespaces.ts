@@ -8,9 +8,9 @@ const PEER_PORT = 2380;
 const CLIENT_PORT = 2379;
 const BRIDGE = 'bridge';
 
-/** Why machines of their own cannot be simulated here; undefined when they can. */
+/** Why network namespaces are unavailable, or undefined if they are available. */
 export function namespacesMissing(): string | undefined {
-  if (process.platform !== 'linux') return 'network namespaces are Linux';
+  if (process.platform !== 'linux') return 'network namespaces need Linux';
   if (process.getuid?.() !== 0) return 'network namespaces need root';
   const { error } = spawnSync('ip', ['-V']);
   if (error !== undefined) return 'network namespaces need iproute2 (command ip)';
@@ -21,15 +21,17 @@ export function namespacesMissing(): string | undefined {
 }
 
 /**
- * Every member in a network namespace of its own, joined by a bridge: partitions are made by the kernel, for connections that
- * are there as for new ones. The bridge has a namespace of its own too, because the machine's packet filter may know nothing of
- * it: where containers run, it drops what it does not know. A direction is blocked by a blackhole route in the namespace of the sender, which loses its
- * acknowledgements too; a sender's rate is limited by a token bucket.
+ * Runs each member in its own network namespace, joined by a bridge, so that the kernel partitions both existing and
+ * new connections. The bridge also has its own namespace, because on a container host the packet filter drops traffic
+ * of unknown bridges.
+ *
+ * A blackhole route in the sender's namespace blocks one direction, including the sender's ACKs. A token bucket limits
+ * a sender's rate.
  */
 export class NamespaceNetwork implements Network {
   readonly kind = 'namespaces';
   readonly conditions = NAMESPACE_CONDITIONS;
-  /** Keeps apart what several processes make at the same time. */
+  /** Keeps the names of concurrent test processes distinct. */
   readonly #tag = `qf${randomInt(0x1000, 0xffff).toString(16)}`;
   readonly #subnet = `10.${randomInt(64, 250)}.${randomInt(1, 250)}`;
   readonly #addresses = new Map<string, string>();
@@ -80,7 +82,7 @@ export class NamespaceNetwork implements Network {
   }
 
   set(from: string, to: string, condition: LinkCondition): void {
-    // The way from the test's own namespace stays open: what a member answers is what gets lost.
+    // The route from the test's namespace stays open. Only the member's responses are dropped.
     if (from === CLIENTS) return;
     this.#block(from, to, condition.blocked !== undefined);
     const { bytesPerSecond } = condition;

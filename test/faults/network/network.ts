@@ -10,7 +10,7 @@ export interface Address {
   /** The advertised peer URL, which leads through the links. */
   readonly peerUrl: string;
   readonly listenClientUrl: string;
-  /** For clients, `host:port`; leads over the link named CLIENTS. */
+  /** The client `host:port`, which leads through the CLIENTS link. */
   readonly endpoint: string;
   /** Bypasses the links where possible, for the checks. */
   readonly directEndpoint: string;
@@ -22,15 +22,15 @@ export const CLIENTS = 'clients';
 /** The links between members, and between members and clients. */
 export interface Network {
   readonly kind: 'proxy' | 'namespaces' | 'open';
-  /** What set() can do here. */
+  /** The conditions that set() supports. */
   readonly conditions: ReadonlySet<keyof LinkCondition>;
   /** Allocates the addresses of a new member. `pidOf` returns its current process ID. */
   place(name: string, pidOf: () => number | undefined): Promise<Address>;
-  /** The member's command as it has to be run there. */
+  /** Wraps the member's command so that it runs in this network. */
   command(name: string, command: Command): Command;
   /** Sets what happens to bytes from one party to another from now on. */
   set(from: string, to: string, condition: LinkCondition): void;
-  /** Breaks every connection between the two, as a reset does. Nothing where there is no way to do it. */
+  /** Resets every connection between the two parties. Does nothing if the network cannot. */
   cut(one: string, other: string): void;
   close(): Promise<void>;
 }

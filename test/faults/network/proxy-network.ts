@@ -120,7 +120,7 @@ export class ProxyNetwork implements Network {
     const there = this.#flow(from, to);
     const back = this.#flow(to, from);
     if (there.blocked || back.blocked) {
-      // No handshake comes about: the caller waits.
+      // The handshake never completes, so the caller waits.
       this.#remember({ parties: [from, to], sockets: [near] });
       return;
     }

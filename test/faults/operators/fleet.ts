@@ -157,11 +157,11 @@ export class Fleet {
     await this.serve(seat);
   }
 
-  /** Starts it, again if it is killed meanwhile; resolves when it serves, or when it is taken away. */
+  /** Starts a member, and restarts it if it is killed meanwhile. Resolves when it is ready or removed. */
   async serve(seat: Seat): Promise<void> {
     const deadlineMs = Date.now() + TIMEOUT_MS;
     while (!seat.isHeld) {
-      if (Date.now() > deadlineMs) throw new Error(`${seat.name} does not serve:\n${seat.server.logTail(10)}`);
+      if (Date.now() > deadlineMs) throw new Error(`${seat.name} is not ready:\n${seat.server.logTail(10)}`);
       try {
         if (!seat.server.running) await seat.server.restart();
         await seat.client.status({ timeoutMs: CALL_MS });

@@ -22,10 +22,10 @@ export interface OperatorOptions {
 const VALUE_BYTES = 100_000;
 const LOADERS = 8;
 const AGREE_MS = 120_000;
-/** Members are changed only when all have been connected for five seconds. */
+/** A membership change is only accepted once all members have been connected for 5 s. */
 const REST_MS = 9000;
 
-/** Why no real etcd can be a member; undefined when one can. A cluster of today's quorate is at 3.7. */
+/** Why etcd cannot be a member, or undefined if it can. A quorate cluster has version 3.7. */
 function etcdMissing(): string | undefined {
   if (etcdBinDir() === undefined) return NO_ETCD;
   return etcdIsAtLeast('3.7') ? undefined : 'the real etcd is older than 3.7, and cannot join a cluster of 3.7';
@@ -128,7 +128,7 @@ class Killer {
   }
 
   async #run(): Promise<void> {
-    // The first comes early, while a member is made or starts for the first time.
+    // The first kill comes early, while a member is being added or first started.
     for (
       let pauseMs = this.#random.below(4000);
       await this.#rest(pauseMs);
@@ -145,7 +145,7 @@ class Killer {
     }
   }
 
-  /** False when it is stopped meanwhile. */
+  /** Resolves to false if the killer is stopped meanwhile. */
   async #rest(ms: number): Promise<boolean> {
     const untilMs = Date.now() + ms;
     while (!this.#stopped && Date.now() < untilMs) await sleep(50);
@@ -153,7 +153,7 @@ class Killer {
   }
 }
 
-/** Everything that was acknowledged is on every member, and their hashes are equal at a revision that all have. */
+/** Checks that every member has all acknowledged writes, and that their hashes are equal at a common revision. */
 async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
   const deadlineMs = Date.now() + AGREE_MS;
   for (;;) {
@@ -170,13 +170,13 @@ async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
       break;
     } catch (error) {
       if (error instanceof Error && error.name === 'Violation') throw error;
-      if (Date.now() > deadlineMs) throw new Error('the members do not come to agree', { cause: error });
+      if (Date.now() > deadlineMs) throw new Error('the members did not converge', { cause: error });
       await sleep(500);
     }
   }
   for (const { name, kind, client } of fleet.seats) {
     const before = traffic.acknowledged;
-    const missing = await fleet.ask('what was written', () => traffic.missing(client));
+    const missing = await fleet.ask('reading the acknowledged writes', () => traffic.missing(client));
     hold(
       missing.length === 0,
       'an acknowledged write is lost',

@@ -28,7 +28,7 @@ export const STEPS = {
     );
     traffic.start();
   },
-  /** From a snapshot, one member first; the others join it. */
+  /** Restores one member from a snapshot, and then adds the others. */
   'restore one and add': async ({ fleet, traffic, random, kinds }) => {
     await traffic.stop();
     const file = await fleet.ask('a snapshot', () => fleet.snapshot());
@@ -40,7 +40,7 @@ export const STEPS = {
     await fleet.join(pick(random, kinds), random.below(2) === 0);
     await fleet.remove(pick(random, fleet.seats));
   },
-  /** The machine is lost for good. Another takes its place, which may run the other kind of server. */
+  /** A machine is lost permanently. Its replacement may run the other kind of server. */
   replace: async ({ fleet, random, kinds }) => {
     const lost = pick(random, fleet.seats);
     lost.isHeld = true;
@@ -53,7 +53,7 @@ export const STEPS = {
     const own = fleet.seats.filter(({ kind }) => kind === 'quorate');
     if (own.length > 0) await fleet.emptied(pick(random, own));
   },
-  /** An etcd's directory, taken over by quorate. */
+  /** quorate migrates an etcd member's data directory. */
   'take over': async ({ fleet, random }) => {
     const etcds = fleet.seats.filter(({ kind }) => kind === 'etcd');
     const seat: Seat = etcds.length > 0 ? pick(random, etcds) : await replacedByEtcd(fleet, random);
@@ -63,7 +63,7 @@ export const STEPS = {
 
 export type StepName = keyof typeof STEPS;
 
-/** Only where there is an etcd that may join. */
+/** These steps need an etcd version that can join the cluster. */
 export const NEEDS_ETCD: ReadonlySet<StepName> = new Set(['take over']);
 
 async function replacedByEtcd(fleet: Fleet, random: SeededRandom): Promise<Seat> {

@@ -11,7 +11,7 @@ const PAGE = 2000;
 
 export class Traffic {
   readonly #clients: () => readonly RawClient[];
-  /** Key → value. No key is written twice: a write without an answer may still happen. */
+  /** Key → value. No key is written twice, because an unacknowledged write may still take effect. */
   readonly #acknowledged = new Map<string, string>();
   #count = 0;
   #stopped = true;
@@ -30,13 +30,13 @@ export class Traffic {
     this.#ended = Promise.all(Array.from({ length: WRITERS }, () => this.#write()));
   }
 
-  /** Resolves when no write is under way. */
+  /** Resolves when no write is in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#ended;
   }
 
-  /** What was acknowledged by now, and `client` does not have, or has with another value. */
+  /** The acknowledged keys that `client` lacks, or returns with a different value. */
   async missing(client: RawClient): Promise<string[]> {
     const expected = [...this.#acknowledged];
     const found = new Map<string, string>();

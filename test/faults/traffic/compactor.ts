@@ -5,15 +5,15 @@ const EVERY_MS = 250;
 const KEPT_REVISIONS = 60;
 
 /**
- * Compacts again and again, sometimes waiting for it to be done on disk. Not beyond `watchedTo`: a watch that is behind would
- * lose events, as it may, and could not be held against the history any more.
+ * Compacts repeatedly, sometimes physically. It never compacts beyond `watchedTo`, because a lagging watch would then
+ * legitimately lose events and could not be checked against the history.
  */
 export function compactions(session: Session, watchedTo: () => number): Promise<void> {
   const { random } = session;
   let newest = 0;
   return session.loop(async () => {
     await sleep(EVERY_MS + random.below(2 * EVERY_MS));
-    // Never the newest revision: nothing would be left to compare at.
+    // Never compact the latest revision, so that HashKV can still be compared.
     const revision = watchedTo() - 1 - random.below(KEPT_REVISIONS);
     if (revision <= newest) return;
     newest = revision;

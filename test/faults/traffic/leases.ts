@@ -8,7 +8,7 @@ const TTL_SECONDS = 2;
 const RENEW_MS = 500;
 const PATIENCE_MS = 1500;
 
-/** Grants a lease; the clock for it starts before the server can have heard of it. */
+/** Grants a lease. Its TTL is counted from before the request is sent. */
 export async function grant(session: Session, ttlSeconds = TTL_SECONDS): Promise<LeaseRecord> {
   const callMs = performance.now();
   const { ID, TTL } = await session.client.leaseGrant({ TTL: ttlSeconds }, { timeoutMs: PATIENCE_MS });
@@ -24,7 +24,7 @@ export async function grant(session: Session, ttlSeconds = TTL_SECONDS): Promise
   return lease;
 }
 
-/** One renewal; false: the server says that the lease is gone. */
+/** Renews the lease once. Resolves to false if the server reports it as expired. */
 export async function renew(session: Session, lease: LeaseRecord): Promise<boolean> {
   const stream = session.client.leaseKeepAlive();
   try {
@@ -37,7 +37,7 @@ export async function renew(session: Session, lease: LeaseRecord): Promise<boole
     lease.protectedFromMs = Math.max(lease.protectedFromMs, callMs);
     return true;
   } catch (error) {
-    // An answer that does not come, or a stream that ends.
+    // The response timed out, or the stream ended.
     if (error instanceof RpcError) throw error;
     throw new RpcError(4, String(error));
   } finally {
@@ -50,7 +50,7 @@ export async function revoke(session: Session, lease: LeaseRecord): Promise<void
   await session.revoke(lease.id);
 }
 
-/** Holds keys with a lease for a while, and then revokes it or forgets it. */
+/** Attaches keys to a lease for a while, and then revokes the lease or lets it expire. */
 export function leases(session: Session): Promise<void> {
   const { random, history } = session;
   let number = 0;

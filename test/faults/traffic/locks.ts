@@ -7,7 +7,7 @@ import { grant, renew, revoke } from './leases.ts';
 import type { Session } from './session.ts';
 
 export const LOCKS = 'lock/';
-/** What a lock protects: only its holder writes it, and writes its token. */
+/** The keys that a lock protects. Only the holder writes them, with its fencing token. */
 export const FENCED = 'fenced/';
 const LOCK_PATIENCE_MS = 4000;
 const CRITICAL_MS = 400;
@@ -31,7 +31,7 @@ async function byService(session: Session, lease: LeaseRecord): Promise<string> 
   const request = { name: `${LOCKS}service`, lease: lease.id };
   const options = { timeoutMs: LOCK_PATIENCE_MS };
   const { key } = await session.client.unary<LockResponse>('v3lockpb.Lock', 'Lock', request, options);
-  // Before it is told that it has the lock, the server may give up waiting and delete the key.
+  // The server may abandon the wait and delete the key before the client learns that it has the lock.
   lease.keys.add(text(key));
   return text(key);
 }
@@ -47,7 +47,7 @@ async function byCreation(session: Session, lease: LeaseRecord): Promise<string 
   return succeeded === true ? key : undefined;
 }
 
-/** Holds the lock for a while. It is sure of it only as long as its lease certainly lives. */
+/** Holds the lock for a while. Ownership is only certain while the lease cannot have expired. */
 async function critical(session: Session, lease: LeaseRecord, lock: string, key: string): Promise<void> {
   const { entries = [] } = await session.range({ key });
   const [entry] = entries;
@@ -59,7 +59,7 @@ async function critical(session: Session, lease: LeaseRecord, lock: string, key:
   try {
     await writeFenced(session, lease, holding, key);
   } finally {
-    // From here on it lets go: its lease is revoked, and with it the key.
+    // The holder releases the lock here: revoking its lease deletes the key.
     holding.untilMs = Math.min(holding.untilMs, performance.now());
   }
 }

@@ -7,10 +7,10 @@ const NAMES = 18;
 const PAGE = 5;
 const PAST_REVISIONS = 200;
 
-/** What kube-apiserver does to its store: create, guarded update and delete, lists in pages at one revision. */
+/** kube-apiserver's access pattern: create, guarded update and delete, and paginated lists at one revision. */
 export function objects(session: Session): Promise<void> {
   const { random } = session;
-  /** As the watch cache last knew them. */
+  /** The last known version of each object, as in a watch cache. */
   const known = new Map<string, Entry>();
   return session.loop(async () => {
     const key = `${OBJECTS}pods/default/p${String(random.below(NAMES)).padStart(2, '0')}`;
@@ -22,7 +22,7 @@ export function objects(session: Session): Promise<void> {
   });
 }
 
-/** One that there has been; it may be compacted by now. */
+/** A past revision, which may have been compacted. */
 function pastRevision({ random, history }: Session): number {
   const newest = history.seen.at(-1)?.revision ?? 1;
   return Math.max(1, newest - random.below(PAST_REVISIONS));

@@ -54,7 +54,7 @@ export class Session {
     return client;
   }
 
-  /** Makes no more calls; those under way end by themselves. */
+  /** Starts no more calls. Calls in flight run to completion. */
   stop(): void {
     this.#stopped = true;
   }
@@ -76,7 +76,7 @@ export class Session {
     }
   }
 
-  /** Something went wrong with this member. */
+  /** Handles a failed request to the current member. */
   async failed(): Promise<void> {
     const { members } = this.#cluster;
     const present = members.includes(this.#member);
@@ -95,7 +95,7 @@ export class Session {
     });
   }
 
-  /** As Kubernetes changes its objects. */
+  /** A compare-and-swap, as Kubernetes uses to change objects. */
   guarded(guard: Guard, change: Change): Promise<Answer> {
     return this.#record({ kind: 'guarded', guard, change }, async (client, options) => {
       const { header, succeeded, responses } = await client.txn(

@@ -60,11 +60,11 @@ export class Traffic {
       this.#watchers.push(watcher);
       this.#running.push(watcher.run());
     }
-    // What went wrong shows when the round ends.
+    // Errors are reported when the round ends.
     for (const running of this.#running) running.catch(() => {});
   }
 
-  /** Every event of the store, as a watch of everything has got it. */
+  /** Every event of the store, as received by the watch on all keys. */
   chronicle(): WatchedEvent[] {
     const watcher = this.#watchers.find(({ record }) => record.key === ALL.key && record.end === ALL.end);
     return watcher?.record.deliveries.flatMap((one) => (one.kind === 'events' ? one.events : [])) ?? [];
@@ -80,7 +80,7 @@ export class Traffic {
     await Promise.all(this.#running.slice(0, this.#workers.length));
   }
 
-  /** Resolves when every watch has got everything up to `revision`. */
+  /** Resolves when every watch has received all events up to `revision`. */
   async watchedTo(revision: number, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     for (;;) {
@@ -88,7 +88,7 @@ export class Traffic {
       if (behind === undefined) return;
       if (performance.now() > deadlineMs) {
         const { name, key } = behind.record;
-        throw new Error(`${name} on ${key} is at ${behind.completeTo} of ${revision} ${timeoutMs} ms after peace came`);
+        throw new Error(`${name} on ${key} is at ${behind.completeTo} of ${revision} ${timeoutMs} ms after the faults ended`);
       }
       await sleep(50);
     }

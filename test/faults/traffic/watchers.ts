@@ -4,9 +4,9 @@ import type { WatchStream } from '../../support/watch-helpers.ts';
 import { entryOf, type WatchedEvent, type WatchRecord } from '../history.ts';
 import type { Session } from './session.ts';
 
-/** Asked now and then, so that a watch without events is known to be up to date. */
+/** Periodic progress requests show that a watch without events is up to date. */
 const PROGRESS_EVERY_MS = 700;
-/** A stream that says nothing for so long, though it was asked, is given up. */
+/** A stream that ignores progress requests for this long is abandoned. */
 const SILENCE_MS = 2500;
 
 export interface WatchWish {
@@ -17,12 +17,12 @@ export interface WatchWish {
   readonly fromRevision: number;
 }
 
-/** A watch that goes on where it stopped, on another connection, whenever one breaks. */
+/** A watch that resumes on a new connection whenever its connection breaks. */
 export class Watcher {
   readonly record: WatchRecord;
   readonly #session: Session;
   readonly #wish: WatchWish;
-  /** The first revision of which nothing has come. */
+  /** The first revision that has not been received yet. */
   #next: number;
 
   constructor(session: Session, wish: WatchWish) {
@@ -34,7 +34,7 @@ export class Watcher {
     session.history.watches.push(this.record);
   }
 
-  /** Everything up to here has come, or is not of interest to it. */
+  /** All matching events up to this revision have been received. */
   get completeTo(): number {
     return this.#next - 1;
   }
@@ -63,7 +63,7 @@ export class Watcher {
       if (response !== undefined) {
         heardMs = nowMs;
         this.#take(response, member);
-      } else if (nowMs - heardMs > SILENCE_MS) throw new RpcError(4, 'the watch says nothing');
+      } else if (nowMs - heardMs > SILENCE_MS) throw new RpcError(4, 'the watch is unresponsive');
       if (nowMs - askedMs > PROGRESS_EVERY_MS) {
         askedMs = nowMs;
         stream.send({ progress_request: {} });
@@ -93,7 +93,7 @@ export class Watcher {
 
 const SLICE_MS = 250;
 
-/** undefined when nothing comes for a while. Throws what ended the stream. */
+/** Resolves to undefined after a timeout. Throws the error that ended the stream. */
 async function next(stream: WatchStream): Promise<WatchResponse | undefined> {
   try {
     return await stream.next(SLICE_MS);

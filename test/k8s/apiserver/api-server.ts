@@ -11,12 +11,12 @@ import { listAt } from './watch-cache.ts';
 
 export interface ApiServerOptions {
   readonly number: number;
-  /** As the gRPC client takes it: one address, or several. */
+  /** One or several addresses, in the gRPC client's format. */
   readonly endpoint: string;
   readonly ledgers: ReadonlyMap<ResourceType, Ledger>;
   readonly context: ModelContext;
   readonly random: () => number;
-  /** How many writes may be under way at once. */
+  /** The maximum number of concurrent writes. */
   readonly workers: number;
   readonly compactEveryMs: number;
 }
@@ -32,7 +32,7 @@ const GET_EVERY_MS = 100;
 const STATISTICS_EVERY_MS = 2_500;
 const RETRY_AFTER_MS = 50;
 
-/** One API server: all its resource types, its writers and what it does from time to time. */
+/** One simulated API server: its resource types, its writers and its periodic tasks. */
 export class ApiServer {
   readonly #options: ApiServerOptions;
   readonly #resources: readonly ResourceClient[];
@@ -40,7 +40,7 @@ export class ApiServer {
   readonly #compactor: Compactor;
   #controlWatch: Promise<void> = Promise.resolve();
   #stopped = false;
-  /** Of the traffic that is under way; undefined between rounds. */
+  /** The running traffic. Undefined between rounds. */
   #traffic: { isOver: boolean; done: Promise<unknown> } | undefined;
 
   constructor(options: ApiServerOptions) {
@@ -55,14 +55,14 @@ export class ApiServer {
     this.#compactor = new Compactor(this.#control, context);
   }
 
-  /** Resolves when every cache has its list. */
+  /** Resolves when every cache has completed its initial list. */
   async start(): Promise<void> {
     for (const { cache } of this.#resources) cache.start();
     this.#controlWatch = watchCompactKey(this.#control, () => this.#stopped, this.#options.context);
     await this.catchUp(60_000);
   }
 
-  /** Traffic until endTraffic(). */
+  /** Sends traffic until endTraffic(). */
   beginTraffic(pace: Pace): void {
     const traffic = { isOver: false, done: Promise.resolve<unknown>(undefined) };
     const isOver = (): boolean => traffic.isOver;
@@ -78,7 +78,7 @@ export class ApiServer {
     this.#traffic = undefined;
   }
 
-  /** Until every cache has all that there is now, as promised by progress notices; and is the same as the store. */
+  /** Waits until progress notifications show that every cache is up to date, and compares the caches with the store. */
   async catchUp(timeoutMs: number): Promise<void> {
     const { header } = await new KubeStore(this.#control).page('/registry/', 1);
     await Promise.all(this.#resources.map(({ cache }) => cache.until(Number(header.revision), timeoutMs)));
@@ -89,7 +89,7 @@ export class ApiServer {
     for (const { leases } of this.#resources) leases?.check();
   }
 
-  /** The keys of this API server's own record, until it ends with its lease. */
+  /** The number of keys in this API server's masterleases record, which expires with its lease. */
   async masterLease(): Promise<number> {
     const { kvs } = await this.#control.range({ key: this.#masterKey });
     return kvs.length;
@@ -123,7 +123,7 @@ export class ApiServer {
     return [
       every(GET_EVERY_MS, 'get', () => this.#byWeight().get()),
       every(CONSISTENT_READ_EVERY_MS, 'consistent read', () => this.#byWeight().consistentRead()),
-      every(LIST_EVERY_MS, 'list in pages', () => this.#listInPages()),
+      every(LIST_EVERY_MS, 'paginated list', () => this.#listInPages()),
       every(STATISTICS_EVERY_MS, 'statistics', () => this.#any().statistics()),
       every(this.#options.compactEveryMs, 'compaction', () => this.#compactor.turn()),
       every(MASTER_LEASE_EVERY_MS, 'master lease', () => this.#renewMasterLease(store)),
@@ -135,7 +135,7 @@ export class ApiServer {
     ];
   }
 
-  /** Small pages, all at the first page's revision, while others write: the same as one page at that revision. */
+  /** Small pages at the first page's revision must equal a single page at that revision, despite concurrent writes. */
   async #listInPages(): Promise<void> {
     const { store, type } = this.#byWeight();
     const prefix = `/registry/${type.name}/`;
@@ -143,12 +143,12 @@ export class ApiServer {
     const inPages = await unlessCompacted(() => figures.timed('list', () => listAt(store, prefix, 23, 0)));
     const atOnce = inPages && (await unlessCompacted(() => listAt(store, prefix, 10_000, inPages.revision)));
     if (inPages === undefined || atOnce === undefined) {
-      // 410 Gone: a client lists again.
+      // On 410 Gone, a client lists again.
       figures.gone++;
       return;
     }
     const same = JSON.stringify(inPages.objects, plain) === JSON.stringify(atOnce.objects, plain);
-    findings.hold(same, 'pages are one state', () => {
+    findings.hold(same, 'pages show a single revision', () => {
       return `${prefix} at ${inPages.revision}: ${inPages.objects.length} in pages, ${atOnce.objects.length} at once`;
     });
   }
@@ -167,7 +167,7 @@ export class ApiServer {
     const isOld = major < 3 || (major === 3 && (minor < 4 || (minor === 4 && patch < 31)));
     const isTrusted = !isOld && !(major === 3 && minor === 5 && patch < 13);
     const { findings } = this.#options.context;
-    findings.hold(isTrusted, 'the version lets progress requests be used', () => version);
+    findings.hold(isTrusted, 'the version supports progress requests', () => version);
     findings.hold(dbSize > 0n, 'the database has a size', () => String(dbSize));
   }
 

@@ -4,7 +4,7 @@ import { isProgressNotify } from '../../conformance/k8s/kube-store.ts';
 import type { Findings } from './findings.ts';
 import type { Ledger } from './ledger.ts';
 
-/** An object as the store has it, with its revisions as numbers. */
+/** A stored object, with its revisions as numbers. */
 export interface Stored {
   readonly key: string;
   readonly value: string;
@@ -30,8 +30,8 @@ export interface Applied {
 }
 
 /**
- * The watch cache of one resource type: a list, and every event since. Each response is held to all that Kubernetes relies
- * on before it changes the state.
+ * The watch cache of one resource type: a list, plus every later event. Each response is checked against the guarantees
+ * that Kubernetes relies on before it is applied.
  */
 export class CacheState {
   readonly #name: string;
@@ -39,7 +39,7 @@ export class CacheState {
   readonly #ledger: Ledger;
   readonly #findings: Findings;
   #objects = new Map<string, Stored>();
-  /** The state is complete up to here. */
+  /** The state is complete up to this revision. */
   #revision = 0;
 
   constructor(name: string, number: number, ledger: Ledger, findings: Findings) {
@@ -71,10 +71,10 @@ export class CacheState {
     }
     this.#expectOrder(response.events);
     const events = response.events.map((event) => this.#event(event, nowMs));
-    // Nothing of a revision may come after the response that began it: all of it counts as known.
+    // All events of a revision must arrive in one response, so that revision now counts as complete.
     const last = events.at(-1)?.now.modified;
     if (last !== undefined) {
-      this.#hold(Number(response.header.revision) >= last, 'the header is not before the events', () => {
+      this.#hold(Number(response.header.revision) >= last, 'the header revision is not below the events', () => {
         return `header ${response.header.revision}, event ${last}`;
       });
       this.#revision = Math.max(this.#revision, last);
@@ -90,7 +90,10 @@ export class CacheState {
     }
   }
 
-  /** A notice may tell an older revision than events already did, when it was asked for earlier: never a lie, only late. */
+  /**
+   * A notification that was requested earlier may carry an older revision than the latest event. That is stale but
+   * valid.
+   */
   #progress(response: WatchResponse): void {
     const revision = Number(response.header.revision);
     this.#revision = Math.max(this.#revision, revision);
@@ -101,11 +104,11 @@ export class CacheState {
     const now = storedOf(event.kv);
     const { key, modified } = now;
     const known = this.#objects.get(key);
-    this.#hold(modified > this.#revision, 'in order, whole revisions, none after a notice of its revision', () => {
-      return `${event.type} ${key}@${modified} when all up to ${this.#revision} was there`;
+    this.#hold(modified > this.#revision, 'no event for a revision that is already complete', () => {
+      return `${event.type} ${key}@${modified} after revision ${this.#revision} was complete`;
     });
     const before = event.prev_kv && storedOf(event.prev_kv);
-    this.#hold(isSame(before, known), 'prev_kv is what was there', () => {
+    this.#hold(isSame(before, known), 'prev_kv is the previous version', () => {
       return `${event.type} ${key}@${modified}: prev_kv ${shown(before)}, the cache had ${shown(known)}`;
     });
     if (event.type === 'PUT') this.#put(now, known);
@@ -119,16 +122,16 @@ export class CacheState {
   #put(now: Stored, known: Stored | undefined): void {
     const created = known?.created ?? now.modified;
     const version = (known?.version ?? 0) + 1;
-    this.#hold(now.created === created && now.version === version, 'create and modify are told apart', () => {
+    this.#hold(now.created === created && now.version === version, 'create revision and version are consistent', () => {
       return `${shown(now)} after ${shown(known)}`;
     });
     this.#objects.set(now.key, now);
   }
 
   #delete(now: Stored, known: Stored | undefined): void {
-    this.#hold(known !== undefined, 'only what is there is deleted', () => `${now.key}@${now.modified}`);
+    this.#hold(known !== undefined, 'only existing keys are deleted', () => `${now.key}@${now.modified}`);
     const isBare = now.created === 0 && now.version === 0 && now.value === '' && now.lease === 0n;
-    this.#hold(isBare, 'a deletion tells the key and its revision only', () => shown(now));
+    this.#hold(isBare, 'a delete event has only key and revision', () => shown(now));
     this.#objects.delete(now.key);
   }
 

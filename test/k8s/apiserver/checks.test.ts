@@ -1,4 +1,4 @@
-/** Every promise that the model holds a store to: a store that breaks it is found out. */
+/** Tests the API server model's checks: each guarantee, when violated, is reported under the expected rule. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Event, KeyValue, WatchResponse } from '../../support/api-messages.ts';
 import { bytes } from '../../support/values.ts';
@@ -60,8 +60,8 @@ const tell = (...events: Event[]): void => void cache.apply(response(events), 0)
 const notice = (revision: number): void => void cache.apply(response([], revision), 0);
 const rules = (): string[] => [...findings.counts.keys()];
 
-describe('a watch cache', () => {
-  it('accepts what a store tells that keeps its promises', () => {
+describe('the watch cache checker', () => {
+  it('accepts a valid sequence of events and progress notifications', () => {
     tell(put(kv('a', 11)), put(kv('b', 12)));
     tell(put(kv('a', 13, { created: 11, version: 2 }), kv('a', 11)), deletion('b', 13, kv('b', 12)));
     notice(20);
@@ -72,26 +72,26 @@ describe('a watch cache', () => {
   });
 
   it.each<[string, string, () => void]>([
-    ['an event twice', 'each event once', () => (tell(put(kv('a', 11))), tell(put(kv('a', 11), kv('a', 11))))],
+    ['a duplicate event', 'each event once', () => (tell(put(kv('a', 11))), tell(put(kv('a', 11), kv('a', 11))))],
     ['events out of order', 'in order', () => tell(put(kv('a', 12)), put(kv('b', 11)))],
     [
-      'a revision in two responses',
-      'in order, whole revisions, none after a notice of its revision',
+      'a revision that is split across two responses',
+      'no event for a revision that is already complete',
       () => (tell(put(kv('a', 11))), tell(put(kv('b', 11)))),
     ],
     [
-      'an event after a notice of its revision',
-      'in order, whole revisions, none after a notice of its revision',
+      'an event after a progress notification for its revision',
+      'no event for a revision that is already complete',
       () => (notice(15), tell(put(kv('a', 15)))),
     ],
     [
-      'no prev_kv',
-      'prev_kv is what was there',
+      'a missing prev_kv',
+      'prev_kv is the previous version',
       () => tell(put(kv('a', 11)), put(kv('a', 12, { created: 11, version: 2 }))),
     ],
     [
-      'a prev_kv that is older',
-      'prev_kv is what was there',
+      'a stale prev_kv',
+      'prev_kv is the previous version',
       () =>
         tell(
           put(kv('a', 11)),
@@ -100,36 +100,36 @@ describe('a watch cache', () => {
         ),
     ],
     [
-      'a change as a creation',
-      'create and modify are told apart',
+      'an update that is reported as a creation',
+      'create revision and version are consistent',
       () => tell(put(kv('a', 11)), put(kv('a', 12), kv('a', 11))),
     ],
     [
-      'a change whose version jumps',
-      'create and modify are told apart',
+      'an update that skips a version',
+      'create revision and version are consistent',
       () => tell(put(kv('a', 11)), put(kv('a', 12, { created: 11, version: 3 }), kv('a', 11))),
     ],
-    ['a deletion of nothing', 'only what is there is deleted', () => tell(deletion('a', 11))],
+    ['a delete of a missing key', 'only existing keys are deleted', () => tell(deletion('a', 11))],
     [
-      'a deletion with a value',
-      'a deletion tells the key and its revision only',
+      'a delete event with a value',
+      'a delete event has only key and revision',
       () => tell(put(kv('a', 11)), { ...deletion('a', 12, kv('a', 11)), kv: kv('a', 12) }),
     ],
     [
       'a header older than its events',
-      'the header is not before the events',
+      'the header revision is not below the events',
       () => void cache.apply(response([put(kv('a', 11))], 10), 0),
     ],
-  ])('finds %s', (_what, rule, act) => {
+  ])('detects %s', (_what, rule, act) => {
     act();
     expect(rules()).toContain(rule);
   });
 });
 
-describe('the ledger', () => {
+describe('the cross-check of write responses and watch events', () => {
   const change = { revision: 12, key: 'a', type: 'PUT', value: 'v12', prevRevision: 0 } as const;
 
-  it('is content when answers and watches agree, whichever comes first', () => {
+  it('accepts matching responses and events in either arrival order', () => {
     ledger.acknowledged(change, 0);
     tell(put(kv('a', 12)));
     tell(put(kv('a', 13, { created: 12, version: 2 }), kv('a', 12)));
@@ -139,25 +139,25 @@ describe('the ledger', () => {
     expect(ledger.checked).toBe(2);
   });
 
-  it('finds an acknowledged write that a watch skipped', () => {
+  it('detects an acknowledged write that a watch skipped', () => {
     ledger.acknowledged(change, 0);
     tell(put(kv('b', 13)));
     expect(rules()).toEqual(['a watch has no gap']);
   });
 
-  it('finds a notice that comes before an acknowledged write', () => {
+  it("detects a progress notification that overtakes an acknowledged write's event", () => {
     ledger.acknowledged(change, 0);
     notice(12);
     expect(rules()).toEqual(['a watch has no gap']);
   });
 
-  it('finds a gap also when the answer comes after the notice', () => {
+  it("detects a missed event even if the write's response arrives after the progress notification", () => {
     notice(12);
     ledger.acknowledged(change, 0);
     expect(rules()).toEqual(['a watch has no gap']);
   });
 
-  it('finds what one watch was told and another was not', () => {
+  it('detects an event that one watch received and another missed', () => {
     const other = new CacheState('pods', 2, ledger, findings);
     other.reset([], 10);
     tell(put(kv('a', 12)));
@@ -166,16 +166,16 @@ describe('the ledger', () => {
   });
 
   it.each([
-    ['another value', { ...change, value: 'v' }],
-    ['another revision before it: two updates of one object', { ...change, prevRevision: 11 }],
-    ['a deletion', { ...change, type: 'DELETE' as const }],
-  ])('finds a writer who was told of %s', (_what, told) => {
+    ['a different value', { ...change, value: 'v' }],
+    ['a different previous revision (two updates of one version)', { ...change, prevRevision: 11 }],
+    ['a delete instead of a put', { ...change, type: 'DELETE' as const }],
+  ])('detects a write response that contradicts its watch event: %s', (_what, told) => {
     tell(put(kv('a', 12)));
     ledger.acknowledged(told, 0);
-    expect(rules()).toEqual(['all are told the same']);
+    expect(rules()).toEqual(['responses and watch events agree']);
   });
 
-  it('forgets what all have, and nothing else', () => {
+  it('prunes only changes that every watch has received', () => {
     tell(put(kv('a', 12)));
     ledger.forgetOld(1e9);
     ledger.acknowledged({ ...change, revision: 20 }, 0);
@@ -185,8 +185,8 @@ describe('the ledger', () => {
   });
 });
 
-describe('errors', () => {
-  it('count unless a fault excuses them', () => {
+describe('request errors', () => {
+  it('count as violations unless they occur during an injected fault', () => {
     const figures = new Figures();
     const errors = new Errors(findings, figures);
     errors.faultBegins();
@@ -197,7 +197,7 @@ describe('errors', () => {
     expect(rules()).toEqual(['no errors without a fault']);
   });
 
-  it('are told apart by code and text, exactly', () => {
+  it('are classified by their exact status code and message', () => {
     const text = 'etcdserver: mvcc: required revision has been compacted';
     expect(isCompacted(new RpcError(11, text))).toBe(true);
     expect(isCompacted(new RpcError(3, text))).toBe(false);

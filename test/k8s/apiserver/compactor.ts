@@ -7,11 +7,13 @@ import type { ModelContext } from './resource-client.ts';
 
 const KEY = 'compact_rev_key';
 
-/** The compaction of an API server: all of them try at intervals, one wins, and history older than one interval goes. */
+/**
+ * An API server's compactor. All API servers try periodically, and the winner compacts history older than one interval.
+ */
 export class Compactor {
   readonly #client: RawClient;
   readonly #context: ModelContext;
-  /** What this one knows of the key. */
+  /** The last known version of the compaction key. */
   #version = 0n;
   #revision = 0n;
   #compacted = 0n;
@@ -21,7 +23,7 @@ export class Compactor {
     this.#context = context;
   }
 
-  /** One turn: claims the right to compact at the revision of the last turn. */
+  /** One attempt: claims the right to compact at the revision of the previous attempt. */
   async turn(): Promise<void> {
     const { succeeded, header, responses } = await this.#client.txn({
       compare: [{ target: 'VERSION', result: 'EQUAL', key: KEY, version: this.#version }],
@@ -30,7 +32,7 @@ export class Compactor {
     });
     if (!succeeded) {
       const kv = responses[0]?.response_range?.kvs[0];
-      this.#context.findings.hold(kv !== undefined && kv.version !== this.#version, 'one compacts', () => {
+      this.#context.findings.hold(kv !== undefined && kv.version !== this.#version, 'a failed compaction claim has a winner', () => {
         return `version ${this.#version} was refused; it is ${kv?.version}`;
       });
       this.#version = kv?.version ?? 0n;
@@ -47,12 +49,15 @@ export class Compactor {
     await this.#expectGone();
   }
 
-  /** Lists and watches from before end as Kubernetes expects: 410 Gone; at the compacted revision there is a list. */
+  /**
+   * Lists and watches below the compacted revision must fail in the way that Kubernetes maps to 410 Gone. A list at
+   * that revision must succeed.
+   */
   async #expectGone(): Promise<void> {
     const { findings } = this.#context;
     const store = new KubeStore(this.#client);
     const at = Number(this.#compacted);
-    const rule = 'what was compacted is gone';
+    const rule = 'compacted revisions are unavailable';
     const old = await store.page('/registry/pods/', 10, '/registry/pods/', at - 1).then(
       () => undefined,
       (error: unknown) => error,
@@ -76,7 +81,7 @@ export class Compactor {
   }
 }
 
-/** As an API server follows the key, to learn of what others compacted. */
+/** Watches the compaction key, as an API server does to learn of other servers' compactions. */
 export async function watchCompactKey(
   client: RawClient,
   isStopped: () => boolean,
@@ -95,7 +100,7 @@ export async function watchCompactKey(
         });
         for (const { kv } of events) {
           const revision = BigInt(text(kv.value));
-          context.findings.hold(revision >= last, 'compactions go forward', () => `${revision} after ${last}`);
+          context.findings.hold(revision >= last, 'compaction revisions increase', () => `${revision} after ${last}`);
           last = revision;
         }
       }

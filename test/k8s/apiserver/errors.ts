@@ -6,10 +6,10 @@ const OUT_OF_RANGE = 11;
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted';
 const NOT_FOUND = 5;
 const LEASE_NOT_FOUND = 'etcdserver: requested lease not found';
-/** After a server has come back: connections and elections need a moment. */
+/** The time for reconnects and elections after a server restarts. */
 const AFTERMATH_MS = 30_000;
 
-/** Decides which errors are to be expected: those while a server is down, or has just come back. */
+/** Decides which errors are expected: those while a server is down or has just restarted. */
 export class Errors {
   readonly #findings: Findings;
   readonly #figures: Figures;
@@ -20,7 +20,7 @@ export class Errors {
     this.#figures = figures;
   }
 
-  /** A fault begins; it lasts until faultEnds(). */
+  /** Marks the start of a fault, which lasts until faultEnds(). */
   faultBegins(): void {
     this.#excusedUntilMs = Infinity;
   }
@@ -33,7 +33,7 @@ export class Errors {
     return performance.now() < this.#excusedUntilMs;
   }
 
-  /** The outcome of what was asked is unknown. */
+  /** Records a request whose outcome is unknown. */
   note(what: string, error: unknown): void {
     if (this.isFault) this.#figures.excused++;
     else this.#findings.hold(false, 'no errors without a fault', () => `${what}: ${String(error)}`);
@@ -44,7 +44,7 @@ export class Errors {
   }
 }
 
-/** Exactly as Kubernetes matches it, to answer 410 Gone. */
+/** Matches the error exactly as Kubernetes does to return 410 Gone. */
 export function isCompacted(error: unknown): boolean {
   return error instanceof RpcError && error.code === OUT_OF_RANGE && error.message === COMPACTED;
 }
@@ -53,7 +53,7 @@ export function isLeaseNotFound(error: unknown): boolean {
   return error instanceof RpcError && error.code === NOT_FOUND && error.message === LEASE_NOT_FOUND;
 }
 
-/** Undefined when a compaction passed what was asked for, as may happen to every read of the past. */
+/** Resolves to undefined if the revision was compacted, which can happen to any historical read. */
 export async function unlessCompacted<T>(read: () => Promise<T>): Promise<T | undefined> {
   try {
     return await read();

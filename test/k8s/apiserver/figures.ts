@@ -3,7 +3,7 @@ import { Latencies } from '../../../bench/load/latencies.ts';
 export const OPERATIONS = ['create', 'update', 'delete', 'get', 'list', 'consistent read', 'watch delay'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
-/** What was measured on one target; rounds add up. */
+/** The measurements of one target, accumulated over all rounds. */
 export class Figures {
   readonly latencies: Readonly<Record<Operation, Latencies>> = Object.fromEntries(
     OPERATIONS.map((name) => [name, new Latencies()]),
@@ -14,11 +14,11 @@ export class Figures {
   resumed = 0;
   relisted = 0;
   compactions = 0;
-  /** Lists that a compaction passed while they went on. */
+  /** Lists whose revision was compacted between two pages. */
   gone = 0;
-  /** Keys that ended with their lease. */
+  /** Keys deleted by lease expiry. */
   expired = 0;
-  /** Requests that ended with an error while a server was down, or just after. */
+  /** Requests that failed while a server was down, or shortly afterwards. */
   excused = 0;
 
   /** Writes that were acknowledged. */

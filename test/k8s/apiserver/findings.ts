@@ -1,4 +1,4 @@
-/** What a run found: broken promises by rule, and errors that nobody had caused. Bounded: the first of each rule are told in full. */
+/** A run's violations by rule, including errors without a fault. Only the first few of each rule are kept in full. */
 const TOLD_PER_RULE_MAX = 5;
 
 export class Findings {
@@ -13,12 +13,12 @@ export class Findings {
     return this.#told;
   }
 
-  /** By rule. */
+  /** The number of violations of each rule. */
   get counts(): ReadonlyMap<string, number> {
     return this.#counts;
   }
 
-  /** Notes a violation of `rule` when `condition` is false; `detail` is only asked for then. */
+  /** Records a violation of `rule` if `condition` is false. `detail` is only called in that case. */
   hold(condition: boolean, rule: string, detail: () => string): boolean {
     if (condition) return true;
     const count = (this.#counts.get(rule) ?? 0) + 1;

@@ -1,36 +1,37 @@
 import type { Findings } from './findings.ts';
 
-/** One change of one object, as its writer or a watch knows it. */
+/** One change of one object, as its writer or a watch observed it. */
 export interface Change {
   readonly revision: number;
   readonly key: string;
   readonly type: 'PUT' | 'DELETE';
-  /** Of a put. */
+  /** Set for a put. */
   readonly value: string;
-  /** mod_revision before; 0 for a creation. */
+  /** The previous mod_revision, or 0 for a creation. */
   readonly prevRevision: number;
 }
 
 interface Entry extends Change {
-  /** Numbers of the caches that were told. */
+  /** The numbers of the caches that received the change. */
   readonly seenBy: Set<number>;
   readonly notedMs: number;
 }
 
 interface Follower {
-  /** Changes up to here are not its business: it started with a list at this revision. */
+  /** The revision of its initial list. It receives no changes up to this revision. */
   since: number;
-  /** It has everything up to here, it says. */
+  /** The revision up to which it claims to be complete. */
   position: number;
 }
 
-/** Longer than any request waits for its answer. */
+/** Longer than any request waits for its response. */
 const KEEP_MS = 40_000;
 
 /**
- * All changes of one resource type, put together from the answers to writers and from all watches: none may contradict
- * another, and whoever has got as far as a revision must have been told of every change up to it. Bounded: what all followers
- * have and what is older than any answer can be is forgotten.
+ * All changes of one resource type, merged from write responses and all watches. No two sources may contradict each
+ * other, and a watch that has reached a revision must have received every change up to it.
+ *
+ * To bound memory, a change is pruned once every watch has it and no response can still refer to it.
  */
 export class Ledger {
   readonly #findings: Findings;
@@ -45,7 +46,7 @@ export class Ledger {
     this.#findings = findings;
   }
 
-  /** Changes that were delivered to a watch and held against what is known. */
+  /** The number of delivered changes that were checked. */
   get checked(): number {
     return this.#checked;
   }
@@ -55,31 +56,31 @@ export class Ledger {
     return this.#acknowledgedMax;
   }
 
-  /** A follower starts, or starts again, from a list at `revision`. */
+  /** A follower starts or restarts from a list at `revision`. */
   starts(follower: number, revision: number): void {
     this.#followers.set(follower, { since: revision, position: revision });
   }
 
-  /** A writer was told that its write succeeded. */
+  /** Records an acknowledged write. */
   acknowledged(change: Change, nowMs: number): void {
     this.#acknowledgedMax = Math.max(this.#acknowledgedMax, change.revision);
-    const entry = this.#note(change, nowMs, 'its writer was told');
+    const entry = this.#note(change, nowMs, 'its writer received');
     for (const [number, { since, position }] of this.#followers) {
       if (change.revision <= since || change.revision > position) continue;
       this.#expectSeen(entry, number, position);
     }
   }
 
-  /** A watch was told. */
+  /** Records an event that a watch received. */
   delivered(follower: number, change: Change, nowMs: number): void {
     this.#checked++;
-    const entry = this.#note(change, nowMs, `watch ${follower} was told`);
+    const entry = this.#note(change, nowMs, `watch ${follower} received`);
     const isNew = !entry.seenBy.has(follower);
     this.#findings.hold(isNew, 'each event once', () => `${this.#name}, watch ${follower}: ${shown(change)} again`);
     entry.seenBy.add(follower);
   }
 
-  /** A follower has everything up to `revision`, by an event or a progress notice. */
+  /** Records that a follower is complete up to `revision`, by an event or a progress notification. */
   reached(number: number, revision: number): void {
     const follower = this.#followers.get(number);
     if (follower === undefined) throw new Error(`follower ${number} has not started`);
@@ -107,8 +108,8 @@ export class Ledger {
     if (known !== undefined) {
       const same =
         known.type === change.type && known.value === change.value && known.prevRevision === change.prevRevision;
-      this.#findings.hold(same, 'all are told the same', () => {
-        return `${this.#name}: ${who} ${shown(change)}, before it was ${shown(known)}`;
+      this.#findings.hold(same, 'responses and watch events agree', () => {
+        return `${this.#name}: ${who} ${shown(change)}, but an earlier source had ${shown(known)}`;
       });
       return known;
     }
@@ -119,7 +120,7 @@ export class Ledger {
 
   #expectSeen(entry: Entry, follower: number, revision: number): void {
     this.#findings.hold(entry.seenBy.has(follower), 'a watch has no gap', () => {
-      return `${this.#name}, watch ${follower} is at ${revision} and was never told ${shown(entry)}`;
+      return `${this.#name}, watch ${follower} is at ${revision} and never received ${shown(entry)}`;
     });
   }
 }

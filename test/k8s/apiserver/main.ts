@@ -12,7 +12,7 @@ import { highestRate } from './rate-search.ts';
 import { report, told } from './report.ts';
 import { Side } from './run.ts';
 
-// What was started is killed when this process exits, for whatever reason.
+// Exiting kills all child processes.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130));
 
 const { values } = parseArgs({
@@ -22,10 +22,10 @@ const { values } = parseArgs({
     members: { type: 'string', default: '1' },
     'api-servers': { type: 'string', default: '2' },
     workers: { type: 'string', default: '24' },
-    /** Writes per second; without it the highest that all targets hold is looked for. */
+    /** Writes per second. By default, the highest rate that all targets sustain. */
     rate: { type: 'string' },
     'round-seconds': { type: 'string', default: '20' },
-    /** In every so many-th round a member is killed; 0: never. */
+    /** A member is killed in every nth round. 0 disables it. */
     'crash-every': { type: 'string', default: '3' },
     'compact-every': { type: 'string', default: '20' },
     seed: { type: 'string', default: String(Date.now() % 1_000_000) },
@@ -75,7 +75,7 @@ function startSide(kind: ServerKind): Promise<Side> {
   });
 }
 
-/** The targets take turns, so that whatever else the machine does falls on all of them. */
+/** The targets alternate, so that other load on the machine affects all of them equally. */
 async function rounds(sides: readonly Side[], rate: number): Promise<void> {
   const roundMs = Number(values['round-seconds']) * 1000;
   const crashEvery = Number(values['crash-every']);

@@ -4,7 +4,7 @@ import { targetKinds } from '../../support/target.ts';
 import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import { Side } from './run.ts';
 
-/** A busy machine may need all of it; a quiet one is done in a few seconds. */
+/** A busy machine may need this long. An idle one needs a few seconds. */
 const DEADLINE_MS = 20_000;
 const EVENTS_WANTED = 1_500;
 
@@ -12,7 +12,7 @@ for (const kind of targetKinds()) {
   const reason = kind === 'etcd' && etcdBinDir() === undefined ? NO_ETCD : undefined;
   if (reason !== undefined) console.info(`skipped: API servers on ${kind}: ${reason}`);
   it.skipIf(reason !== undefined)(
-    `two API servers with all their resource types find nothing wrong, also over a crash [${kind}]`,
+    `two simulated API servers observe no violation of Kubernetes' storage guarantees, even across a crash [${kind}]`,
     { timeout: 10 * DEADLINE_MS },
     async () => {
       const options = { members: 1, apiServers: 2, workers: 12, compactEveryMs: 1_500, seed: 7, say: () => undefined };

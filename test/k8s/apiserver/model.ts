@@ -7,14 +7,14 @@ import { Pace } from './pace.ts';
 import { RESOURCES } from './resources.ts';
 
 export interface ModelOptions {
-  /** Of each API server: as the gRPC client takes it. */
+  /** One per API server, in the gRPC client's format. */
   readonly endpoints: readonly string[];
   readonly workers: number;
   readonly compactEveryMs: number;
   readonly random: () => number;
 }
 
-/** Several API servers on one store, and all that is known of the store's answers. */
+/** Several API servers on one store, and the record of the store's responses. */
 export class Model {
   readonly figures = new Figures();
   readonly findings = new Findings();
@@ -35,7 +35,7 @@ export class Model {
     return this.#servers.length * (RESOURCES.length + 1);
   }
 
-  /** Changes that watches delivered and that were held against all that is known. */
+  /** The number of watch events that were checked. */
   get checkedEvents(): number {
     return [...this.#ledgers.values()].reduce((sum, { checked }) => sum + checked, 0);
   }
@@ -49,7 +49,9 @@ export class Model {
     }, UPKEEP_EVERY_MS);
   }
 
-  /** Traffic at up to `perSecond` writes, all API servers together, while `body` runs; then every cache has to catch up. */
+  /**
+   * Sends up to `perSecond` writes across all API servers while `body` runs, then waits for every cache to catch up.
+   */
   async traffic(perSecond: number, body: () => Promise<void>): Promise<void> {
     const began = performance.now();
     const pace = new Pace(perSecond);
@@ -60,7 +62,7 @@ export class Model {
     for (const server of this.#servers) await server.catchUp(CATCH_UP_MS);
   }
 
-  /** Whether the records of all API servers have ended with their leases, as nobody renews them. */
+  /** Whether the masterleases records of all API servers have expired, now that they are no longer renewed. */
   async masterLeasesEnded(): Promise<boolean> {
     const left = await Promise.all(this.#servers.map((server) => server.masterLease()));
     return left.every((count) => count === 0);

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Hands out permissions at a rate, evenly; those who come late find no more than a short burst saved up. */
+/** A rate limiter that spaces permits evenly, and allows only a short burst after a pause. */
 export class Pace {
   readonly #intervalMs: number;
   #nextMs = performance.now();
 
-  /** Infinity: as fast as it goes. */
+  /** Infinity means no limit. */
   constructor(perSecond: number) {
     this.#intervalMs = 1000 / perSecond;
   }

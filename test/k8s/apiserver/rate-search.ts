@@ -1,16 +1,13 @@
 import type { Side } from './run.ts';
 
 const PROBE_MS = 8_000;
-/** Who does less of a rate than this does not hold it. */
+/** A target sustains a rate if it reaches this share of it. */
 const HELD_SHARE = 0.95;
 const STEPS = 4;
-/** Room for what a long run brings with it: compactions, checkpoints, other users of the machine. */
+/** Headroom for a long run's compactions and checkpoints, and for other load on the machine. */
 const MARGIN = 0.9;
 
-/**
- * The highest rate of writes that all of them hold, by trying: first what each does without a limit, then rates between what
- * was held and what was not.
- */
+/** Finds the highest write rate that all targets sustain: it measures each without a limit, and then bisects. */
 export async function highestRate(sides: readonly Side[], say: (line: string) => void): Promise<number> {
   let fails = Infinity;
   for (const side of sides) {

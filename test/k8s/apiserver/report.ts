@@ -2,7 +2,7 @@ import Table from 'cli-table3';
 import { OPERATIONS, type Operation } from './figures.ts';
 import type { Side } from './run.ts';
 
-/** Side by side: what each store did, and what was found. */
+/** A table that compares the stores' measurements and violations. */
 export function report(sides: readonly Side[]): string {
   const table = new Table({ head: ['', ...sides.map(({ kind }) => kind)], style: { head: [], border: [] } });
   const row = (what: string, cell: (side: Side) => string): void => void table.push([what, ...sides.map(cell)]);
@@ -15,9 +15,9 @@ export function report(sides: readonly Side[]): string {
     row(`${operation}, p50 / p99 ms`, (side) => percentiles(side, operation));
   }
   row('conflicts', ({ model }) => String(model.figures.conflicts));
-  row('lists that a compaction passed', ({ model }) => String(model.figures.gone));
+  row('lists interrupted by a compaction', ({ model }) => String(model.figures.gone));
   row('compactions', ({ model }) => String(model.figures.compactions));
-  row('keys that ended with a lease', ({ model }) => String(model.figures.expired));
+  row('keys deleted by lease expiry', ({ model }) => String(model.figures.expired));
   row('watches resumed / listed again', ({ model }) => `${model.figures.resumed} / ${model.figures.relisted}`);
   row('requests lost in crashes', ({ model }) => String(model.figures.excused));
   row('connections', ({ model }) => String(model.connections));
@@ -43,7 +43,7 @@ function percentiles({ model }: Side, operation: Operation): string {
 
 const SHOWN = 8;
 
-/** Over time: evenly chosen samples, from the first to the last. */
+/** Evenly spaced samples, from the first to the last. */
 function memoryLine(samples: readonly number[]): string {
   const count = Math.min(SHOWN, samples.length);
   const chosen = Array.from({ length: count }, (_, i) =>

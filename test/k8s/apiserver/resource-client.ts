@@ -19,7 +19,9 @@ export interface ModelContext {
   readonly errors: Errors;
 }
 
-/** One resource type in one API server: a connection, a store, a watch cache, and writes that are held to their answers. */
+/**
+ * One resource type in one API server: a connection, a store, a watch cache, and writes whose responses are checked.
+ */
 export class ResourceClient {
   readonly type: ResourceType;
   readonly client: RawClient;
@@ -47,7 +49,7 @@ export class ResourceClient {
     this.#context = context;
     this.#prefix = prefixOf(type);
     this.#random = random;
-    // As kube-apiserver sets them.
+    // kube-apiserver's keepalive settings.
     this.client = new RawClient(endpoint, { 'grpc.keepalive_time_ms': 30_000, 'grpc.keepalive_timeout_ms': 10_000 });
     this.store = new KubeStore(this.client);
     const { figures, findings, errors } = context;
@@ -70,13 +72,13 @@ export class ResourceClient {
     this.client.close();
   }
 
-  /** One write, as the number of objects asks for. */
+  /** One create, update or delete, chosen to keep the number of objects near its target. */
   async write(): Promise<void> {
     const objects = this.cache.state.objects;
     const fill = objects.size / this.type.objectsMax;
     const dice = this.#random();
     if (this.leases !== undefined) {
-      // Events are made and seldom changed; their lease ends them.
+      // Events are rarely updated, and are deleted by lease expiry.
       if (fill < 1 && dice < 0.85) await this.#create();
       else await this.#update();
     } else if (fill < 0.5 || (fill < 1 && dice < 0.15)) await this.#create();
@@ -93,7 +95,7 @@ export class ResourceClient {
     this.#hold(!isOld, 'reads are linearizable', () => `${object.key}@${modified} after @${object.modified}`);
   }
 
-  /** The number of objects as metrics want it: by count, and by keys without values at least once a minute. */
+  /** Counts the objects as the API server's metrics do: with count_only, and with keys_only at least once a minute. */
   async statistics(): Promise<void> {
     const keys = await this.store.keysOnly(this.#prefix);
     const isBare = keys.kvs.every(({ value }) => value.length === 0);
@@ -123,8 +125,8 @@ export class ResourceClient {
     this.#acknowledged({ revision: Number(answer.header.revision), key, type: 'PUT', value, prevRevision: 0 });
     if (this.#random() > 0.02) return;
     const again = await this.store.create(key, newValue(this.type.valueBytes));
-    const rule = 'a second creation fails, and shows nothing';
-    // Others may have deleted it meanwhile: then the creation is one.
+    const rule = 'a second creation fails without a response';
+    // Another client may have deleted the object meanwhile, in which case the creation is valid.
     if (again.succeeded && this.cache.state.objects.get(key)?.modified === Number(answer.header.revision)) {
       await this.cache.until(Number(again.header.revision), REQUEST_TIMEOUT_MS);
       this.#hold(this.cache.state.objects.get(key)?.version === 1, rule, () => key);
@@ -133,7 +135,7 @@ export class ResourceClient {
     }
   }
 
-  /** From the cached object, as GuaranteedUpdate does: another API server may have been faster. */
+  /** Updates the cached object, as GuaranteedUpdate does. Another API server may have updated it first. */
   async #update(): Promise<void> {
     const object = this.#any();
     if (object === undefined) return await this.#create();
@@ -144,9 +146,9 @@ export class ResourceClient {
     if (!answer.succeeded) return this.#conflict(object, answer.responses[0]?.response_range?.kvs[0]?.mod_revision);
     this.#acknowledged({ revision: Number(answer.header.revision), key, type: 'PUT', value, prevRevision: modified });
     if (this.#random() > 0.02) return;
-    // The guard has had its turn: whoever still holds the old object must lose.
+    // The revision has changed, so a second update at the old revision must fail.
     const stale = await this.store.update(key, modified, newValue(this.type.valueBytes), lease);
-    this.#hold(!stale.succeeded, 'of two updates of one revision one wins', () => `${key}@${modified}`);
+    this.#hold(!stale.succeeded, 'only one update per revision succeeds', () => `${key}@${modified}`);
   }
 
   async #delete(): Promise<void> {
@@ -156,14 +158,14 @@ export class ResourceClient {
     const answer = await this.#context.figures.timed('delete', () => this.store.delete(key, modified));
     if (!answer.succeeded) return this.#conflict(object, answer.responses[0]?.response_range?.kvs[0]?.mod_revision);
     const deleted = answer.responses[0]?.response_delete_range?.deleted;
-    this.#hold(deleted === 1n, 'a deletion deletes one', () => `${key}: ${deleted}`);
+    this.#hold(deleted === 1n, 'a delete removes exactly one key', () => `${key}: ${deleted}`);
     const revision = Number(answer.header.revision);
     this.#acknowledged({ revision, key, type: 'DELETE', value: '', prevRevision: modified });
   }
 
   #conflict(object: Stored, current: bigint | undefined): void {
     this.#context.figures.conflicts++;
-    this.#hold(Number(current ?? 0) !== object.modified, 'a conflict is one', () => {
+    this.#hold(Number(current ?? 0) !== object.modified, 'a conflict implies a changed revision', () => {
       return `${object.key}@${object.modified} was refused, and is at ${current}`;
     });
   }
@@ -184,5 +186,5 @@ export class ResourceClient {
   }
 }
 
-/** Walking to an object of a map costs: only so many of the oldest are chosen from, so that conflicts happen too. */
+/** Picks only among the oldest objects, because iterating a map is slow, and so that conflicts occur. */
 const PICK_FROM = 64;

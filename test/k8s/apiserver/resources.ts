@@ -1,12 +1,12 @@
-/** What a kube-apiserver stores: each of these has a connection, a watch cache and lists of its own. */
+/** A resource type of kube-apiserver. Each has its own connection, watch cache and lists. */
 export interface ResourceType {
   readonly name: string;
   readonly valueBytes: number;
-  /** Objects that the traffic keeps alive, about. */
+  /** The approximate number of live objects. */
   readonly objectsMax: number;
   /** Share of the writes. */
   readonly weight: number;
-  /** Objects live as long as a lease that up to 1,000 of them share, and nobody deletes them. */
+  /** If set, objects are never deleted, but expire with a lease that up to 1,000 of them share. */
   readonly ttlSeconds?: number;
 }
 

@@ -14,13 +14,13 @@ export interface RunOptions {
   readonly say: (line: string) => void;
 }
 
-/** The memory of a store at one time. */
+/** One sample of a store's memory use. */
 export interface MemorySample {
   readonly minute: number;
   readonly anonymousMb: number;
 }
 
-/** One store with the model on it: rounds of traffic, faults in between, and at the end what was found. */
+/** One store under the model: rounds of traffic with faults, and the resulting findings. */
 export class Side {
   readonly kind: ServerKind;
   readonly model: Model;
@@ -55,7 +55,7 @@ export class Side {
     });
   }
 
-  /** Traffic for a while; `crashes` times a member is killed in the middle and comes back. */
+  /** Sends traffic for `durationMs`, during which a member is killed and restarted `crashes` times. */
   async round(durationMs: number, perSecond: number, crashes = 0): Promise<number> {
     const { figures } = this.model;
     const before = { writes: figures.writes, seconds: figures.seconds };
@@ -71,14 +71,14 @@ export class Side {
     return (figures.writes - before.writes) / (figures.seconds - before.seconds);
   }
 
-  /** The API servers' own records must go with their leases, now that nobody renews them. */
+  /** The masterleases records must expire once they are no longer renewed. */
   async expectMasterLeasesEnd(): Promise<void> {
     const deadlineMs = performance.now() + MASTER_LEASE_TTL_SECONDS * 1000 + 30_000;
     while (performance.now() < deadlineMs) {
       if (await this.model.masterLeasesEnded()) return;
       await sleep(500);
     }
-    this.model.findings.hold(false, 'a lease that ends deletes its keys', () => 'masterleases are still there');
+    this.model.findings.hold(false, 'lease expiry deletes the attached keys', () => 'masterleases keys still exist');
   }
 
   async stop(): Promise<void> {

@@ -5,9 +5,9 @@ import type { Findings } from './findings.ts';
 import type { Stored } from './cache-state.ts';
 
 const OBJECTS_PER_LEASE_MAX = 1_000;
-/** A lease is handed out for at most this share of its time, so that objects live about as long as asked. */
+/** A lease is reused for at most this share of its TTL, so that objects live about as long as requested. */
 const REUSE_SHARE = 0.1;
-/** How late a lease may end on a busy machine, and after each time that a server came back, when leases start anew. */
+/** How late a lease may expire on a busy machine. The same applies again after each restart, which resets the TTLs. */
 const LATE_MAX_MS = 20_000;
 
 interface Granted {
@@ -19,8 +19,8 @@ interface Granted {
 }
 
 /**
- * Leases as an API server takes them: one for up to 1,000 objects, never kept alive, never revoked. Follows by the watch which
- * of its objects are there: none may end early, none may stay.
+ * Leases as an API server uses them: shared by up to 1,000 objects, and never renewed or revoked. The watch shows
+ * whether any object expires early or outlives its lease.
  */
 export class SharedLeases {
   readonly #client: RawClient;
@@ -40,7 +40,7 @@ export class SharedLeases {
     this.#errors = errors;
   }
 
-  /** The id of a lease for one more object. */
+  /** The lease ID for a new object. */
   async take(): Promise<bigint> {
     for (;;) {
       this.#current ??= this.#grant();
@@ -58,7 +58,7 @@ export class SharedLeases {
     }
   }
 
-  /** For the watch cache: it started again from a list. */
+  /** Called when the watch cache restarts from a list. */
   onList(objects: ReadonlyMap<string, Stored>): void {
     for (const { id, keys } of this.#granted.values()) {
       for (const key of keys) if (objects.get(key)?.lease !== id) keys.delete(key);
@@ -66,7 +66,7 @@ export class SharedLeases {
     for (const { key, lease } of objects.values()) this.#granted.get(lease)?.keys.add(key);
   }
 
-  /** For the watch cache: what was put or deleted. */
+  /** Called for each event of the watch cache. */
   onEvent(type: 'PUT' | 'DELETE', key: string, before: Stored | undefined, now: Stored): void {
     const lease = before && this.#granted.get(before.lease);
     lease?.keys.delete(key);
@@ -74,20 +74,20 @@ export class SharedLeases {
     if (type === 'PUT' || lease === undefined) return;
     this.#figures.expired++;
     const aliveMs = performance.now() - lease.askedMs;
-    this.#findings.hold(aliveMs >= lease.ttlMs, 'no lease ends early', () => {
+    this.#findings.hold(aliveMs >= lease.ttlMs, 'no lease expires early', () => {
       return `${key} after ${aliveMs.toFixed(0)} ms of ${lease.ttlMs}`;
     });
   }
 
-  /** To be called from time to time. */
+  /** Call periodically. */
   check(): void {
     const nowMs = performance.now();
     if (this.#errors.isFault) this.#lastFaultMs = nowMs;
     for (const lease of this.#granted.values()) {
       const overdueMs = nowMs - Math.max(lease.askedMs, this.#lastFaultMs) - lease.ttlMs;
       if (overdueMs < LATE_MAX_MS) continue;
-      this.#findings.hold(lease.keys.size === 0, 'a lease that ends deletes its keys, and watches hear of it', () => {
-        return `${[...lease.keys].slice(0, 3).join(', ')} ${overdueMs.toFixed(0)} ms after the end of their lease`;
+      this.#findings.hold(lease.keys.size === 0, 'lease expiry deletes the attached keys and notifies watches', () => {
+        return `${[...lease.keys].slice(0, 3).join(', ')} ${overdueMs.toFixed(0)} ms after their lease expired`;
       });
       this.#granted.delete(lease.id);
     }

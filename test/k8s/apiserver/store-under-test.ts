@@ -4,12 +4,12 @@ import { startEtcd } from '../../support/real-etcd.ts';
 import type { ServerKind, ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
-/** As kubeadm starts etcd. */
 const READY_TIMEOUT_MS = 60_000;
+/** The flags with which kubeadm starts etcd. */
 const FLAGS = ['--experimental-watch-progress-notify-interval=5s', '--snapshot-count=10000'];
 const OPTIONS = { flags: FLAGS, readyTimeoutMs: READY_TIMEOUT_MS };
 
-/** One or several members of one kind, as processes of this machine. */
+/** One or several members of one kind, as local processes. */
 export class StoreUnderTest {
   readonly kind: ServerKind;
   readonly #servers: readonly ServerProcess[];
@@ -38,7 +38,7 @@ export class StoreUnderTest {
     this.#cluster = cluster;
   }
 
-  /** All members, beginning with another one for each API server. */
+  /** All members' addresses, rotated so that each API server starts with a different one. */
   endpoint(apiServer: number): string {
     const addresses = this.#servers.map(({ endpoint }) => endpoint);
     const first = apiServer % addresses.length;
@@ -46,13 +46,13 @@ export class StoreUnderTest {
     return rotated.length === 1 ? (rotated[0] ?? '') : `ipv4:${rotated.join(',')}`;
   }
 
-  /** Memory that is the processes' own, all members together. */
+  /** The total anonymous memory of all members. */
   anonymousMb(): number {
     const each = this.#servers.map(({ pid }) => (pid === undefined ? 0 : anonymousKb(pid)));
     return each.reduce((sum, kb) => sum + kb, 0) / 1024;
   }
 
-  /** Kills one member as a crash would, and starts it again. */
+  /** Kills one member with SIGKILL, and restarts it. */
   async crash(random: () => number): Promise<void> {
     const server = this.#servers[Math.floor(random() * this.#servers.length)];
     if (server === undefined) throw new Error('no member');

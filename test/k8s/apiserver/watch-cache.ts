@@ -9,10 +9,10 @@ import type { Figures } from './figures.ts';
 import type { Findings } from './findings.ts';
 import { sentMsOf } from './values.ts';
 
-/** As Kubernetes asks while a consistent read waits. */
+/** The interval of Kubernetes' progress requests while a consistent read waits. */
 const PROGRESS_REQUEST_EVERY_MS = 100;
 const RETRY_AFTER_MS = 50;
-/** Nothing at all on a watch that asks for progress: it has died without a word. */
+/** A watch that ignores progress requests for this long is considered dead. */
 const SILENCE_MS = 30_000;
 export const PAGE_LIMIT = 500;
 
@@ -28,13 +28,13 @@ export interface CacheContext {
   readonly figures: Figures;
   readonly findings: Findings;
   readonly errors: Errors;
-  /** Hears of each list that the cache started from. */
+  /** Called for each list from which the cache starts. */
   readonly onList?: (objects: ReadonlyMap<string, Stored>) => void;
-  /** Hears of each event that came. */
+  /** Called for each event. */
   readonly onEvent?: (event: { type: 'PUT' | 'DELETE'; now: Stored; before?: Stored }) => void;
 }
 
-/** Lists, watches from there, and goes on where it was after each interruption, as an API server's cache of one resource. */
+/** An API server's cache of one resource: it lists, watches from that revision, and resumes after interruptions. */
 export class WatchCache {
   readonly #context: CacheContext;
   readonly #waiters = new Set<Waiter>();
@@ -63,7 +63,7 @@ export class WatchCache {
     await this.#running;
   }
 
-  /** Resolves when everything up to `revision` is in; asks for progress as long as that takes. */
+  /** Resolves when the cache has reached `revision`, and sends progress requests meanwhile. */
   async until(revision: number, timeoutMs: number): Promise<void> {
     if (this.#hasList && this.state.revision >= revision) return;
     await new Promise<void>((resolve, reject) => {
@@ -82,10 +82,7 @@ export class WatchCache {
     });
   }
 
-  /**
-   * A read that may not be older than its beginning, answered from the cache; then held against the store's own list at the
-   * revision of that answer.
-   */
+  /** A linearizable read from the cache, which is then compared with the store's list at the same revision. */
   async consistentRead(timeoutMs: number): Promise<void> {
     const { store, prefix, figures } = this.#context;
     await figures.timed('consistent read', async () => {
@@ -100,7 +97,7 @@ export class WatchCache {
   }
 
   #compare(cached: ReadonlyMap<string, Stored>, listed: readonly Stored[], revision: number): void {
-    const rule = 'a consistent read from the cache is the list at its revision';
+    const rule = 'a consistent read from the cache equals the list at its revision';
     const { findings, prefix } = this.#context;
     findings.hold(cached.size === listed.length, rule, () => {
       return `${prefix} at ${revision}: ${cached.size} objects in the cache, ${listed.length} in the list`;
@@ -150,8 +147,8 @@ export class WatchCache {
       if (response === undefined) continue;
       if (response.canceled) {
         this.#stream.cancel();
-        if (response.compact_revision === 0n) throw new Error(`the watch was ended: ${response.cancel_reason}`);
-        // 410 Gone: the cache starts again.
+        if (response.compact_revision === 0n) throw new Error(`the watch was cancelled: ${response.cancel_reason}`);
+        // On 410 Gone, the cache lists again.
         this.#hasList = false;
         figures.relisted++;
         return;
@@ -187,7 +184,7 @@ export class WatchCache {
   }
 }
 
-/** All of it in pages, at `revision` (0: the newest). */
+/** Lists all pages at `revision`, or at the latest revision if it is 0. */
 export async function listAt(
   store: KubeStore,
   prefix: string,
@@ -199,7 +196,7 @@ export async function listAt(
   const kvs: KeyValue[] = [...page.kvs];
   while (page.count > page.kvs.length) {
     const last = page.kvs.at(-1);
-    if (last === undefined) throw new Error(`a page of ${prefix} says that there is more, and holds nothing`);
+    if (last === undefined) throw new Error(`a page of ${prefix} has more set but contains no keys`);
     page = await store.page(prefix, limit, continueAfter(last.key), at);
     if (page.kvs[0] !== undefined && text(page.kvs[0].key) <= text(last.key)) throw new Error('pages overlap');
     kvs.push(...page.kvs);

@@ -22,7 +22,7 @@ import {
 
 const deletionCheck = needsControllers(namespaceDeletionCheck);
 
-/** Checks of one group use what earlier ones of it made; all need the namespace. */
+/** A check may use objects from earlier checks of its group. All checks need the namespace. */
 export const GROUPS: readonly (readonly Check[])[] = [
   [healthCheck],
   namespaceChecks,
@@ -46,7 +46,7 @@ export const GROUPS: readonly (readonly Check[])[] = [
   [deletionCheck],
 ];
 
-/** The compliance list, in the order in which it is gone through. What takes a compaction begins early and ends late. */
+/** The compliance checks in execution order. The compaction check is prepared early and evaluated late. */
 export const CHECKS: readonly Check[] = inOrder();
 
 function inOrder(): Check[] {

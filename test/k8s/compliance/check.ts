@@ -4,37 +4,37 @@ import { KubeError } from './kube-client.ts';
 
 export interface Context {
   readonly client: KubeClient;
-  /** Another connection with the same rights: a second client. */
+  /** A second client with the same permissions. */
   readonly other: KubeClient;
-  /** Namespaced objects of the checks are here; the first check makes it. */
+  /** The namespace of the checks' objects. The first check creates it. */
   readonly namespace: string;
   /** Part of the names of cluster-wide objects. */
   readonly id: string;
-  /** Why nothing can come about that controllers or the scheduler do; undefined where there are both. */
+  /** Why checks that need controllers or the scheduler cannot run. Undefined if both are present. */
   readonly without: string | undefined;
   /** An image that has sh, echo and printenv, and another tag of it. */
   readonly images: readonly [string, string];
-  /** How long something may take that controllers, schedulers and nodes have to do. */
+  /** The timeout for actions of controllers, the scheduler and nodes. */
   readonly patienceMs: number;
-  /** How long until the API server has surely compacted what is written now; undefined: not to be waited for. */
+  /** The time after which the API server has certainly compacted a write. Undefined to skip the wait. */
   readonly compactionMs: number | undefined;
-  /** How long events live; undefined: too long to wait for. */
+  /** The TTL of events. Undefined if it is too long to wait for. */
   readonly eventTtlMs: number | undefined;
-  /** For how long a leader's Lease holds without being renewed. */
+  /** How long a leader's Lease is valid without a renewal. */
   readonly leaderLeaseMs: number;
-  /** What earlier checks leave for later ones. */
+  /** Values that earlier checks pass to later ones. */
   readonly notes: Map<string, string>;
 }
 
 export interface Check {
   readonly name: string;
-  /** Throws when the cluster does not do what it should. */
+  /** Throws if the cluster misbehaves. */
   readonly run: (context: Context) => Promise<void>;
   /** Why it cannot be run on this cluster; undefined when it can. */
   readonly impossible?: (context: Context) => string | undefined;
 }
 
-/** For checks that controllers, a scheduler and nodes have a part in. */
+/** Marks a check that needs controllers, a scheduler and nodes. */
 export function needsControllers(check: Check): Check {
   return { ...check, impossible: (context) => context.without ?? check.impossible?.(context) };
 }
@@ -48,7 +48,7 @@ export function expectEqual(actual: unknown, expected: unknown, what: string): v
   expectThat(a === e, `${what} is ${a}, not ${e}`);
 }
 
-/** With the fields of objects in one order: JSON's has no meaning. */
+/** Sorts object keys, because their order in JSON is insignificant. */
 function sorted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sorted);
   if (typeof value !== 'object' || value === null) return value;
@@ -71,7 +71,7 @@ export async function expectRefused(call: Promise<unknown>, status: number, reas
   return error;
 }
 
-/** Waits as long as the context's patience. */
+/** Polls until the condition holds or the context's timeout expires. */
 export function eventually(context: Context, what: string, condition: () => Promise<boolean>): Promise<void> {
   return until(what, condition, context.patienceMs);
 }

@@ -1,4 +1,4 @@
-/** Every check of the compliance list passes on a sound server, and fails on one that is broken where it looks. */
+/** Every compliance check passes on a correct fake API server, and fails on one with the matching defect. */
 import { describe, expect, it } from 'vitest';
 import { CHECKS, GROUPS } from './all-checks.ts';
 import type { Check, Context } from './check.ts';
@@ -9,9 +9,9 @@ import { FakeApiServer } from './fake/server.ts';
 import { KubeClient } from './kube-client.ts';
 import { runChecks } from './run-checks.ts';
 
-/** For what has to come about; generous, as machines are slow. */
+/** The timeout for conditions that will hold, with a margin for slow machines. */
 const PATIENCE_MS = 20_000;
-/** For what is broken, and never comes about. */
+/** The timeout for conditions that a broken server never meets. */
 const SHORT_PATIENCE_MS = 700;
 const EVENT_TTL_MS = 400;
 
@@ -44,8 +44,8 @@ async function onFake(
   }
 }
 
-it('the whole list passes on a sound server', { timeout: 300_000 }, async () => {
-  // Long enough for no list to be overtaken on a slow machine.
+it('all compliance checks pass on a correct fake API server', { timeout: 300_000 }, async () => {
+  // Long enough that no list is compacted midway on a slow machine.
   await onFake(5_000, async (context) => {
     const results = await runChecks(CHECKS, context);
     expect(results.filter(({ outcome }) => outcome !== 'passed')).toEqual([]);
@@ -53,11 +53,11 @@ it('the whole list passes on a sound server', { timeout: 300_000 }, async () => 
   });
 });
 
-it('there is a broken server for every check', () => {
+it('every compliance check has a broken fake server that tests it', () => {
   expect(BREAKAGES.map(([check]) => check).sort()).toEqual(CHECKS.map(({ name }) => name).sort());
 });
 
-/** What has to come before the check: the namespace, and the earlier ones of its group. */
+/** The prerequisites of a check: the namespace, and the earlier checks of its group. */
 function before(name: string): { earlier: Check[]; check: Check } {
   const group = GROUPS.find((checks) => checks.some((check) => check.name === name)) ?? [];
   const index = group.findIndex((check) => check.name === name);
@@ -67,9 +67,9 @@ function before(name: string): { earlier: Check[]; check: Check } {
   return { earlier: [...(isAboutNamespaces ? [] : namespaceChecks), ...group.slice(0, index)], check };
 }
 
-// They mostly wait for what does not come.
-describe.concurrent('fails on a broken server:', () => {
-  it.each(BREAKAGES)('%s: %s', { timeout: 120_000 }, async (name, _what, breakIt) => {
+// These tests mostly wait for timeouts, so they run concurrently.
+describe.concurrent('on a broken fake API server', () => {
+  it.each(BREAKAGES)('the compliance check "%s" fails when %s', { timeout: 120_000 }, async (name, _what, breakIt) => {
     const { earlier, check } = before(name);
     await onFake(check === compactionCheck ? 300 : 600_000, async (context, fake) => {
       for (const { outcome, reason } of await runChecks(earlier, context)) expect(outcome, reason).toBe('passed');

@@ -5,7 +5,7 @@ import { acceptOf, CHANNEL, EXEC_PROTOCOL, readMessages } from './web-socket.ts'
 
 const TIMEOUT_MS = 30_000;
 
-/** Runs a command in a pod's only container, as `kubectl exec` does; its standard output. Throws when it fails. */
+/** Runs a command in a pod's only container, like `kubectl exec`. Resolves to its stdout, and rejects if it fails. */
 export async function exec(client: KubeClient, podPath: string, command: readonly string[]): Promise<string> {
   const query = new URLSearchParams([
     ...command.map((word): [string, string] => ['command', word]),

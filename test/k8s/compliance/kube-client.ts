@@ -6,7 +6,7 @@ import { StreamInbox } from '../../support/stream-inbox.ts';
 import { at, type KubeList, type KubeObject, type WatchEvent } from './kube-object.ts';
 import type { Access } from './kubeconfig.ts';
 
-/** An answer of 400 or above. */
+/** A response with status 400 or above. */
 export class KubeError extends Error {
   override readonly name = 'KubeError';
   readonly status: number;
@@ -34,7 +34,7 @@ export const PATCH = {
 
 const TIMEOUT_MS = 30_000;
 
-/** Events of a watch, in the order they came. */
+/** A watch's events, in arrival order. */
 export class KubeWatch extends StreamInbox<WatchEvent> {
   readonly #close: () => void;
 
@@ -48,13 +48,13 @@ export class KubeWatch extends StreamInbox<WatchEvent> {
   }
 }
 
-/** Statuses of a server whose store is away for a moment. */
+/** The statuses of a server whose store is temporarily unavailable. */
 const AWAY = new Set([429, 500, 502, 503, 504]);
 const RETRY_AFTER_MS = 300;
 
 /**
- * A small client of the Kubernetes API: JSON in and out, no caches. It tries again for `patienceMs` while the store is away;
- * by default not at all.
+ * A small JSON client for the Kubernetes API, without caches. While the store is unavailable, it retries for
+ * `retryForMs` (by default, not at all).
  */
 export class KubeClient {
   readonly #access: Access;
@@ -125,7 +125,7 @@ export class KubeClient {
         await sleep(RETRY_AFTER_MS);
         continue;
       }
-      // What an earlier try did although it was answered with an error.
+      // An earlier attempt may have taken effect although it returned an error.
       const made = method === 'POST' && status === 409 && at(answer, 'reason') === 'AlreadyExists';
       if (tries > 1 && made) return await this.call('GET', `${path}/${String(at(body, 'metadata.name'))}`);
       if (tries > 1 && method === 'DELETE' && status === 404) return answer as T;
@@ -177,7 +177,7 @@ export class KubeClient {
       );
       outgoing.once('upgrade', (response, socket, head) => resolve({ socket, head, response }));
       outgoing.once('error', reject);
-      outgoing.setTimeout(TIMEOUT_MS, () => outgoing.destroy(new Error(`${path}: no answer within ${TIMEOUT_MS} ms`)));
+      outgoing.setTimeout(TIMEOUT_MS, () => outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)));
       outgoing.end();
     });
   }
@@ -197,7 +197,7 @@ export class KubeClient {
         void textOf(response).then((text) => resolve({ status: response.statusCode ?? 0, text }), reject);
       });
       outgoing.once('error', reject);
-      outgoing.setTimeout(TIMEOUT_MS, () => outgoing.destroy(new Error(`${path}: no answer within ${TIMEOUT_MS} ms`)));
+      outgoing.setTimeout(TIMEOUT_MS, () => outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)));
       outgoing.end(payload);
     });
   }

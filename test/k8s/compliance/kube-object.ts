@@ -1,4 +1,4 @@
-/** An object of the Kubernetes API; what checks do not look at stays unknown. */
+/** A Kubernetes API object. Fields that the checks do not use are untyped. */
 export interface KubeObject {
   readonly apiVersion?: string;
   readonly kind?: string;

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { parse } from 'yaml';
 
-/** Where an API server is, and how to prove who one is. */
+/** An API server's address, and the credentials for it. */
 export interface Access {
   readonly server: string;
   /** PEM; undefined where the connection is not secured or not verified. */
@@ -15,7 +15,7 @@ export interface Access {
 
 type Fields = Record<string, unknown>;
 
-/** Reads the current context of a kubeconfig file. Throws what is missing in it. */
+/** Reads the current context of a kubeconfig file, and throws if it is incomplete. */
 export function readKubeconfig(path: string): Access {
   const config = parse(readFileSync(path, 'utf8')) as Fields;
   const named = (list: string, name: unknown): Fields => {
@@ -33,7 +33,7 @@ export function readKubeconfig(path: string): Access {
     return typeof name === 'string' ? readFileSync(resolve(dirname(path), name)) : undefined;
   };
   if (user['exec'] !== undefined)
-    throw new Error(`${path}: users that are found by running a command are not supported`);
+    throw new Error(`${path}: exec credential plugins are not supported`);
   const [ca, certificate, key] = [
     file(cluster, 'certificate-authority'),
     file(user, 'client-certificate'),

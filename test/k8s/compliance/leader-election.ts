@@ -3,14 +3,14 @@ import { type KubeClient, KubeError } from './kube-client.ts';
 import { at, type KubeObject } from './kube-object.ts';
 
 export interface ElectionTiming {
-  /** A holder that has not renewed for so long has lost. */
+  /** A holder loses the Lease if it does not renew it for this long. */
   readonly durationMs: number;
   readonly renewMs: number;
 }
 
 /**
- * One of those who want to lead, by a coordination Lease, as controllers do it: whoever writes itself into a Lease that is
- * free or has run out by its own clock leads, until it fails to renew for less long than others wait.
+ * A candidate in a controller's leader election with a coordination Lease. It acquires a Lease that is free, or expired
+ * by its own clock. If its renewals fail, it steps down before other candidates may take over.
  */
 export class Contender {
   readonly name: string;
@@ -21,7 +21,7 @@ export class Contender {
   #over = false;
   #done: Promise<void> = Promise.resolve();
   #renewedMs = -Infinity;
-  /** What was last seen of the Lease, and since when it has not changed, by this contender's own clock. */
+  /** The last observed version of the Lease, and when this contender first observed it. */
   #seen: { readonly version: string; readonly sinceMs: number } | undefined;
 
   constructor(name: string, client: KubeClient, path: string, lease: string, timing: ElectionTiming) {
@@ -32,7 +32,7 @@ export class Contender {
     this.#timing = timing;
   }
 
-  /** Half of the Lease's time: surely before anybody else may take it. */
+  /** True for half of the Lease's duration after a renewal, well before another contender may take over. */
   get believesToLead(): boolean {
     return !this.#over && performance.now() - this.#renewedMs < this.#timing.durationMs / 2;
   }
@@ -41,7 +41,7 @@ export class Contender {
     this.#done = this.#run();
   }
 
-  /** Gives the Lease back. */
+  /** Releases the Lease. */
   async stop(): Promise<void> {
     const led = this.believesToLead;
     this.#over = true;
@@ -52,7 +52,7 @@ export class Contender {
     await this.#client.replace(`${this.#path}/${this.#lease}`, { ...lease, spec: this.#spec('') });
   }
 
-  /** Without a word. */
+  /** Simulates a crash, without releasing the Lease. */
   die(): void {
     this.#over = true;
   }
@@ -60,9 +60,9 @@ export class Contender {
   async #run(): Promise<void> {
     while (!this.#over) {
       const beganMs = performance.now();
-      // Whatever goes wrong: it has not won this time, and tries again.
+      // Any error counts as a lost attempt, and is retried.
       const won = await this.#tryToLead().catch(() => false);
-      // From before the request: the others count from when they see its effect.
+      // Count from before the request, because the other contenders count from when they observe its effect.
       if (won) this.#renewedMs = beganMs;
       await sleep(this.#timing.renewMs);
     }

@@ -19,7 +19,7 @@ import { KubeClient } from './kube-client.ts';
 import { type Access, readKubeconfig } from './kubeconfig.ts';
 import { type CheckResult, runChecks, tableOf } from './run-checks.ts';
 
-// What was started is killed when this process exits, for whatever reason.
+// Exiting kills all child processes.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130));
 
 const EXIT_FAILED = 1;
@@ -35,7 +35,7 @@ const { values } = parseArgs({
     'retry-for': { type: 'string' },
     image: { type: 'string', default: 'busybox:1.36' },
     image2: { type: 'string', default: 'busybox:1.37' },
-    /** Seconds that something may take that controllers and nodes do. */
+    /** The timeout in seconds for actions of controllers and nodes. */
     patience: { type: 'string', default: '120' },
     'compaction-wait': { type: 'string' },
     'event-ttl': { type: 'string' },
@@ -50,7 +50,7 @@ const seconds = (text: string | undefined): number | undefined =>
 
 async function checkCluster(title: string, access: Access, given: Given): Promise<CheckResult[]> {
   const id = `compliance-${randomBytes(3).toString('hex')}`;
-  // A store whose members are killed is away for moments.
+  // A store whose members are killed is briefly unavailable.
   const patienceMs = seconds(values['retry-for']) ?? (Number(values['kill-every']) > 0 ? 60_000 : 0);
   const [client, other] = [new KubeClient(access, patienceMs), new KubeClient(access, patienceMs)];
   const context: Context = {
@@ -76,7 +76,7 @@ async function checkCluster(title: string, access: Access, given: Given): Promis
   }
 }
 
-/** Short intervals, so that compactions and the end of events can be waited for. */
+/** Short intervals, so that the checks can wait for compactions and event expiry. */
 const OWN_PLANE = { eventTtlSeconds: 15, compactionSeconds: 20 };
 
 async function checkOwnPlane(kind: ServerKind, binaries: Binaries): Promise<CheckResult[]> {
@@ -94,7 +94,7 @@ async function checkOwnPlane(kind: ServerKind, binaries: Binaries): Promise<Chec
     });
     await plane.store.endKilling();
     if (killEveryMs > 0) say(`members were killed ${plane.store.kills} times`);
-    for (const name of plane.ended) say(`${name} has ended:\n${plane.logTail(name)}`);
+    for (const name of plane.ended) say(`${name} has exited:\n${plane.logTail(name)}`);
     return results;
   } finally {
     await plane.stop();

@@ -9,7 +9,7 @@ export interface CheckResult {
   readonly reason?: string;
 }
 
-/** One after the other; each result is told as soon as it is there. */
+/** Runs the checks in sequence, and reports each result immediately. */
 export async function runChecks(
   checks: readonly Check[],
   context: Context,

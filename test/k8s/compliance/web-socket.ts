@@ -1,4 +1,4 @@
-/** The little of RFC 6455 that exec needs, for both ends: whole messages below 64 kB, no fragments. */
+/** The subset of RFC 6455 that exec needs, for client and server: unfragmented messages below 64 kB. */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 
@@ -44,7 +44,7 @@ export function readMessages(
   take();
 }
 
-/** From a server: unmasked. */
+/** A server frame, which is unmasked. */
 export function messageFrame(payload: Uint8Array): Buffer {
   const header =
     payload.length < 126

@@ -1,4 +1,4 @@
-/** Commands beside the engine that scripts/kind-test/run.sh provides. */
+/** Runs commands against the Docker engine that scripts/kind-test/run.sh provides. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -26,7 +26,7 @@ export function execute(program: string, args: readonly string[], input = ''): P
       if (error === null) resolve({ stdout, stderr });
       else
         reject(
-          new Error(`${program} ${args.join(' ')}\nended with ${error.code ?? error.signal}:\n${stdout}${stderr}`),
+          new Error(`${program} ${args.join(' ')}\nexited with ${error.code ?? error.signal}:\n${stdout}${stderr}`),
         );
     });
     // A program may exit without reading its input.

@@ -12,7 +12,7 @@ export const SHORT_INTERVALS = { 'etcd-compaction-interval': '20s', 'event-ttl':
 const RESULTS = '/run/compliance.json';
 const KILL_INTERVAL_MS = 20_000;
 
-/** Runs the list while one member after the other is killed and restarted. Every check must pass. */
+/** Runs the compliance checks while one member after the other is killed and restarted. Every check must pass. */
 export async function expectComplianceUnderKills(members: readonly string[]): Promise<void> {
   const waits = ['--compaction-wait', '300', '--event-ttl', '15', '--patience', '300', '--retry-for', '60'];
   const done = new AbortController();

@@ -1,4 +1,4 @@
-/** Events that end with their lease; leaders by coordination Leases; health. */
+/** Event expiry, leader election with coordination Leases, and health. */
 import { type Check, type Context, eventually, expectEqual, expectThat, isGone } from '../check.ts';
 import { Contender } from '../leader-election.ts';
 import { at, pathOf } from '../kube-object.ts';
@@ -25,7 +25,7 @@ export const eventChecks: readonly Check[] = [
     },
   },
   {
-    name: 'event: expires by its lease, and a watch hears of it',
+    name: 'event: expires with its lease, and a watch reports it',
     impossible: ({ eventTtlMs }) => (eventTtlMs === undefined ? 'events live for 1 h; see --event-ttl' : undefined),
     run: async (context) => {
       const ttlMs = context.eventTtlMs ?? 0;
@@ -37,8 +37,8 @@ export const eventChecks: readonly Check[] = [
       try {
         const beganMs = performance.now();
         await createEvent(context, 'short-lived');
-        expectEqual((await watch.next(context.patienceMs)).type, 'ADDED', 'the first that the watch told');
-        expectEqual((await watch.next(ttlMs * 2 + context.patienceMs)).type, 'DELETED', 'the second');
+        expectEqual((await watch.next(context.patienceMs)).type, 'ADDED', 'the first watch event');
+        expectEqual((await watch.next(ttlMs * 2 + context.patienceMs)).type, 'DELETED', 'the second watch event');
         const livedMs = performance.now() - beganMs;
         // Objects may share a lease that was granted a little earlier.
         expectThat(livedMs > ttlMs * 0.5, `it lived for ${livedMs.toFixed(0)} ms of ${ttlMs}`);
@@ -50,7 +50,7 @@ export const eventChecks: readonly Check[] = [
   },
 ];
 
-/** Looks at the contenders as often as it can. */
+/** Polls the contenders as often as possible. */
 class Observer {
   readonly holders: string[] = [];
   #two: string | undefined;
@@ -78,7 +78,7 @@ class Observer {
 const HAND_OVER_MS = 15_000;
 
 export const electionCheck: Check = {
-  name: 'leader election: one holder; another after it stops, and after it dies; never two',
+  name: 'leader election: fails over after a stop and a crash, and never has two leaders',
   run: async (context) => {
     const path = pathOf('coordination.k8s.io/v1', 'leases', context.namespace);
     const timing = { durationMs: context.leaderLeaseMs, renewMs: context.leaderLeaseMs / 6 };
@@ -86,7 +86,7 @@ export const electionCheck: Check = {
       (name, i) => new Contender(name, i === 0 ? context.client : context.other, path, 'leader', timing),
     );
     const observer = new Observer(contenders);
-    /** Who leads, as soon as it is somebody else; within the time for that, with some for a slow machine. */
+    /** Waits for a different leader, within `withinMs` plus a margin for a slow machine. */
     const next = async (than: Contender | undefined, withinMs: number): Promise<Contender> => {
       const beganMs = performance.now();
       let found: Contender | undefined;
@@ -95,8 +95,8 @@ export const electionCheck: Check = {
         return found !== undefined;
       });
       const tookMs = performance.now() - beganMs;
-      expectThat(tookMs < withinMs + context.patienceMs / 4, `hand-over took ${tookMs.toFixed(0)} ms`);
-      expectThat(found !== undefined, 'nobody leads');
+      expectThat(tookMs < withinMs + context.patienceMs / 4, `failover took ${tookMs.toFixed(0)} ms`);
+      expectThat(found !== undefined, 'there is no leader');
       return found;
     };
     try {
@@ -104,10 +104,10 @@ export const electionCheck: Check = {
       const first = await next(undefined, HAND_OVER_MS);
       const lease = await context.client.get(`${path}/leader`);
       expectEqual(at(lease, 'spec.holderIdentity'), first.name, 'the holder in the Lease');
-      // Stops in an orderly way: the Lease is released.
+      // A graceful stop releases the Lease.
       await first.stop();
       const second = await next(first, HAND_OVER_MS);
-      // Dies without a word: the Lease has to run out.
+      // After a crash, the Lease must expire.
       second.die();
       await next(second, timing.durationMs + HAND_OVER_MS);
       observer.check();
@@ -120,7 +120,7 @@ export const electionCheck: Check = {
 };
 
 export const healthCheck: Check = {
-  name: 'API server: ready, its etcd healthy',
+  name: 'API server: is ready and reports etcd as healthy',
   run: async ({ client }) => {
     const text = await client.text('/readyz', { verbose: true });
     expectThat(/\[\+\]etcd ok/.test(text), `readyz: ${text.slice(0, 300)}`);

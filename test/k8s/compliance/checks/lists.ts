@@ -1,4 +1,4 @@
-/** Lists in pages, selectors, watches. */
+/** Paginated lists, selectors and watches. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Check, type Context, expectEqual, expectRefused, expectThat } from '../check.ts';
 import { KubeError, type KubeWatch } from '../kube-client.ts';
@@ -25,7 +25,7 @@ async function rest(context: Context, first: KubeList): Promise<KubeObject[]> {
 
 export const listChecks: readonly Check[] = [
   {
-    name: 'list: in pages the same as at once',
+    name: 'list: paginated and unpaginated results are equal',
     run: async (context) => {
       for (let i = 0; i < COUNT; i++) {
         const labels = { set: 'items', parity: i % 2 === 0 ? 'even' : 'odd' };
@@ -41,7 +41,7 @@ export const listChecks: readonly Check[] = [
     },
   },
   {
-    name: 'list: later pages show the state of the first, whatever is written meanwhile',
+    name: 'list: all pages show one revision despite concurrent writes',
     run: async (context) => {
       const before = await context.client.list(path(context));
       const first = await context.client.list(path(context), { limit: LIMIT });
@@ -62,7 +62,7 @@ export const listChecks: readonly Check[] = [
     run: async (context) => {
       const select = async (labelSelector: string): Promise<number> =>
         (await context.client.list(path(context), { labelSelector })).items.length;
-      // One with an odd number is gone since.
+      // An earlier check deleted one odd-numbered item.
       expectEqual(await select('set=items'), COUNT - 1, 'the number with set=items');
       expectEqual(await select('set=items,parity=odd'), 11, 'the number with parity=odd');
       expectEqual(await select('set=items,parity notin (odd)'), 13, 'the number with parity notin (odd)');
@@ -79,7 +79,7 @@ export const listChecks: readonly Check[] = [
     },
   },
   {
-    name: 'list: at once after a write, it is there (consistent read)',
+    name: 'list: includes a preceding write (consistent read)',
     run: async (context) => {
       for (let i = 0; i < 20; i++) {
         const written = await context.client.create(path(context), { metadata: { name: `fresh-${i}` } });
@@ -107,7 +107,7 @@ async function takeEvents(context: Context, watch: KubeWatch, count: number): Pr
 
 const plain = ({ type, object }: WatchEvent): string => `${type} ${object.metadata.name} ${object.data?.['v'] ?? ''}`;
 
-/** What happens while a watch of checks is on, and what it has to tell. */
+/** Makes changes for the watch checks, and returns the expected events. */
 async function changes(context: Context, prefix: string): Promise<string[]> {
   const metadata = (name: string): object => ({ name, labels: { set: prefix } });
   await context.client.create(path(context), { metadata: metadata(`${prefix}-a`), data: { v: '1' } });
@@ -127,7 +127,7 @@ export const watchChecks: readonly Check[] = [
       try {
         const expected = await changes(context, 'live');
         const events = await takeEvents(context, watch, expected.length);
-        expectEqual(events.map(plain), expected, 'what the watch told');
+        expectEqual(events.map(plain), expected, 'the watch events');
         const versions = events.map(({ object }) => Number(object.metadata.resourceVersion));
         expectThat(
           versions.every((version, i) => version > (versions[i - 1] ?? 0)),
@@ -139,21 +139,21 @@ export const watchChecks: readonly Check[] = [
     },
   },
   {
-    name: 'watch: from a version in the past, everything since',
+    name: 'watch: replays all changes since a past version',
     run: async (context) => {
       const { metadata } = await context.client.list(path(context));
       const expected = await changes(context, 'past');
       const query = { resourceVersion: metadata.resourceVersion, labelSelector: 'set=past' };
       const watch = await context.other.watch(path(context), query);
       try {
-        expectEqual((await takeEvents(context, watch, expected.length)).map(plain), expected, 'what the watch told');
+        expectEqual((await takeEvents(context, watch, expected.length)).map(plain), expected, 'the watch events');
       } finally {
         watch.close();
       }
     },
   },
   {
-    name: 'watch: a list that streams, with a bookmark at its end',
+    name: 'watch: a streaming list ends with a bookmark',
     run: async (context) => {
       const listed = await context.client.list(path(context), ITEMS);
       const watch = await context.other.watch(path(context), {
@@ -179,9 +179,9 @@ export const watchChecks: readonly Check[] = [
 
 const TOKEN = 'a continue token of long ago';
 
-/** At the beginning of the run: what the last check will come back to. */
+/** Runs early, and saves a continue token for the compaction check at the end. */
 export const tokenCheck: Check = {
-  name: 'list: a continue token is given',
+  name: 'list: returns a continue token',
   run: async (context) => {
     for (let i = 0; i < 3; i++) {
       await context.client.create(path(context), { metadata: { name: `aaa-${i}` } });
@@ -193,7 +193,7 @@ export const tokenCheck: Check = {
 };
 
 export const compactionCheck: Check = {
-  name: 'list: a continue token from before a compaction is refused with 410, and the list can be gone on with',
+  name: 'list: a compacted continue token returns 410 with a new token',
   impossible: ({ compactionMs }) =>
     compactionMs === undefined ? 'compaction is not waited for without --compaction-wait' : undefined,
   run: async (context) => {
@@ -206,7 +206,7 @@ export const compactionCheck: Check = {
       );
       if (error === undefined) {
         expectThat(performance.now() < deadlineMs, `not refused within ${context.compactionMs} ms`);
-        // Where nothing is written nothing is compacted.
+        // Compaction only advances if there are writes.
         await context.client.patch(`${path(context)}/aaa-0`, 'merge', { data: { now: String(performance.now()) } });
         await sleep(250);
         continue;
@@ -214,9 +214,9 @@ export const compactionCheck: Check = {
       if (!(error instanceof KubeError)) throw error;
       await expectRefused(Promise.reject(error), 410, 'Expired');
       const { metadata } = error.body as KubeList;
-      expectThat(!!metadata.continue, '410 without a token to go on with');
+      expectThat(!!metadata.continue, '410 without a new continue token');
       const page = await context.client.list(path(context), { limit: 500, continue: metadata.continue ?? '' });
-      expectThat(page.items.length > 0, 'nothing in the list that goes on');
+      expectThat(page.items.length > 0, 'the continued list is empty');
       return;
     }
   },

@@ -1,4 +1,4 @@
-/** Namespace, ConfigMap, Secret, ServiceAccount, RBAC: what the API server alone does. */
+/** Namespace, ConfigMap, Secret, ServiceAccount and RBAC, which need only the API server. */
 import { type Check, type Context, eventually, expectEqual, expectRefused, expectThat, isGone } from '../check.ts';
 import { at, pathOf } from '../kube-object.ts';
 
@@ -168,7 +168,7 @@ export const accessChecks: readonly Check[] = [
 
 export const conflictChecks: readonly Check[] = [
   {
-    name: 'create: a second one of that name is refused',
+    name: 'create: a duplicate name is refused',
     run: async ({ client, namespace }) => {
       const path = pathOf('v1', 'configmaps', namespace);
       await client.create(path, { metadata: { name: 'only-one' } });
@@ -192,7 +192,7 @@ export const conflictChecks: readonly Check[] = [
       const path = pathOf('v1', 'configmaps', namespace);
       await client.create(path, { metadata: { name: 'shared' }, data: { began: 'yes' } });
       const marks = 8;
-      // Each adds marks of its own to what it has read: doing it again, after an answer that was lost, does no harm.
+      // Each contender adds its own marks to what it has read, so a retry after a lost response is harmless.
       const contend = async (who: typeof client, contender: number): Promise<void> => {
         for (let done = 0; done < marks;) {
           const read = await who.get(`${path}/shared`);
@@ -216,7 +216,7 @@ export const conflictChecks: readonly Check[] = [
 
 export const finalizerChecks: readonly Check[] = [
   {
-    name: 'finalizers: what is deleted stays until they are taken away',
+    name: 'finalizers: delay a deletion until they are removed',
     run: async ({ client, namespace }) => {
       const path = pathOf('v1', 'configmaps', namespace);
       await client.create(path, { metadata: { name: 'held', finalizers: ['example.org/hold'] } });

@@ -29,7 +29,7 @@ export const patchChecks: readonly Check[] = [
     },
   },
   {
-    name: 'patch: strategic merge, lists by their keys',
+    name: 'patch: strategic merge combines lists by key',
     run: async (context) => {
       const path = pathOf('v1', 'services', context.namespace);
       const ports = [
@@ -47,7 +47,7 @@ export const patchChecks: readonly Check[] = [
     },
   },
   {
-    name: 'patch: server-side apply, with owners of fields and conflicts',
+    name: 'patch: server-side apply tracks field owners and conflicts',
     run: async (context) => {
       const path = `${configMaps(context)}/applied`;
       const applied = (data: Fields): object => ({
@@ -67,7 +67,7 @@ export const patchChecks: readonly Check[] = [
         fieldManager: 'two',
         force: true,
       });
-      // What `two` no longer applies goes; what `one` owns stays.
+      // Fields that `two` no longer applies are removed, and those that `one` owns remain.
       expectEqual(forced.data, { a: '9', b: '1' }, 'the data after force');
     },
   },
@@ -119,7 +119,7 @@ export const customChecks: readonly Check[] = [
     },
   },
   {
-    name: 'custom resource: create, read, update, delete, and a watch that tells',
+    name: 'custom resource: create, read, update, delete and watch',
     run: async (context) => {
       const gadget = (spec: Fields): object => ({
         apiVersion: `${GROUP}/v1`,
@@ -146,7 +146,7 @@ export const customChecks: readonly Check[] = [
           const { type, object } = await watch.next(context.patienceMs);
           told.push(`${type} ${String(at(object, 'spec.size'))}`);
         }
-        expectEqual(told, ['ADDED 1', 'MODIFIED 2', 'DELETED 2'], 'what the watch told');
+        expectEqual(told, ['ADDED 1', 'MODIFIED 2', 'DELETED 2'], 'the watch events');
       } finally {
         watch.close();
       }

@@ -1,4 +1,4 @@
-/** Pods and what makes them: controllers, the scheduler and nodes take part. */
+/** Pods and workloads, which need controllers, the scheduler and nodes. */
 import { type Check, type Context, eventually, expectEqual, expectThat, isGone } from '../check.ts';
 import { exec } from '../exec.ts';
 import { at, type Fields, type KubeObject, pathOf } from '../kube-object.ts';
@@ -9,7 +9,7 @@ const deployment = (context: Context): string => pathOf(APPS, 'deployments', con
 
 function podSpec(image: string, more: Fields = {}): Fields {
   const container = { name: 'main', image, command: ['sh', '-c', 'echo started; sleep 3600'], ...more };
-  // Deleted at once, so that checks need not wait for the usual 30 s.
+  // No grace period, so that checks need not wait for the default 30 s.
   return { containers: [container], terminationGracePeriodSeconds: 0 };
 }
 
@@ -64,7 +64,7 @@ export const deploymentChecks: readonly Check[] = [
     name: 'Deployment: both pods are ready',
     run: async (context) => {
       await untilReady(context, 'web', 2);
-      await eventually(context, 'its status tells of both', async () => {
+      await eventually(context, 'its status reports both pods', async () => {
         return at(await context.client.get(deployment(context)), 'status.readyReplicas') === 2;
       });
     },
@@ -77,7 +77,7 @@ export const deploymentChecks: readonly Check[] = [
       const after = await context.client.patch(deployment(context), 'strategic', {
         spec: { template: { spec: { containers } } },
       });
-      expectThat((after.metadata.generation ?? 0) > (before.metadata.generation ?? 0), 'the generation stays');
+      expectThat((after.metadata.generation ?? 0) > (before.metadata.generation ?? 0), 'the generation did not increase');
     },
   },
   {
@@ -87,7 +87,7 @@ export const deploymentChecks: readonly Check[] = [
         const found = await pods(context, 'web');
         return found.length === 2 && found.every((pod) => isReady(pod) && imageOf(pod) === context.images[1]);
       });
-      await eventually(context, 'its status tells so', async () => {
+      await eventually(context, 'its status reports the update', async () => {
         const { status, metadata } = await context.client.get(deployment(context));
         return status?.['updatedReplicas'] === 2 && status['observedGeneration'] === metadata.generation;
       });
@@ -107,14 +107,14 @@ export const daemonSetChecks: readonly Check[] = [
     },
   },
   {
-    name: 'DaemonSet: a pod on each node that takes pods is ready',
+    name: 'DaemonSet: a pod is ready on each schedulable node',
     run: async (context) => {
       const nodes = (await context.client.list(pathOf('v1', 'nodes'))).items;
       const open = nodes.filter(({ spec }) => {
         const taints = (spec?.['taints'] ?? []) as Fields[];
         return taints.every(({ effect }) => effect === 'PreferNoSchedule');
       });
-      expectThat(open.length > 0, 'there is no node that takes pods');
+      expectThat(open.length > 0, 'there is no schedulable node');
       await untilReady(context, 'agent', open.length);
     },
   },
@@ -160,7 +160,7 @@ export const serviceChecks: readonly Check[] = [
     },
   },
   {
-    name: 'Service: has an IP of its own',
+    name: 'Service: has a unique cluster IP',
     run: async (context) => {
       const ipOf = async (service: string): Promise<unknown> =>
         at(await context.client.get(pathOf('v1', 'services', context.namespace, service)), 'spec.clusterIP');
@@ -234,7 +234,7 @@ export const podChecks: readonly Check[] = [
 ];
 
 export const ownerCheck: Check = {
-  name: 'owner references: what a Deployment owns goes with it',
+  name: 'owner references: deleting a Deployment deletes its pods',
   run: async (context) => {
     await context.client.delete(deployment(context), { propagationPolicy: 'Background' });
     await eventually(context, 'its pods are gone', async () => (await pods(context, 'web')).length === 0);
@@ -242,7 +242,7 @@ export const ownerCheck: Check = {
 };
 
 export const namespaceDeletionCheck: Check = {
-  name: 'namespace: delete, and all that is in it',
+  name: 'namespace: delete also removes its contents',
   run: async (context) => {
     const inside = pathOf('v1', 'configmaps', context.namespace);
     await context.client.create(inside, { metadata: { name: 'to-go' } });

@@ -1,10 +1,10 @@
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 
-/** The parts of a control plane, as files. */
+/** The paths of the control plane's binaries. */
 export interface Binaries {
   readonly apiServer: string;
-  /** Without it: no Deployments, Jobs, default service accounts, cascades. */
+  /** Required for Deployments, Jobs, default service accounts and cascading deletes. */
   readonly controllerManager: string | undefined;
   readonly scheduler: string | undefined;
 }
@@ -17,7 +17,7 @@ export const HOW_TO_GET_THEM = [
   '              then KUBEBUILDER_ASSETS=<folder> npm run compliance',
 ].join('\n');
 
-/** Those in the folder KUBEBUILDER_ASSETS, by envtest's convention; undefined when there is no kube-apiserver. */
+/** Looks in KUBEBUILDER_ASSETS, as envtest does. Returns undefined without a kube-apiserver. */
 export function findBinaries(): Binaries | undefined {
   const folder = process.env['KUBEBUILDER_ASSETS'];
   if (folder === undefined || folder === '') return undefined;
@@ -35,7 +35,7 @@ export function findBinaries(): Binaries | undefined {
   return { apiServer, controllerManager: find('kube-controller-manager'), scheduler: find('kube-scheduler') };
 }
 
-/** Why nothing can come about that these would do; undefined when all are there. */
+/** Names the missing optional binaries. Undefined if all are present. */
 export function missingIn({ controllerManager, scheduler }: Binaries): string | undefined {
   const missing = [
     ...(controllerManager === undefined ? ['kube-controller-manager'] : []),

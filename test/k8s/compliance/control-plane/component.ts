@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-/** A process of the control plane; what it writes goes to a file. Ends with this process. */
+/** A control plane process that logs to a file, and is killed when this process exits. */
 export class Component {
   readonly name: string;
   readonly #logPath: string;

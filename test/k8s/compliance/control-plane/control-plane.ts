@@ -1,4 +1,4 @@
-/** A control plane on this machine, from binaries, on a store under test; with simulated nodes. */
+/** A local control plane with simulated nodes, run from binaries on the store under test. */
 import { join } from 'node:path';
 import { type Authority, CertificateFolder, type Issued } from '../../../support/certificates.ts';
 import { freePort } from '../../../support/free-port.ts';
@@ -22,7 +22,7 @@ export interface ControlPlaneOptions {
 const TOKEN = 'compliance';
 const NODES = ['node-1', 'node-2'];
 const START_TIMEOUT_MS = 300_000;
-/** A busy machine must not look like one that has failed. */
+/** Long timeouts, so that the controllers keep their leases on a busy machine. */
 const PATIENT_ELECTION = [
   '--leader-elect-lease-duration=120s',
   '--leader-elect-renew-deadline=90s',
@@ -74,7 +74,7 @@ export class ControlPlane {
     this.client = new KubeClient(access);
   }
 
-  /** Names of parts that have ended by themselves. */
+  /** The names of the components that have exited unexpectedly. */
   get ended(): string[] {
     return this.#components.filter(({ running }) => !running).map(({ name }) => name);
   }
@@ -115,8 +115,8 @@ export class ControlPlane {
       '--allow-privileged',
       '--profiling=false',
     ]);
-    await until('kube-apiserver is ready, or has ended', () => this.#isReadyOrEnded(), START_TIMEOUT_MS);
-    for (const name of this.ended) throw new Error(`${name} has ended:\n${this.logTail(name)}`);
+    await until('kube-apiserver is ready, or has exited', () => this.#isReadyOrEnded(), START_TIMEOUT_MS);
+    for (const name of this.ended) throw new Error(`${name} has exited:\n${this.logTail(name)}`);
   }
 
   async #isReadyOrEnded(): Promise<boolean> {
@@ -141,7 +141,7 @@ export class ControlPlane {
   }
 }
 
-/** JSON is YAML. */
+/** JSON is valid YAML. */
 function kubeconfigFor(server: string, caFile: string): string {
   return JSON.stringify({
     apiVersion: 'v1',

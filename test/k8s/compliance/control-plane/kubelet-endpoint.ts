@@ -11,7 +11,7 @@ export interface Identity {
   readonly key: string;
 }
 
-/** Where an API server asks a kubelet for logs and commands; the answers are worked out from the pod's specification. */
+/** The kubelet's logs and exec endpoints. Their output is derived from the pod's spec. */
 export class KubeletEndpoint {
   readonly #server: Server;
   readonly #client: KubeClient;

@@ -9,8 +9,8 @@ const NODE_LEASES = pathOf('coordination.k8s.io/v1', 'leases', 'kube-node-lease'
 const NODES = pathOf('v1', 'nodes');
 
 /**
- * Nodes without machines: they are registered, heartbeats renewed, and every pod that the scheduler gives them is Running and
- * Ready at once; pods that are to run once have succeeded. What their containers would write is worked out from the command.
+ * Simulated nodes. They register and send heartbeats, and every scheduled pod immediately becomes Running and Ready, or
+ * Succeeded if it runs only once. Container output is derived from the command.
  */
 export class KubeletSimulator {
   readonly #client: KubeClient;
@@ -114,7 +114,7 @@ export class KubeletSimulator {
     await this.#client.patch(`${NODES}/${name}/status`, 'merge', { status: this.#nodeStatus() });
   }
 
-  /** Lists and watches all pods, again after each interruption. */
+  /** Lists and watches all pods, and restarts after each interruption. */
   async #pods(): Promise<void> {
     const pods = pathOf('v1', 'pods');
     while (!this.#stopped) {
@@ -150,7 +150,7 @@ export class KubeletSimulator {
         await this.#client.patch(`${path}/status`, 'merge', { status: this.#podStatus(pod) });
       }
     } catch (error) {
-      // Somebody else was faster: the watch will tell.
+      // Another client changed the pod first. The watch will deliver that change.
       if (!(error instanceof KubeError) || (error.status !== 404 && error.status !== 409)) throw error;
     }
   }

@@ -1,4 +1,4 @@
-/** The etcd of a control plane: one member or several, of either kind, with client certificates, as kubeadm sets it up. */
+/** The store of a control plane: one or several etcd or quorate members with client certificates, as under kubeadm. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Authority } from '../../../support/certificates.ts';
 import { freePort } from '../../../support/free-port.ts';
@@ -56,12 +56,12 @@ export class Store {
     return this.#members.map(({ clientUrl }) => clientUrl).join(',');
   }
 
-  /** How often a member was killed. */
+  /** The number of kills so far. */
   get kills(): number {
     return this.#kills;
   }
 
-  /** From now on one member after the other is killed as by a crash, and started again at once. */
+  /** Starts killing one member after the other with SIGKILL, restarting each immediately. */
   beginKilling(everyMs: number): void {
     this.#killing = this.#kill(everyMs);
   }

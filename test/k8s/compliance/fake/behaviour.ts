@@ -17,12 +17,12 @@ export interface FakeResponse {
   readonly body: unknown;
 }
 
-/** All that a fake API server does that can be observed: what a test breaks, it breaks here. */
+/** The observable behaviour of a fake API server. Tests inject defects by wrapping it. */
 export interface Behaviour {
   answer(request: FakeRequest): FakeResponse;
-  /** What a watch tells, when this is what has happened. */
+  /** The events that a watch delivers for this change. */
   told(event: WatchEvent): WatchEvent[];
-  /** Of a command in a pod, or of its container when there is no command. */
+  /** The output of a command in a pod, or the container's log if there is no command. */
   output(pod: Doc, command: readonly string[] | undefined): string;
 }
 
@@ -50,7 +50,7 @@ interface Container {
   readonly env?: readonly { readonly name: string; readonly value: string }[];
 }
 
-/** As a working API server behaves, as far as the checks look. */
+/** A correct API server, to the extent that the checks exercise it. */
 export class SoundBehaviour implements Behaviour {
   readonly #store: FakeStore;
   #addresses = 0;
@@ -89,7 +89,7 @@ export class SoundBehaviour implements Behaviour {
     const isApply = method === 'PATCH' && request.contentType.includes('apply');
     if (doc === undefined && !isApply) throw new Refusal(404, 'NotFound', `${request.path} not found`);
     if (method === 'PATCH') return { status: 200, body: this.#patch(place, doc, request) };
-    if (doc === undefined) throw new Error('only apply goes on without an object');
+    if (doc === undefined) throw new Error('only server-side apply works on a missing object');
     if (method === 'GET') return { status: 200, body: doc };
     if (method === 'PUT') return { status: 200, body: this.#replace(place, doc, body as unknown as Doc) };
     return { status: 200, body: this.#delete(place, doc) };
@@ -178,7 +178,7 @@ export class SoundBehaviour implements Behaviour {
   }
 }
 
-/** What a watch with this query is to be told of. */
+/** The filter for a watch with this query. */
 export function watchFilter(request: FakeRequest): { place: Place; select: Select } {
   return { place: parsePath(request.path), select: selectorOf(request.query) };
 }

@@ -1,4 +1,4 @@
-/** For each check, a server that does one thing wrong, and must be found out by that check. */
+/** For each check, a server with one defect that the check must detect. */
 import { at, type WatchEvent } from '../kube-object.ts';
 import { type FakeRequest, type FakeResponse, parsePath } from './behaviour.ts';
 import type { Break } from './server.ts';
@@ -23,7 +23,7 @@ const isRead =
   (request) =>
     is('GET', resource)(request) && parsePath(request.path).name !== undefined;
 
-/** Answers of this kind are changed on the way. */
+/** Modifies the matching responses. */
 const answers =
   (which: Is, change: (response: FakeResponse, request: FakeRequest) => FakeResponse): Break =>
   (sound) => ({
@@ -35,7 +35,7 @@ const answers =
     output: (pod, command) => sound.output(pod, command),
   });
 
-/** A body with a field at a path set, or taken away. */
+/** A copy of the body with the field at `path` set or removed. */
 function withField(body: unknown, path: string, value: unknown): Body {
   const out = structuredClone(body) as Body;
   const names = path.split('.');
@@ -59,7 +59,7 @@ const items = (which: Is, change: (items: unknown[]) => unknown[]): Break =>
 const refuses = (which: Is): Break =>
   answers(which, () => ({ status: 500, body: { reason: 'InternalError', message: 'etcdserver: request timed out' } }));
 
-/** Acknowledges, and does nothing. */
+/** Acknowledges the matching requests without applying them. */
 const forgets =
   (which: Is): Break =>
   (sound) => ({
@@ -72,7 +72,7 @@ const forgets =
     output: (pod, command) => sound.output(pod, command),
   });
 
-/** Requests are changed on the way in. */
+/** Modifies the matching requests. */
 const requests =
   (which: Is, change: (request: FakeRequest, sound: Parameters<Break>[0]) => FakeRequest): Break =>
   (sound) => ({
@@ -95,7 +95,7 @@ const bound: (sound: Parameters<Break>[0]) => Parameters<Break>[0] = (sound) => 
   output: (pod, command) => sound.output(pod, command),
 });
 
-/** No optimistic lock: whoever comes last wins. */
+/** Disables optimistic locking, so that the last write wins. */
 const lockless = (resource: string): Break =>
   requests(is('PUT', resource), (request, sound) => {
     const present = sound.answer({ ...request, method: 'GET' }).body;
@@ -118,65 +118,65 @@ const podsWith = (path: string, value: unknown): Break =>
 
 export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt: Break])[] = [
   [
-    'API server: ready, its etcd healthy',
-    'its etcd is not',
+    'API server: is ready and reports etcd as healthy',
+    '/readyz reports etcd as failed',
     answers(
       ({ path }) => path === '/readyz',
       () => ({ status: 200, body: '[-]etcd failed' }),
     ),
   ],
-  ['namespace: create', 'creations fail', refuses(is('POST', 'namespaces'))],
-  ['namespace: active', 'it never is', bodies(isRead('namespaces'), 'status', {})],
-  ['ConfigMap: create', 'without the data', bodies(is('POST', 'configmaps'), 'data', undefined)],
-  ['ConfigMap: read', 'other data', bodies(isRead('configmaps'), 'data.colour', 'green')],
-  ['ConfigMap: patch', 'is forgotten', forgets(is('PATCH', 'configmaps'))],
+  ['namespace: create', 'creations return an error', refuses(is('POST', 'namespaces'))],
+  ['namespace: active', 'the namespace never becomes Active', bodies(isRead('namespaces'), 'status', {})],
+  ['ConfigMap: create', 'the response lacks the data', bodies(is('POST', 'configmaps'), 'data', undefined)],
+  ['ConfigMap: read', 'a read returns different data', bodies(isRead('configmaps'), 'data.colour', 'green')],
+  ['ConfigMap: patch', 'the patch is acknowledged but not applied', forgets(is('PATCH', 'configmaps'))],
   [
     'ConfigMap: resourceVersion changes with each update',
-    'it stays',
+    'resourceVersion never changes',
     bodies(is('PATCH', 'configmaps'), 'metadata.resourceVersion', '7'),
   ],
-  ['ConfigMap: delete', 'is forgotten', forgets(is('DELETE', 'configmaps'))],
-  ['Secret: create', 'no type', bodies(is('POST', 'secrets'), 'type', undefined)],
-  ['Secret: read, in base64', 'in plain text', bodies(isRead('secrets'), 'data', { password: 'opensesame' })],
-  ['Secret: delete', 'is forgotten', forgets(is('DELETE', 'secrets'))],
-  ['ServiceAccount: create', 'is forgotten', forgets(is('POST', 'serviceaccounts'))],
-  ['Role: create', 'other rules are read', bodies(isRead('roles'), 'rules', [])],
-  ['RoleBinding: create', 'another role is read', bodies(isRead('rolebindings'), 'roleRef.name', 'other')],
-  ['ClusterRole: create', 'is forgotten', forgets(is('POST', 'clusterroles'))],
+  ['ConfigMap: delete', 'the delete is acknowledged but not applied', forgets(is('DELETE', 'configmaps'))],
+  ['Secret: create', 'the response lacks the type', bodies(is('POST', 'secrets'), 'type', undefined)],
+  ['Secret: read, in base64', 'the data is returned as plain text', bodies(isRead('secrets'), 'data', { password: 'opensesame' })],
+  ['Secret: delete', 'the delete is acknowledged but not applied', forgets(is('DELETE', 'secrets'))],
+  ['ServiceAccount: create', 'the create is acknowledged but not applied', forgets(is('POST', 'serviceaccounts'))],
+  ['Role: create', 'a read returns different rules', bodies(isRead('roles'), 'rules', [])],
+  ['RoleBinding: create', 'a read returns a different role', bodies(isRead('rolebindings'), 'roleRef.name', 'other')],
+  ['ClusterRole: create', 'the create is acknowledged but not applied', forgets(is('POST', 'clusterroles'))],
   [
     'ClusterRoleBinding: create',
-    'another object is read',
+    'a read returns a different object',
     bodies(isRead('clusterrolebindings'), 'metadata.uid', 'other'),
   ],
   [
-    'create: a second one of that name is refused',
-    'it is accepted',
+    'create: a duplicate name is refused',
+    'the duplicate is accepted',
     answers(is('POST', 'configmaps'), ({ body }, request) => ({
       status: 201,
       body: at(body, 'reason') === 'AlreadyExists' ? request.body : body,
     })),
   ],
-  ['optimistic lock: the second of two updates is refused', 'it is accepted', lockless('configmaps')],
-  ['optimistic lock: no update is lost among contenders', 'updates overwrite', lockless('configmaps')],
-  ['finalizers: what is deleted stays until they are taken away', 'it stays for good', forgets(isRelease)],
+  ['optimistic lock: the second of two updates is refused', 'the conflicting update is accepted', lockless('configmaps')],
+  ['optimistic lock: no update is lost among contenders', 'concurrent updates overwrite each other', lockless('configmaps')],
+  ['finalizers: delay a deletion until they are removed', 'the object is never deleted', forgets(isRelease)],
   [
-    'list: in pages the same as at once',
-    'a page is short of one',
+    'list: paginated and unpaginated results are equal',
+    'a page lacks one item',
     items(
       (request) => isList('configmaps')(request) && request.query.has('continue'),
       (page) => page.slice(1),
     ),
   ],
   [
-    'list: later pages show the state of the first, whatever is written meanwhile',
-    'they show the newest',
+    'list: all pages show one revision despite concurrent writes',
+    'later pages show the latest state',
     requests((request) => isList('configmaps')(request) && request.query.has('continue'), newestPage),
   ],
-  ['list: label selectors', 'are ignored', withoutQuery(isList('configmaps'), 'labelSelector')],
-  ['list: field selectors', 'are ignored', withoutQuery(isList('configmaps'), 'fieldSelector')],
+  ['list: label selectors', 'the selector is ignored', withoutQuery(isList('configmaps'), 'labelSelector')],
+  ['list: field selectors', 'the selector is ignored', withoutQuery(isList('configmaps'), 'fieldSelector')],
   [
-    'list: at once after a write, it is there (consistent read)',
-    'lists are behind by one',
+    'list: includes a preceding write (consistent read)',
+    'lists lag by one write',
     items(
       (request) => isList('configmaps')(request) && !request.query.has('limit'),
       (all) => all.filter((item) => at(item, 'metadata.name') !== 'fresh-7'),
@@ -184,106 +184,106 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   ],
   [
     'watch: every change once, in order',
-    'changes come twice',
+    'events are delivered twice',
     tells((event) => (event.type === 'MODIFIED' ? [event, event] : [event])),
   ],
   [
-    'watch: from a version in the past, everything since',
-    'deletions are not told',
+    'watch: replays all changes since a past version',
+    'deletions are not delivered',
     tells((event) => (event.type === 'DELETED' ? [] : [event])),
   ],
   [
-    'watch: a list that streams, with a bookmark at its end',
-    'no bookmark',
+    'watch: a streaming list ends with a bookmark',
+    'the bookmark is missing',
     tells((event) => (event.type === 'BOOKMARK' ? [] : [event])),
   ],
-  ['patch: JSON', 'is forgotten', forgets(is('PATCH', 'configmaps'))],
+  ['patch: JSON', 'the patch is acknowledged but not applied', forgets(is('PATCH', 'configmaps'))],
   [
     'patch: merge',
-    'null does not remove',
+    'null does not remove a field',
     bodies((request) => request.contentType.includes('merge') && is('PATCH', 'configmaps')(request), 'data.a', '3'),
   ],
   [
-    'patch: strategic merge, lists by their keys',
-    'lists are replaced',
+    'patch: strategic merge combines lists by key',
+    'lists are replaced instead of merged',
     requests(is('PATCH', 'services'), (request) => ({ ...request, contentType: 'application/merge-patch+json' })),
   ],
   [
-    'patch: server-side apply, with owners of fields and conflicts',
-    'no conflicts',
+    'patch: server-side apply tracks field owners and conflicts',
+    'conflicts are not reported',
     requests(is('PATCH', 'configmaps'), (request) => ({
       ...request,
       query: new URLSearchParams([...request.query, ['force', 'true']]),
     })),
   ],
-  ['CRD: established', 'it never is', bodies(isRead('customresourcedefinitions'), 'status', {})],
+  ['CRD: established', 'the CRD never becomes Established', bodies(isRead('customresourcedefinitions'), 'status', {})],
   [
-    'custom resource: create, read, update, delete, and a watch that tells',
+    'custom resource: create, read, update, delete and watch',
     'the schema is ignored',
     answers(
       (request) => request.path.includes('/gadgets') && request.method === 'PATCH',
       () => ({ status: 200, body: {} }),
     ),
   ],
-  ['Service: create, ClusterIP', 'of another type', bodies(is('POST', 'services'), 'spec.type', 'ExternalName')],
-  ['Service: has an IP of its own', 'all have the same', bodies(isRead('services'), 'spec.clusterIP', '10.96.0.1')],
-  ['Service: NodePort', 'has none', bodies(is('POST', 'services'), 'spec.ports', [{ port: 80 }])],
+  ['Service: create, ClusterIP', 'the Service has a different type', bodies(is('POST', 'services'), 'spec.type', 'ExternalName')],
+  ['Service: has a unique cluster IP', 'all Services have the same IP', bodies(isRead('services'), 'spec.clusterIP', '10.96.0.1')],
+  ['Service: NodePort', 'no node port is assigned', bodies(is('POST', 'services'), 'spec.ports', [{ port: 80 }])],
   [
     'PersistentVolumeClaim: create',
-    'another size',
+    'a read returns a different size',
     bodies(isRead('persistentvolumeclaims'), 'spec.resources.requests.storage', '2Gi'),
   ],
   ['Deployment: create', 'fails', refuses(is('POST', 'deployments'))],
-  ['Deployment: its pod is ready', 'it never is', podsWith('status', { phase: 'Pending' })],
-  ['Deployment: scale to 2', 'is forgotten', forgets(is('PATCH', 'deployments', 'scale'))],
-  ['Deployment: both pods are ready', 'one is missing', items(isList('pods'), (pods) => pods.slice(0, 1))],
-  ['Deployment: set image', 'is forgotten', forgets(is('PATCH', 'deployments'))],
+  ['Deployment: its pod is ready', 'the pod stays Pending', podsWith('status', { phase: 'Pending' })],
+  ['Deployment: scale to 2', 'the scaling is acknowledged but not applied', forgets(is('PATCH', 'deployments', 'scale'))],
+  ['Deployment: both pods are ready', 'one pod is missing', items(isList('pods'), (pods) => pods.slice(0, 1))],
+  ['Deployment: set image', 'the patch is acknowledged but not applied', forgets(is('PATCH', 'deployments'))],
   [
     'Deployment: the rolling update completes',
     'pods keep the old image',
     podsWith('spec.containers', [{ image: 'old' }]),
   ],
-  ['owner references: what a Deployment owns goes with it', 'it stays', forgets(is('DELETE', 'deployments'))],
+  ['owner references: deleting a Deployment deletes its pods', 'the Deployment is not deleted', forgets(is('DELETE', 'deployments'))],
   ['DaemonSet: create', 'fails', refuses(is('POST', 'daemonsets'))],
   [
-    'DaemonSet: a pod on each node that takes pods is ready',
-    'one is missing',
+    'DaemonSet: a pod is ready on each schedulable node',
+    'one pod is missing',
     items(isList('pods'), (pods) => pods.slice(1)),
   ],
   ['Job: create', 'fails', refuses(is('POST', 'jobs'))],
-  ['Job: completes', 'it never does', bodies(isRead('jobs'), 'status', {})],
-  ['pod with env: runs', 'it never is ready', bodies(isRead('pods'), 'status', { phase: 'Pending' })],
-  ['pod: exec', 'writes something else', writes((output, command) => (command?.[0] === 'echo' ? 'goodbye\n' : output))],
+  ['Job: completes', 'the Job never completes', bodies(isRead('jobs'), 'status', {})],
+  ['pod with env: runs', 'the pod stays Pending', bodies(isRead('pods'), 'status', { phase: 'Pending' })],
+  ['pod: exec', 'exec returns the wrong output', writes((output, command) => (command?.[0] === 'echo' ? 'goodbye\n' : output))],
   [
     'pod: its env var is seen by exec',
-    'it is not',
+    'the variable is missing',
     writes((output, command) => (command?.[0] === 'printenv' ? '\n' : output)),
   ],
-  ['pod: logs', 'are empty', writes((output, command) => (command === undefined ? '' : output))],
+  ['pod: logs', 'the log is empty', writes((output, command) => (command === undefined ? '' : output))],
   ['event: create', 'fails', refuses(is('POST', 'events'))],
   [
-    'event: expires by its lease, and a watch hears of it',
-    'no watch hears of it',
+    'event: expires with its lease, and a watch reports it',
+    'the expiry is not delivered to watches',
     tells((event) => (event.type === 'DELETED' ? [] : [event])),
   ],
   [
-    'leader election: one holder; another after it stops, and after it dies; never two',
-    'Leases are read as free',
+    'leader election: fails over after a stop and a crash, and never has two leaders',
+    'Leases are always returned as free',
     bodies(isRead('leases'), 'spec.holderIdentity', ''),
   ],
-  ['list: a continue token is given', 'none is', bodies(isList('configmaps'), 'metadata.continue', undefined)],
+  ['list: returns a continue token', 'the token is missing', bodies(isList('configmaps'), 'metadata.continue', undefined)],
   [
-    'list: a continue token from before a compaction is refused with 410, and the list can be gone on with',
-    'with another reason',
+    'list: a compacted continue token returns 410 with a new token',
+    'the error has a different reason',
     answers(isList('configmaps'), ({ status, body }) => ({
       status,
       body: status === 410 ? { ...(body as object), reason: 'Gone' } : body,
     })),
   ],
-  ['namespace: delete, and all that is in it', 'it stays', forgets(is('DELETE', 'namespaces'))],
+  ['namespace: delete also removes its contents', 'the namespace is not deleted', forgets(is('DELETE', 'namespaces'))],
 ];
 
-/** As a server that pages without a revision. */
+/** Simulates a server that paginates without a fixed revision. */
 function newestPage(request: FakeRequest): FakeRequest {
   const token = JSON.parse(Buffer.from(request.query.get('continue') ?? '', 'base64url').toString()) as object;
   const query = new URLSearchParams(request.query);

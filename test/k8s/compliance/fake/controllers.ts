@@ -1,4 +1,4 @@
-/** What the controllers, the scheduler and the nodes of a cluster would do, at once or a moment later. */
+/** Simulates a cluster's controllers, scheduler and nodes. */
 import type { Change, Doc, FakeStore, Place } from './store.ts';
 
 type Fields = Record<string, unknown>;
@@ -104,7 +104,7 @@ export class Controllers {
     }
   }
 
-  /** As many pods as wanted, of the present template; others go. */
+  /** Keeps `count` pods of the current template, and deletes the others. */
   #replicas(place: Place, count: number): void {
     const doc = this.#store.get(place);
     if (doc === undefined) return;

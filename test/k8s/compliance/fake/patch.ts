@@ -1,4 +1,7 @@
-/** Patches as far as the checks go: lists of objects have `port` or `name` as their key, fields are owned below `data`. */
+/**
+ * The subset of patching that the checks need: lists merge by `port` or `name`, and only fields under `data` have
+ * owners.
+ */
 import type { Doc } from './store.ts';
 
 type Value = unknown;
@@ -36,7 +39,7 @@ function merge(target: Value, patch: Value, lists: (before: Value, list: Value[]
   return out;
 }
 
-/** Undefined when a test fails. */
+/** Returns undefined if a `test` operation fails. */
 export function jsonPatch(target: Doc, operations: readonly Fields[]): Doc | undefined {
   const out = structuredClone(target);
   for (const { op, path, value } of operations) {
@@ -52,7 +55,7 @@ export function jsonPatch(target: Doc, operations: readonly Fields[]): Doc | und
   return out;
 }
 
-/** Server-side apply of `data`. A string: the conflict. */
+/** Server-side apply of `data`. Returns a string that describes a conflict. */
 export function apply(target: Doc | undefined, applied: Doc, manager: string, force: boolean): Doc | string {
   const managed = structuredClone(target?.metadata.managedFields ?? []);
   const data: Fields = { ...target?.data };

@@ -1,4 +1,7 @@
-/** A small API server of its own, without etcd: proves that the checks can pass, and, broken on purpose, that they can fail. */
+/**
+ * A small fake API server without etcd. It shows that the checks can pass and, with injected defects, that they can
+ * fail.
+ */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -29,7 +32,7 @@ export class FakeApiServer {
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex) => this.#exec(request, socket));
   }
 
-  /** From now on it behaves like this. */
+  /** Injects a defect for all later requests. */
   breakWith(breakIt: Break): void {
     this.#behaviour = breakIt(this.#behaviour);
   }

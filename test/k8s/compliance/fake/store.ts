@@ -38,7 +38,7 @@ export interface Change {
 
 interface Version {
   readonly revision: number;
-  /** Undefined: deleted. */
+  /** Undefined if the object was deleted. */
   readonly doc: Doc | undefined;
 }
 
@@ -59,7 +59,7 @@ export class FakeStore {
     return this.#revision;
   }
 
-  /** Nothing can be read as it was before this revision. */
+  /** Earlier revisions can no longer be read. */
   get compacted(): number {
     return this.#compacted;
   }
@@ -73,7 +73,7 @@ export class FakeStore {
     return versions.findLast((version) => version.revision <= revision)?.doc;
   }
 
-  /** In the order of their names. */
+  /** Sorted by name. */
   list({ group, resource, namespace }: Place, revision = this.#revision): Doc[] {
     const found: [string, Doc][] = [];
     for (const [key, { place }] of this.#entries) {
