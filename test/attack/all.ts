@@ -18,6 +18,7 @@ export const ALL_ATTACKS: readonly Attack[] = [
 /** Throws for an unknown name. */
 export function attackNamed(name: string): Attack {
   const found = ALL_ATTACKS.find((attack) => attack.name === name);
-  if (found === undefined) throw new Error(`unknown attack ${name}; choose from: ${ALL_ATTACKS.map((a) => a.name).join(', ')}`);
+  if (found === undefined)
+    throw new Error(`unknown attack ${name}; choose from: ${ALL_ATTACKS.map((a) => a.name).join(', ')}`);
   return found;
 }

@@ -21,7 +21,7 @@ const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
  * Until its next backend commit, up to 100 ms later, etcd sometimes grants a permission that was revoked long ago. On
  * 3.5.30 this affects half of the runs of seed 1 with 3,000 operations, and none with this flag.
  */
-const SOON = '--backend-batch-interval=1ms';
+const FAST_COMMIT_FLAG = '--backend-batch-interval=1ms';
 const PERMISSIONS_MAX = 12;
 const LEASES = [11, 12, 13];
 
@@ -206,8 +206,8 @@ class Side {
   async #tokenOf(name: string): Promise<string | undefined> {
     for (const password of PASSWORDS) {
       if (this.#tokens.has(name)) break;
-      const answer = new AuthClient(this.#client).login(name, password);
-      const token = await answer.then(({ options }) => options.metadata?.['token'], refused);
+      const response = new AuthClient(this.#client).login(name, password);
+      const token = await response.then(({ options }) => options.metadata?.['token'], refused);
       if (token !== undefined) this.#tokens.set(name, token);
     }
     return this.#tokens.get(name);
@@ -251,7 +251,7 @@ describe.skipIf(reason !== undefined)('random auth changes and requests', () => 
 
   test.each(RUNS)('have the same outcomes on etcd and quorate (seed %i)', { timeout: 600_000 }, async (seed) => {
     const flags = ['--bcrypt-cost=4'];
-    const servers = await Promise.all([startEtcd({ flags: [...flags, SOON] }), startQuorate({ flags })]);
+    const servers = await Promise.all([startEtcd({ flags: [...flags, FAST_COMMIT_FLAG] }), startQuorate({ flags })]);
     sides = servers.map((server) => new Side(server));
     const [etcd, quorate] = sides as [Side, Side];
     await Promise.all(sides.map((side) => side.begin()));

@@ -34,10 +34,14 @@ async function expectNoDifference(pair: Pair, count: number, restarts: boolean):
 }
 
 describe.skipIf(reason !== undefined)('the same random operations', () => {
-  it('give the same results on two etcd servers, so the comparison has no false positives', { timeout: 120_000 }, async () => {
-    const count = Math.min(OPS, 500);
-    expect(await expectNoDifference(['etcd', 'etcd'], count, false)).toBe(count);
-  });
+  it(
+    'give the same results on two etcd servers, so the comparison has no false positives',
+    { timeout: 120_000 },
+    async () => {
+      const count = Math.min(OPS, 500);
+      expect(await expectNoDifference(['etcd', 'etcd'], count, false)).toBe(count);
+    },
+  );
 
   it('give the same results on etcd and quorate', { timeout: 600_000 }, async () => {
     expect(await withBundle(() => expectNoDifference(['etcd', 'quorate'], OPS, true))).toBe(OPS);

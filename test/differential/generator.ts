@@ -20,7 +20,7 @@ export class Generator {
       [3500, () => ({ rpc: 'Put', request: this.#put() })],
       [2200, () => ({ rpc: 'Range', request: this.#range() })],
       [1100, () => ({ rpc: 'DeleteRange', request: this.#deleteRange() })],
-      [2200, () => ({ rpc: 'Txn', request: withoutEtcdsEnd(this.#txn(0)) })],
+      [2200, () => ({ rpc: 'Txn', request: withoutEtcdPanic(this.#txn(0)) })],
       [120, () => ({ rpc: 'LeaseGrant', request: { ID: this.#leaseId(), TTL: LEASE_TTL } })],
       [60, () => ({ rpc: 'LeaseRevoke', request: { ID: this.#leaseId() } })],
       [60, () => ({ rpc: 'LeaseTimeToLive', request: { ID: this.#leaseId(), keys: this.#chance(0.8) } })],
@@ -213,7 +213,7 @@ export class Generator {
  * Removes ignore_value and ignore_lease from the puts of a txn that has an open-ended delete. etcd does not detect the
  * overlap as a duplicate key, and panics if the delete comes first.
  */
-function withoutEtcdsEnd(txn: JsonMessage): JsonMessage {
+function withoutEtcdPanic(txn: JsonMessage): JsonMessage {
   const ops: JsonMessage[] = [];
   const collect = ({ success, failure }: JsonMessage): void => {
     for (const op of [...(success as JsonMessage[]), ...(failure as JsonMessage[])]) {

@@ -44,16 +44,16 @@ process.exitCode = await withBundle(async () => {
 async function generated(): Promise<Failure | undefined> {
   console.log(`${pair[0]} and ${pair[1]}: ${count} operations, seed ${seed}`);
   const began = Date.now();
-  let told = began;
+  let reportedMs = began;
   return generate({
     pair,
     seed,
     count,
     restarts: values.restarts,
     onProgress: (done) => {
-      if (Date.now() - told < 5_000 && done < count) return;
-      told = Date.now();
-      const seconds = (told - began) / 1000;
+      if (Date.now() - reportedMs < 5_000 && done < count) return;
+      reportedMs = Date.now();
+      const seconds = (reportedMs - began) / 1000;
       console.log(`${done} of ${count} operations, ${seconds.toFixed(0)} s, ${(done / seconds).toFixed(0)} per second`);
     },
   });

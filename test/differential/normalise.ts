@@ -17,14 +17,14 @@ import { RPCS, type RpcName } from './operation.ts';
 const KEYS_LACK_LEASES = etcdBinDir() !== undefined && etcdIsAtLeast('3.7');
 
 /** A normalised response, which must be equal on both sides. */
-export type Answer =
+export type NormalisedResponse =
   { readonly error: string } | { readonly bytes: string; readonly shown: string } | { readonly value: string };
 
 /**
  * Removes what may differ between servers: cluster and member IDs, the Raft term, remaining TTLs, and any order that
  * etcd leaves undefined. If nothing else may differ, the bytes are compared, and otherwise the decoded message.
  */
-export function normaliseAnswer(rpc: RpcName, request: Plain, bytes: Uint8Array): Answer {
+export function normaliseResponse(rpc: RpcName, request: Plain, bytes: Uint8Array): NormalisedResponse {
   const { response } = methodShape(RPCS[rpc], rpc);
   if (rpc === 'Range' && isLoose(request)) return untied(response, request, bytes, rpc);
   if (rpc === 'Txn' && isLooseTxn(request)) return untied(response, request, bytes, rpc);
@@ -65,7 +65,7 @@ function isLooseTxn(request: TxnRequest): boolean {
   );
 }
 
-function untied(response: protobuf.Type, request: Plain, bytes: Uint8Array, rpc: 'Range' | 'Txn'): Answer {
+function untied(response: protobuf.Type, request: Plain, bytes: Uint8Array, rpc: 'Range' | 'Txn'): NormalisedResponse {
   const message = decode(response, bytes);
   if (rpc === 'Range') untieRange(request, message as unknown as RangeResponse);
   else untieTxn(request, message as unknown as TxnResponse);
@@ -76,9 +76,9 @@ function untied(response: protobuf.Type, request: Plain, bytes: Uint8Array, rpc:
 function untieTxn(request: TxnRequest, response: TxnResponse): void {
   const ops = (response.succeeded ? request.success : request.failure) ?? [];
   for (const [i, op] of ops.entries()) {
-    const answer = response.responses[i];
-    if (op.request_range && answer?.response_range) untieRange(op.request_range, answer.response_range);
-    if (op.request_txn && answer?.response_txn) untieTxn(op.request_txn, answer.response_txn);
+    const reply = response.responses[i];
+    if (op.request_range && reply?.response_range) untieRange(op.request_range, reply.response_range);
+    if (op.request_txn && reply?.response_txn) untieTxn(op.request_txn, reply.response_txn);
   }
 }
 

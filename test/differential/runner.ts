@@ -1,6 +1,6 @@
 import { messageType, methodShape } from '../support/proto-codec.ts';
 import { show } from '../support/stream-inbox.ts';
-import type { Answer } from './normalise.ts';
+import type { NormalisedResponse } from './normalise.ts';
 import {
   type JsonMessage,
   type Operation,
@@ -96,10 +96,10 @@ export class Runner {
     await this.#sync();
     const first = this.#compacted > 0n ? this.#compacted : 1n;
     const span = this.#current - first;
-    const whole = { key: '\x00', range_end: '\x00' };
+    const allKeys = { key: '\x00', range_end: '\x00' };
     for (let i = 0n; i <= 20n; i++) {
       const back = -Number((span * i) / 20n);
-      await this.#call('Range', { ...whole, revision: { current: back } });
+      await this.#call('Range', { ...allKeys, revision: { current: back } });
       await this.#call('HashKV', { revision: { current: back } });
     }
     await this.#call('HashKV', { revision: 0 });
@@ -124,7 +124,11 @@ export class Runner {
       [a, b] = await Promise.all([this.#a.call(rpc, request), this.#b.call(rpc, request)]);
     }
     if (!equal(a, b))
-      throw new Difference(`${rpc} ${show(request)} at revision ${this.#current}`, shownAnswer(a), shownAnswer(b));
+      throw new Difference(
+        `${rpc} ${show(request)} at revision ${this.#current}`,
+        formatResponse(a),
+        formatResponse(b),
+      );
     if ('error' in a) return;
     this.#noteRevision(a);
     if (rpc !== 'Compact') return;
@@ -132,8 +136,8 @@ export class Runner {
     if (json['physical'] !== true) this.#softCompactionAt = Date.now();
   }
 
-  #noteRevision(answer: Answer): void {
-    const text = 'value' in answer ? answer.value : 'shown' in answer ? answer.shown : '';
+  #noteRevision(reply: NormalisedResponse): void {
+    const text = 'value' in reply ? reply.value : 'shown' in reply ? reply.shown : '';
     const revision = /"revision":"(\d+)n"/.exec(text)?.[1];
     if (revision !== undefined && BigInt(revision) > this.#current) this.#current = BigInt(revision);
   }
@@ -201,23 +205,24 @@ export class Runner {
   async #progress(stream: number): Promise<void> {
     await this.#sync();
     const watches = this.#watches.filter((watch) => watch.stream === stream);
-    const answered = watches.length > 0 && watches.every((watch) => !watch.dead && watch.from <= this.#current + 1n);
+    const expectsResponse =
+      watches.length > 0 && watches.every((watch) => !watch.dead && watch.from <= this.#current + 1n);
     for (const side of [this.#a, this.#b]) {
       const track = side.stream(stream);
       track.send({ progress_request: {} });
       // The next sync detects an unexpected response.
-      if (!answered) continue;
-      let answer: Control | undefined;
-      for (let attempt = 0; !answer && attempt < 20; attempt++) {
+      if (!expectsResponse) continue;
+      let reply: Control | undefined;
+      for (let attempt = 0; !reply && attempt < 20; attempt++) {
         if (attempt > 0) track.send({ progress_request: {} });
-        answer = await track.control(CATCH_UP_MS);
+        reply = await track.control(CATCH_UP_MS);
       }
-      const { kind, response } = answer ?? {};
+      const { kind, response } = reply ?? {};
       if (kind !== 'progress' || response?.watch_id !== -1n || response.header.revision !== this.#current) {
         throw new Difference(
           `progress on stream ${stream} of ${side.server.kind}`,
           `revision ${this.#current}`,
-          answer?.text ?? 'nothing',
+          reply?.text ?? 'nothing',
         );
       }
     }
@@ -259,14 +264,14 @@ export class Runner {
     const what = `events of watch ${watch.id} on stream ${watch.stream} from ${watch.from}`;
     const longest = Math.max(a?.length ?? 0, b?.length ?? 0, expected.length);
     for (let i = 0; i < longest; i++) {
-      const [left, right, told] = [a?.[i], b?.[i], expected[i]];
+      const [left, right, wanted] = [a?.[i], b?.[i], expected[i]];
       if (left?.text !== right?.text)
         throw new Difference(`${what}, number ${i}`, left?.text ?? 'nothing', right?.text ?? 'nothing');
-      if (left?.revision !== told?.revision || left?.key !== told?.key || left?.type !== told?.type) {
+      if (left?.revision !== wanted?.revision || left?.key !== wanted?.key || left?.type !== wanted?.type) {
         throw new Difference(
           `${what}, number ${i}: the watch and the observer`,
           left?.text ?? 'nothing',
-          told?.text ?? 'nothing',
+          wanted?.text ?? 'nothing',
         );
       }
     }
@@ -283,8 +288,8 @@ export class Runner {
     if (revision <= this.#compactionDoneAt) return;
     this.#compactionDoneAt = revision;
     const stored = async (side: Side): Promise<boolean> => {
-      const answer = await side.call('HashKV', { revision });
-      return 'value' in answer && !answer.value.includes(`"compact_revision":"${revision}n"`);
+      const reply = await side.call('HashKV', { revision });
+      return 'value' in reply && !reply.value.includes(`"compact_revision":"${revision}n"`);
     };
     const deadline = Date.now() + WAIT_MS;
     while (Date.now() < deadline && !(await Promise.all([stored(this.#a), stored(this.#b)])).every(Boolean)) {
@@ -317,7 +322,7 @@ function covers(watch: OpenWatch, event: TrackedEvent): boolean {
 const PUT_ERROR = /requested lease not found|key not found/;
 const RANGE_ERROR = /required revision (is a future revision|has been compacted)/;
 
-function equal(a: Answer, b: Answer): boolean {
+function equal(a: NormalisedResponse, b: NormalisedResponse): boolean {
   if ('error' in a || 'error' in b) return 'error' in a && 'error' in b && equalErrors(a.error, b.error);
   if ('bytes' in a && 'bytes' in b) return a.bytes === b.bytes;
   return 'value' in a && 'value' in b && a.value === b.value;
@@ -330,9 +335,9 @@ function equalErrors(a: string, b: string): boolean {
   return (PUT_ERROR.test(a) && RANGE_ERROR.test(b)) || (RANGE_ERROR.test(a) && PUT_ERROR.test(b));
 }
 
-function shownAnswer(answer: Answer): string {
-  if ('error' in answer) return `error ${answer.error}`;
-  return 'value' in answer ? answer.value : `${answer.shown} bytes ${answer.bytes}`;
+function formatResponse(reply: NormalisedResponse): string {
+  if ('error' in reply) return `error ${reply.error}`;
+  return 'value' in reply ? reply.value : `${reply.shown} bytes ${reply.bytes}`;
 }
 
 function sleep(ms: number): Promise<void> {

@@ -4,7 +4,7 @@ import { startEtcd } from '../support/real-etcd.ts';
 import { startQuorate } from '../support/quorate-process.ts';
 import type { ServerKind, ServerProcess } from '../support/server-process.ts';
 import { TestCluster } from '../support/test-cluster.ts';
-import { type Answer, normaliseAnswer } from './normalise.ts';
+import { type NormalisedResponse, normaliseResponse } from './normalise.ts';
 import { RPCS, type RpcName } from './operation.ts';
 import { WatchTrack } from './watch-track.ts';
 
@@ -30,10 +30,10 @@ export class Side {
     return new Side(follower.server, cluster);
   }
 
-  async call(rpc: RpcName, request: Plain): Promise<Answer> {
+  async call(rpc: RpcName, request: Plain): Promise<NormalisedResponse> {
     const shape = methodShape(RPCS[rpc], rpc);
     try {
-      return normaliseAnswer(rpc, request, await this.#client.unaryBytes(shape.path, encode(shape.request, request)));
+      return normaliseResponse(rpc, request, await this.#client.unaryBytes(shape.path, encode(shape.request, request)));
     } catch (error) {
       if (error instanceof RpcError) return { error: `${error.code} ${error.message}` };
       throw error;

@@ -15,82 +15,89 @@ import { Holders } from './support/holders.ts';
 const TIMES = isLong ? KUBERNETES_TIMES : { leaseMs: 6000, renewDeadlineMs: 4000, retryMs: 800 };
 const TTL_S = isLong ? 15 : 5;
 /** The time limit for a failover after a graceful stop. */
-const HAND_OVER_MS = 15_000;
+const FAILOVER_MS = 15_000;
 /** A margin on top of the lease for a busy machine, a Raft election and a contender's retry interval. */
 const SLACK_MS = 8000;
 
-describe.skipIf(NO_ENGINE !== undefined)('client leader election on three members in containers', { timeout: isLong ? 600_000 : 180_000 }, () => {
-  let cluster: ContainerCluster;
+describe.skipIf(NO_ENGINE !== undefined)(
+  'client leader election on three members in containers',
+  { timeout: isLong ? 600_000 : 180_000 },
+  () => {
+    let cluster: ContainerCluster;
 
-  beforeAll(async () => {
-    cluster = await ContainerCluster.start(await image(), { size: 3 });
-    await cluster.leader();
-  }, 600_000);
+    beforeAll(async () => {
+      cluster = await ContainerCluster.start(await image(), { size: 3 });
+      await cluster.leader();
+    }, 600_000);
 
-  afterAll(async () => {
-    await cluster.stop();
-  });
+    afterAll(async () => {
+      await cluster.stop();
+    });
 
-  const byLease = (name: string, client: RawClient, holders: Holders): Contender =>
-    new LeaseContender(name, client, '/registry/leases/kube-system/controller', TIMES, holders).start();
-  const byElection = (name: string, client: RawClient, holders: Holders): Contender =>
-    new ElectionContender(name, client, 'controller', TTL_S, holders).start();
+    const byLease = (name: string, client: RawClient, holders: Holders): Contender =>
+      new LeaseContender(name, client, '/registry/leases/kube-system/controller', TIMES, holders).start();
+    const byElection = (name: string, client: RawClient, holders: Holders): Contender =>
+      new ElectionContender(name, client, 'controller', TTL_S, holders).start();
 
-  test.for([
-    { kind: 'coordination Leases', start: byLease, leaseMs: TIMES.leaseMs },
-    { kind: 'the election service', start: byElection, leaseMs: TTL_S * 1000 },
-  ])('with $kind fails over after a stop, a crash and a partition, and never has two leaders', async ({ start, leaseMs }) => {
-    const contest = new Contest(cluster, start);
-    try {
-      await contest.newHolder(undefined, leaseMs + SLACK_MS);
-      await sleep(2 * leaseMs);
-      // On an overloaded machine, one renewal may be late.
-      expect(contest.holders.terms.length).toBeLessThanOrEqual(2);
+    test.for([
+      { kind: 'coordination Leases', start: byLease, leaseMs: TIMES.leaseMs },
+      { kind: 'the election service', start: byElection, leaseMs: TTL_S * 1000 },
+    ])(
+      'with $kind fails over after a stop, a crash and a partition, and never has two leaders',
+      async ({ start, leaseMs }) => {
+        const contest = new Contest(cluster, start);
+        try {
+          await contest.newHolder(undefined, leaseMs + SLACK_MS);
+          await sleep(2 * leaseMs);
+          // On an overloaded machine, one renewal may be late.
+          expect(contest.holders.terms.length).toBeLessThanOrEqual(2);
 
-      const stopped = await contest.newHolder(undefined, leaseMs + SLACK_MS);
-      await contest.contender(stopped).stop();
-      const second = await contest.newHolder(stopped, HAND_OVER_MS);
+          const stopped = await contest.newHolder(undefined, leaseMs + SLACK_MS);
+          await contest.contender(stopped).stop();
+          const second = await contest.newHolder(stopped, FAILOVER_MS);
 
-      contest.contender(second).kill();
-      const third = await contest.newHolder(second, leaseMs + SLACK_MS);
-      contest.restart(stopped);
-      contest.restart(second);
+          contest.contender(second).kill();
+          const third = await contest.newHolder(second, leaseMs + SLACK_MS);
+          contest.restart(stopped);
+          contest.restart(second);
 
-      await splitBrain(contest, third, leaseMs);
-      expect(contest.holders.violations).toEqual([]);
-      console.log(
-        contest.holders.terms.map(({ holder, fromMs }) => `${holder} from ${Math.round(fromMs)} ms`).join(', '),
-      );
-    } finally {
-      contest.stop();
-    }
-  });
-
-  /** Makes the holder's member the Raft leader, and then partitions it together with the holder. */
-  async function splitBrain(contest: Contest, holder: string, leaseMs: number): Promise<void> {
-    const member = cluster.member(contest.memberOf(holder));
-    const others = cluster.others(member);
-    await moveLeader(cluster, member);
-    await member.isolate();
-    await contest.newHolder(holder, leaseMs + SLACK_MS);
-    await cluster.leader(others);
-    await expect.poll(() => leadersOf(cluster.members), { timeout: 30_000 }).toBe(1);
-    await sleep(leaseMs);
-    // The partitioned contender must never become the holder, however often it retries.
-    const next = await contest.newHolder(holder, leaseMs + SLACK_MS);
-    expect(contest.memberOf(next)).not.toBe(member.name);
-
-    await member.rejoin();
-    await cluster.leader();
-    await until(
-      'the member responds',
-      async () => (await member.client.range({ key: 'any' }, { timeoutMs: 1000 })).count === 0n,
+          await splitBrain(contest, third, leaseMs);
+          expect(contest.holders.violations).toEqual([]);
+          console.log(
+            contest.holders.terms.map(({ holder, fromMs }) => `${holder} from ${Math.round(fromMs)} ms`).join(', '),
+          );
+        } finally {
+          contest.stop();
+        }
+      },
     );
-    await sleep(leaseMs);
-    await contest.newHolder(undefined, leaseMs + SLACK_MS);
-    expect(new Set(await cluster.hashes()).size).toBe(1);
-  }
-});
+
+    /** Makes the holder's member the Raft leader, and then partitions it together with the holder. */
+    async function splitBrain(contest: Contest, holder: string, leaseMs: number): Promise<void> {
+      const member = cluster.member(contest.memberOf(holder));
+      const others = cluster.others(member);
+      await moveLeader(cluster, member);
+      await member.isolate();
+      await contest.newHolder(holder, leaseMs + SLACK_MS);
+      await cluster.leader(others);
+      await expect.poll(() => leadersOf(cluster.members), { timeout: 30_000 }).toBe(1);
+      await sleep(leaseMs);
+      // The partitioned contender must never become the holder, however often it retries.
+      const next = await contest.newHolder(holder, leaseMs + SLACK_MS);
+      expect(contest.memberOf(next)).not.toBe(member.name);
+
+      await member.rejoin();
+      await cluster.leader();
+      await until(
+        'the member responds',
+        async () => (await member.client.range({ key: 'any' }, { timeoutMs: 1000 })).count === 0n,
+      );
+      await sleep(leaseMs);
+      await contest.newHolder(undefined, leaseMs + SLACK_MS);
+      expect(new Set(await cluster.hashes()).size).toBe(1);
+    }
+  },
+);
 
 /** The number of members that report themselves as leader. */
 async function leadersOf(members: readonly ContainerMember[]): Promise<number> {

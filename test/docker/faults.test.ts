@@ -45,7 +45,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
         await expect(member.client.range({ key: 'a' }, { timeoutMs: 1000 })).rejects.toThrow();
         await member.rejoin();
         await cluster.leader();
-        await untilAnswers(member);
+        await untilServing(member);
       }
     });
 
@@ -62,7 +62,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
         await old.unpause();
       }
       await cluster.leader();
-      await untilAnswers(old);
+      await untilServing(old);
       await expect.poll(() => metricSum(cluster.members, 'etcd_server_is_leader'), { timeout: 30_000 }).toBe(1);
     });
 
@@ -72,7 +72,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
         await cluster.leader(cluster.others(member));
         await writes(load, 10);
         await member.start();
-        await untilAnswers(member);
+        await untilServing(member);
         await expect.poll(() => member.isReady(), { timeout: 30_000 }).toBe(true);
       }
     });
@@ -84,12 +84,12 @@ describe.skipIf(NO_ENGINE !== undefined)(
         await member.remove();
         await writes(load, 10);
         await member.create();
-        await untilAnswers(member);
+        await untilServing(member);
         times.push(Date.now() - (await member.startedMs()));
         const { count } = await member.client.range({ ...under('filled/'), count_only: true, serializable: true });
         expect(count).toBe(BigInt(KEYS));
       }
-      const share = shareOfOthers();
+      const share = loadFactor();
       console.log(`serving again after ${times.join(', ')} ms, with ${share.toFixed(1)} processes for each processor`);
       expect(Math.max(...times) / share).toBeLessThan(RECOVERY_MS);
     });
@@ -98,7 +98,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
       await Promise.all(cluster.members.map((member) => member.kill()));
       await Promise.all(cluster.members.map((member) => member.start()));
       await cluster.leader();
-      await Promise.all(cluster.members.map(untilAnswers));
+      await Promise.all(cluster.members.map(untilServing));
       await writes(load, 20);
       await expect.poll(() => metricSum(cluster.members, 'etcd_server_has_leader'), { timeout: 30_000 }).toBe(3);
     });
@@ -106,7 +106,7 @@ describe.skipIf(NO_ENGINE !== undefined)(
     test('replicate all data to the replacement of a member that lost its volume', async () => {
       const member = cluster.others(await cluster.leader())[0] as ContainerMember;
       await cluster.replace(member);
-      await untilAnswers(member);
+      await untilServing(member);
       const { count } = await member.client.range({ ...under('filled/'), count_only: true, serializable: true });
       expect(count).toBe(BigInt(KEYS));
     });
@@ -133,7 +133,7 @@ async function fill(client: RawClient | undefined): Promise<void> {
 }
 
 /** The slowdown from other runnable processes per CPU. It is 1 on an idle machine. */
-function shareOfOthers(): number {
+function loadFactor(): number {
   return Math.max(1, (loadavg()[0] ?? 0) / availableParallelism());
 }
 
@@ -144,7 +144,7 @@ async function writes(load: ContinuousLoad, more: number): Promise<void> {
 }
 
 /** Waits for a linearizable read, which shows that the member has a leader and has caught up. */
-async function untilAnswers({ name, client }: ContainerMember): Promise<void> {
+async function untilServing({ name, client }: ContainerMember): Promise<void> {
   await until(`${name} responds`, async () => {
     await client.range({ key: 'filled/000000' }, { timeoutMs: 1000 });
     return true;

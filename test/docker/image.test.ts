@@ -28,11 +28,11 @@ describe.skipIf(NO_ENGINE !== undefined)('the container image', { timeout: 120_0
     const manifest = JSON.parse(await readFile(join(import.meta.dirname, '../../package.json'), 'utf8')) as {
       version: string;
     };
-    const said = await version();
-    expect(said).toMatch(/^etcd Version: 3\.7\.\d+\n/);
-    expect(said).toContain(`quorate Version: ${manifest.version}\n`);
-    expect(await version('--entrypoint', 'etcd')).toBe(said);
-    expect(await version('--entrypoint', '/usr/local/bin/etcd')).toBe(said);
+    const output = await version();
+    expect(output).toMatch(/^etcd Version: 3\.7\.\d+\n/);
+    expect(output).toContain(`quorate Version: ${manifest.version}\n`);
+    expect(await version('--entrypoint', 'etcd')).toBe(output);
+    expect(await version('--entrypoint', '/usr/local/bin/etcd')).toBe(output);
   });
 
   test('is small and has neither a shell nor a package manager', async () => {
@@ -157,11 +157,14 @@ describe.skipIf(NO_ENGINE !== undefined)('the container image', { timeout: 120_0
       await docker('rm', '--force', name);
     });
 
-    test.each(['etcdctl', 'etcdutl'])("the kubeadm variant includes etcd's %s, while its `etcd` command is quorate", async (tool) => {
-      const kubeadm = await image('kubeadm');
-      expect(await docker('run', '--rm', '--entrypoint', tool, kubeadm, 'version')).toContain(`${tool} version: 3.`);
-      expect(await docker('run', '--rm', '--entrypoint', 'etcd', kubeadm, '--version')).toContain('quorate Version');
-    });
+    test.each(['etcdctl', 'etcdutl'])(
+      "the kubeadm variant includes etcd's %s, while its `etcd` command is quorate",
+      async (tool) => {
+        const kubeadm = await image('kubeadm');
+        expect(await docker('run', '--rm', '--entrypoint', tool, kubeadm, 'version')).toContain(`${tool} version: 3.`);
+        expect(await docker('run', '--rm', '--entrypoint', 'etcd', kubeadm, '--version')).toContain('quorate Version');
+      },
+    );
 
     test('migrates and serves the data directory of the previous etcd', async () => {
       await rm(join(dir, 'data'), { recursive: true });

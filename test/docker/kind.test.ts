@@ -71,8 +71,8 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
     (await docker('ps', '--all', '--filter', `name=${NAME}-etcd`, '--format', '{{.Names}}')).split('\n').sort();
 
   test('kind-up starts three members with TLS, creates the Kind cluster and waits for its nodes', async () => {
-    const said = await script('kind-up', '--tls', '--members', '3', '--image', tag);
-    expect(said).toContain('done.');
+    const output = await script('kind-up', '--tls', '--members', '3', '--image', tag);
+    expect(output).toContain('done.');
     expect(await containers()).toEqual([1, 2, 3].map((i) => `${NAME}-etcd-${i}`));
     const config = join(REPO, '.cache/kind', NAME, 'kind-config.yaml');
     expect(called().filter((line) => !line.endsWith('version'))).toEqual([
@@ -133,10 +133,13 @@ describe.skipIf(NO_ENGINE !== undefined)('kind-up and kind-down', { timeout: 180
       options: ['--tls', '--members', '3', '--config', 'deploy/kind/mutual-tls.yaml', '--', '--enable-ui'],
       reason: 'runs without --enable-ui',
     },
-  ])('kind-up $options refuses an existing cluster that was created with other options', async ({ options, reason }) => {
-    await expect(script('kind-up', ...options)).rejects.toThrow(reason);
-    expect(await containers()).toHaveLength(3);
-  });
+  ])(
+    'kind-up $options refuses an existing cluster that was created with other options',
+    async ({ options, reason }) => {
+      await expect(script('kind-up', ...options)).rejects.toThrow(reason);
+      expect(await containers()).toHaveLength(3);
+    },
+  );
 
   test('kind-up recreates a removed container, but fails if its volume is gone', async () => {
     const up = (): Promise<string> => script('kind-up', '--tls', '--members', '3', '--image', tag);

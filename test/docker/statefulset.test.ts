@@ -45,7 +45,7 @@ describe.skipIf(NO_ENGINE !== undefined)('the pods of the StatefulSet', { timeou
       }
     }
     const list = `fetch('http://quorate-2.quorate-peers.default.svc:2379/v3/cluster/member/list', { method: 'POST', body: '{}' })
-      .then((answer) => answer.json()).then(({ members }) => console.log(members.map(({ name }) => name).sort().join()))`;
+      .then((response) => response.json()).then(({ members }) => console.log(members.map(({ name }) => name).sort().join()))`;
     expect(await docker('exec', containerOf(PODS[0] ?? ''), 'node', '--eval', list)).toBe(PODS.join());
   });
 });

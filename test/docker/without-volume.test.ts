@@ -29,7 +29,7 @@ describe.skipIf(NO_ENGINE !== undefined)('a pod without a volume', { timeout: 18
   const inside = (script: string): Promise<string> => docker('exec', container, 'node', '--eval', script);
   const ask = (method: string, request: object): Promise<string> =>
     inside(`fetch('http://127.0.0.1:2379/v3/kv/${method}', { method: 'POST', body: '${JSON.stringify(request)}' })
-      .then((answer) => answer.text()).then(console.log)`);
+      .then((response) => response.text()).then(console.log)`);
   const inBase64 = (text: string): string => Buffer.from(text).toString('base64');
 
   test('restores its data from the backup each time its container is deleted', async () => {
@@ -47,7 +47,7 @@ describe.skipIf(NO_ENGINE !== undefined)('a pod without a volume', { timeout: 18
       const keys = (found.kvs ?? []).map(({ key }) => Buffer.from(key, 'base64').toString());
       expect(keys).toEqual(Array.from({ length: round - 1 }, (_, i) => `k${i + 1}`));
       await ask('put', { key: inBase64(`k${round}`), value: inBase64('x') });
-      const state = `fetch('http://127.0.0.1:2381/metrics').then((answer) => answer.text())
+      const state = `fetch('http://127.0.0.1:2381/metrics').then((response) => response.text())
         .then((text) => console.log(text.match(/^quorate_backup_(is_writer|behind_seconds) .*$/gm).sort().join()))`;
       const isWritten = 'quorate_backup_behind_seconds 0,quorate_backup_is_writer 1';
       await expect.poll(() => inside(state), { timeout: 30_000, interval: 200 }).toBe(isWritten);

@@ -21,7 +21,7 @@ import type { FaultName, Plan } from './plan.ts';
 
 export const SECRET_KEY = 'secret';
 /** Only a false claim makes a round wait this long. */
-export const PATIENCE_MS = 40_000;
+export const WAIT_MS = 40_000;
 const CALL_MS = 5000;
 const ROOT = { name: 'root', password: 'password' };
 
@@ -149,7 +149,7 @@ export class Cluster {
       });
       return false;
     };
-    await until(`${member.name} leads`, attempt, PATIENCE_MS);
+    await until(`${member.name} leads`, attempt, WAIT_MS);
   }
 
   /** `leader` is made to lead again if a stalled machine causes an election. */
@@ -160,12 +160,12 @@ export class Cluster {
       const generations = await listBackup({ store, signal: new AbortController().signal });
       return generations.some((generation) => (newestChain(generation)?.end.revision ?? 0) >= revision);
     };
-    await until(`revision ${revision} in the backup`, holds, PATIENCE_MS);
+    await until(`revision ${revision} in the backup`, holds, WAIT_MS);
   }
 
   async #retry<T>(what: string, member: Member, use: (client: RawClient) => Promise<T>): Promise<T> {
     let result: T | undefined;
-    await until(what, async () => (result = await this.call(member, use)) !== undefined, PATIENCE_MS);
+    await until(what, async () => (result = await this.call(member, use)) !== undefined, WAIT_MS);
     return result as T;
   }
 
@@ -180,7 +180,7 @@ export class Cluster {
 
   async #enableLogins(member: Member): Promise<void> {
     await this.call(member, async (client) => {
-      client.timeoutMs = PATIENCE_MS;
+      client.timeoutMs = WAIT_MS;
       await client.unary('etcdserverpb.Auth', 'UserAdd', ROOT);
       await client.unary('etcdserverpb.Auth', 'UserGrantRole', { user: ROOT.name, role: 'root' });
       await client.unary('etcdserverpb.Auth', 'AuthEnable', {});
@@ -232,7 +232,7 @@ export class Cluster {
     mkdirSync(dataDir, { mode: 0o700 });
     const command = kind === 'etcd' ? etcdCommand() : (this.disks?.command ?? quorateCommand());
     const member = { clientUrl, peerUrl, listenPeerUrl, initialCluster: initialCluster(all) };
-    const server = ServerProcess.prepare(command, { name, dataDir, member, flags, readyTimeoutMs: 2 * PATIENCE_MS });
+    const server = ServerProcess.prepare(command, { name, dataDir, member, flags, readyTimeoutMs: 2 * WAIT_MS });
     return { name, kind, clientUrl, listenUrls: [...clientUrls, listenPeerUrl], server, files };
   }
 }

@@ -19,10 +19,14 @@ test(
   },
 );
 
-test('a cluster serves all its data again after disk reads have temporarily failed on all members', { timeout: 200_000 }, async () => {
-  const faults = new DamageFaults({ kind: 'quorate', faults: 1, scenarios: ['unreadable'] });
-  expect(await runCampaign(faults, { seed: 97, rounds: 1 })).toEqual([]);
-  // Under this fault, no member may discard its intact database.
-  expect(faults.outcomes[0]?.description).toMatch(/^EIO on read of database from 8192 for 1\d{4} ms.* on m1\+m2\+m3/);
-  expect(faults.outcomes[0]?.isMiss).toBe(false);
-});
+test(
+  'a cluster serves all its data again after disk reads have temporarily failed on all members',
+  { timeout: 200_000 },
+  async () => {
+    const faults = new DamageFaults({ kind: 'quorate', faults: 1, scenarios: ['unreadable'] });
+    expect(await runCampaign(faults, { seed: 97, rounds: 1 })).toEqual([]);
+    // Under this fault, no member may discard its intact database.
+    expect(faults.outcomes[0]?.description).toMatch(/^EIO on read of database from 8192 for 1\d{4} ms.* on m1\+m2\+m3/);
+    expect(faults.outcomes[0]?.isMiss).toBe(false);
+  },
+);

@@ -35,7 +35,7 @@ export interface Guard {
   readonly equals: number;
 }
 
-export interface RangeQuestion {
+export interface RangeQuery {
   readonly key: string;
   /** The exclusive range end. Undefined for a single key. */
   readonly end?: string;
@@ -48,11 +48,11 @@ export type Request =
   | { readonly kind: 'change'; readonly change: Change }
   /** Applies the change if the guard holds, and otherwise reads the change's key. */
   | { readonly kind: 'guarded'; readonly guard: Guard; readonly change: Change }
-  | ({ readonly kind: 'range' } & RangeQuestion)
+  | ({ readonly kind: 'range' } & RangeQuery)
   /** May delete any key that is attached to the lease. */
   | { readonly kind: 'revoke'; readonly lease: bigint };
 
-export interface Answer {
+export interface OperationResult {
   /** The revision in the response header. */
   readonly revision: number;
   /** Set for a guarded change. */
@@ -73,7 +73,7 @@ export interface Operation {
   readonly callMs: number;
   /** Infinity until the response arrives. */
   returnMs: number;
-  answer: Answer | undefined;
+  result: OperationResult | undefined;
   /** The server rejected the request, so it had no effect. */
   refused: boolean;
   error: string | undefined;
@@ -159,7 +159,7 @@ export class History {
       request,
       callMs: performance.now(),
       returnMs: Infinity,
-      answer: undefined,
+      result: undefined,
       refused: false,
       error: undefined,
     };
@@ -167,10 +167,10 @@ export class History {
     return operation;
   }
 
-  end(operation: Operation, answer: Answer): void {
+  end(operation: Operation, result: OperationResult): void {
     operation.returnMs = performance.now();
-    operation.answer = answer;
-    this.saw(answer.revision);
+    operation.result = result;
+    this.saw(result.revision);
   }
 
   saw(revision: number): void {

@@ -11,7 +11,7 @@ import { withBundle } from '../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { FaultCluster } from './cluster.ts';
-import { type HandOver, measureHandOver, shownHandOvers } from './hand-over.ts';
+import { type Failover, measureFailover, formatFailovers } from './failover.ts';
 import { OpenNetwork } from './network/open-network.ts';
 
 const { values } = parseArgs({
@@ -36,12 +36,12 @@ async function measure(kind: ServerKind): Promise<void> {
   });
   try {
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-      const handOvers: HandOver[] = [];
+      const failovers: Failover[] = [];
       for (let round = 0; round < Number(values.rounds); round++)
-        handOvers.push(await measureHandOver(cluster, signal));
-      console.log(`${kind}, ${signal} of the leader: ${shownHandOvers(handOvers)}`);
+        failovers.push(await measureFailover(cluster, signal));
+      console.log(`${kind}, ${signal} of the leader: ${formatFailovers(failovers)}`);
       const counts = new Map<string, number>();
-      for (const error of handOvers.flatMap(({ failures }) => failures))
+      for (const error of failovers.flatMap(({ failures }) => failures))
         counts.set(error, (counts.get(error) ?? 0) + 1);
       console.log(`  failed: ${[...counts].map(([error, count]) => `${count} x ${error}`).join('; ') || 'none'}`);
     }

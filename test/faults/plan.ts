@@ -25,7 +25,7 @@ const ALONGSIDE_PERCENT = 35;
 
 /** Rounds draw from `faults` without replacement, so that each fault occurs before any repeats. */
 export function planRound(seed: number, round: number, faults: readonly Fault[], steps = STEPS): RoundPlan {
-  const pack = new Pack(seed, faults);
+  const pack = new FaultDeck(seed, faults);
   for (let dealt = 0; dealt < (round - 1) * steps; dealt++) pack.next();
   const random = new SeededRandom(seed * 100_003 + round);
   const links = faults.filter(({ takesMembers }) => !takesMembers);
@@ -49,7 +49,7 @@ export function planRound(seed: number, round: number, faults: readonly Fault[],
   };
 }
 
-class Pack {
+class FaultDeck {
   readonly #random: SeededRandom;
   readonly #faults: readonly Fault[];
   #rest: Fault[] = [];

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '#core/base/random.ts';
 import type { FaultType, Round } from './campaign.ts';
-import { checkAnswers } from './checks/answers.ts';
+import { checkResponses } from './checks/responses.ts';
 import { checkCompactions } from './checks/compactions.ts';
 import { checkLeases, checkLocks } from './checks/leases.ts';
 import type { Ledger } from './checks/ledger.ts';
@@ -18,7 +18,7 @@ import { checkWrites } from './checks/writes.ts';
 import { FaultCluster, type ClusterOptions } from './cluster.ts';
 import { faultNamed, possibleFaults } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
-import { agreedLedger, disarm, expectHealthy, leasesEnded } from './aftermath.ts';
+import { agreedLedger, disarm, expectHealthy, leasesEnded } from './final-checks.ts';
 import { History } from './history.ts';
 import { NAMESPACE_CONDITIONS, NamespaceNetwork } from './network/namespaces.ts';
 import { PROXY_CONDITIONS, ProxyNetwork } from './network/proxy-network.ts';
@@ -140,7 +140,7 @@ async function injectFaults(step: Step, cluster: FaultCluster, note: (what: stri
 /** The checks with the most specific messages run first. */
 export function check(history: History, ledger: Ledger): Record<string, number> {
   const effects = checkWrites(history, ledger);
-  checkAnswers(history, ledger, effects);
+  checkResponses(history, ledger, effects);
   const operations = checkSingleKeys(history);
   const events = history.watches.reduce((sum, record) => sum + checkWatch(record, ledger), 0);
   const leases = checkLeases(history, ledger);
@@ -150,7 +150,7 @@ export function check(history: History, ledger: Ledger): Record<string, number> 
 }
 
 function outcomes({ operations }: History): { ok: number; refused: number; unknown: number } {
-  const ok = operations.filter(({ answer }) => answer !== undefined).length;
+  const ok = operations.filter(({ result }) => result !== undefined).length;
   const refused = operations.filter((operation) => operation.refused).length;
   return { ok, refused, unknown: operations.length - ok - refused };
 }

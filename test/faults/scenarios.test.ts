@@ -9,19 +9,19 @@ import { withBundleForFile } from '../support/bundle-for-file.ts';
 import { etcdBinDir, NO_ETCD } from '../support/real-etcd.ts';
 import type { ServerKind } from '../support/server-process.ts';
 import { text } from '../support/values.ts';
-import { agreedLedger, expectHealthy } from './aftermath.ts';
+import { agreedLedger, expectHealthy } from './final-checks.ts';
 import { FaultCluster, type Member } from './cluster.ts';
 import { others } from './faults/fault.ts';
-import { measureHandOver, median, shownHandOvers } from './hand-over.ts';
+import { measureFailover, median, formatFailovers } from './failover.ts';
 import { History } from './history.ts';
 import type { LinkCondition, Network } from './network/network.ts';
 import { OpenNetwork } from './network/open-network.ts';
 import { ProxyNetwork } from './network/proxy-network.ts';
 
 const ELECTION_MS = 1000;
-const HAND_OVER_MS = 500;
+const FAILOVER_MS = 500;
 /** A margin for a busy machine. */
-const PATIENCE_FACTOR = 4;
+const TIMEOUT_FACTOR = 4;
 const KILLS = 3;
 
 withBundleForFile();
@@ -58,10 +58,10 @@ describe.each(KINDS)('a partitioned leader [%s]', { timeout: 90_000 }, (kind) =>
 
   async function newLeader(): Promise<Member> {
     for (;;) {
-      const answers = await Promise.all(
+      const responses = await Promise.all(
         rest.map(({ client }) => client.status({ timeoutMs: 1000 }).catch(() => undefined)),
       );
-      const found = rest.find(({ id }) => answers.every((answer) => answer?.leader === id));
+      const found = rest.find(({ id }) => responses.every((response) => response?.leader === id));
       if (found !== undefined) return found;
       await sleep(20);
     }
@@ -159,16 +159,16 @@ describe('leader failover', { timeout: 90_000 }, () => {
   });
 
   test('after SIGTERM, writes resume within 500 ms (plus a margin), and no later write fails', async () => {
-    const handOver = await measureHandOver(cluster, 'SIGTERM');
-    console.info(`SIGTERM of the leader: ${shownHandOvers([handOver])}`);
-    expect(handOver.gapMs).toBeLessThan(HAND_OVER_MS * PATIENCE_FACTOR);
-    expect(handOver.lastFailureMs ?? 0).toBeLessThan(HAND_OVER_MS * PATIENCE_FACTOR);
+    const failover = await measureFailover(cluster, 'SIGTERM');
+    console.info(`SIGTERM of the leader: ${formatFailovers([failover])}`);
+    expect(failover.gapMs).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
+    expect(failover.lastFailureMs ?? 0).toBeLessThan(FAILOVER_MS * TIMEOUT_FACTOR);
   });
 
   test('after SIGKILL, the median write outage is below two election timeouts (plus a margin)', async () => {
-    const handOvers = [];
-    for (let i = 0; i < KILLS; i++) handOvers.push(await measureHandOver(cluster, 'SIGKILL'));
-    console.info(`SIGKILL of the leader: ${shownHandOvers(handOvers)}`);
-    expect(median(handOvers.map(({ gapMs }) => gapMs))).toBeLessThan(2 * ELECTION_MS * (PATIENCE_FACTOR / 2));
+    const failovers = [];
+    for (let i = 0; i < KILLS; i++) failovers.push(await measureFailover(cluster, 'SIGKILL'));
+    console.info(`SIGKILL of the leader: ${formatFailovers(failovers)}`);
+    expect(median(failovers.map(({ gapMs }) => gapMs))).toBeLessThan(2 * ELECTION_MS * (TIMEOUT_FACTOR / 2));
   });
 });

@@ -65,54 +65,58 @@ async function walSyncs(member: string): Promise<{ count: number; seconds: numbe
   return { count: await metric(member, `${name}_count`), seconds: await metric(member, `${name}_sum`) };
 }
 
-describe.skipIf(NO_KIND || unavailable !== undefined)('the leader leases of kube-controller-manager and kube-scheduler', { timeout: STEP_TIMEOUT_MS }, () => {
-  let members: readonly string[];
-  let holders: object;
+describe.skipIf(NO_KIND || unavailable !== undefined)(
+  'the leader leases of kube-controller-manager and kube-scheduler',
+  { timeout: STEP_TIMEOUT_MS },
+  () => {
+    let members: readonly string[];
+    let holders: object;
 
-  beforeAll(async () => {
-    const image = await buildFaultyDiskImage(VOLUME);
-    const flags = [`--data-dir=${VOLUME}/data`];
-    ({ members } = await KindCluster.start({ members: 3, tls: true, leaderElection: true, image, flags }));
-  }, STEP_TIMEOUT_MS);
+    beforeAll(async () => {
+      const image = await buildFaultyDiskImage(VOLUME);
+      const flags = [`--data-dir=${VOLUME}/data`];
+      ({ members } = await KindCluster.start({ members: 3, tls: true, leaderElection: true, image, flags }));
+    }, STEP_TIMEOUT_MS);
 
-  beforeEach(async () => {
-    holders = await holdersAfterRenewal(5 * WAIT_MS);
-  }, STEP_TIMEOUT_MS);
+    beforeEach(async () => {
+      holders = await holdersAfterRenewal(5 * WAIT_MS);
+    }, STEP_TIMEOUT_MS);
 
-  afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
+    afterAll(() => KindCluster.stop(), STEP_TIMEOUT_MS);
 
-  test(`are kept through ${KILLS} kills of the Raft leader`, async () => {
-    for (let kill = 1; kill <= KILLS; kill++) {
-      const leader = await leaderAmong(members);
-      await docker('kill', leader);
-      try {
-        expect(await docker('wait', leader), 'the exit status of SIGKILL').toBe('137');
-        const successor = await leaderAmong(members.filter((member) => member !== leader));
-        expect(await holdersAfterRenewal(), `after kill ${kill}`).toEqual(holders);
-        console.info(`kill ${kill}: ${successor} took over from ${leader}`);
-      } finally {
-        await docker('start', leader);
+    test(`are kept through ${KILLS} kills of the Raft leader`, async () => {
+      for (let kill = 1; kill <= KILLS; kill++) {
+        const leader = await leaderAmong(members);
+        await docker('kill', leader);
+        try {
+          expect(await docker('wait', leader), 'the exit status of SIGKILL').toBe('137');
+          const successor = await leaderAmong(members.filter((member) => member !== leader));
+          expect(await holdersAfterRenewal(), `after kill ${kill}`).toEqual(holders);
+          console.info(`kill ${kill}: ${successor} took over from ${leader}`);
+        } finally {
+          await docker('start', leader);
+        }
+        await eventually(() => docker('exec', leader, 'quorate', 'health', '--of-process', '1'));
+        expect(await holdersAfterRenewal(), `after restart ${kill}`).toEqual(holders);
       }
-      await eventually(() => docker('exec', leader, 'quorate', 'health', '--of-process', '1'));
-      expect(await holdersAfterRenewal(), `after restart ${kill}`).toEqual(holders);
-    }
-  });
+    });
 
-  test("are kept through a minute in which the leader's disk takes 500 ms per sync", async () => {
-    const slow = await leaderAmong(members);
-    // The control file of test/support/faulty-disk.c. The image has no shell.
-    await docker('exec', slow, 'node', '--eval', `fs.writeFileSync('${VOLUME}/data.slow', '')`);
-    const before = await walSyncs(slow);
-    await sleep(SLOW_MS);
-    expect(await holdersAfterRenewal()).toEqual(holders);
+    test("are kept through a minute in which the leader's disk takes 500 ms per sync", async () => {
+      const slow = await leaderAmong(members);
+      // The control file of test/support/faulty-disk.c. The image has no shell.
+      await docker('exec', slow, 'node', '--eval', `fs.writeFileSync('${VOLUME}/data.slow', '')`);
+      const before = await walSyncs(slow);
+      await sleep(SLOW_MS);
+      expect(await holdersAfterRenewal()).toEqual(holders);
 
-    const after = await walSyncs(slow);
-    const syncs = after.count - before.count;
-    const meanMs = (1000 * (after.seconds - before.seconds)) / syncs;
-    console.info(`${slow}: ${syncs} WAL syncs, mean ${Math.round(meanMs)} ms; holders: ${JSON.stringify(holders)}`);
-    // Each controller renews every 2 s.
-    expect(syncs).toBeGreaterThan(20);
-    expect(meanMs).toBeGreaterThan(450);
-    await eventually(async () => expect(await metric(slow, 'quorate_disk_slower_than_peers')).toBe(1), WAIT_MS);
-  });
-});
+      const after = await walSyncs(slow);
+      const syncs = after.count - before.count;
+      const meanMs = (1000 * (after.seconds - before.seconds)) / syncs;
+      console.info(`${slow}: ${syncs} WAL syncs, mean ${Math.round(meanMs)} ms; holders: ${JSON.stringify(holders)}`);
+      // Each controller renews every 2 s.
+      expect(syncs).toBeGreaterThan(20);
+      expect(meanMs).toBeGreaterThan(450);
+      await eventually(async () => expect(await metric(slow, 'quorate_disk_slower_than_peers')).toBe(1), WAIT_MS);
+    });
+  },
+);

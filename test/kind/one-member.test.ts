@@ -73,12 +73,16 @@ describe.skipIf(NO_KIND)('Kind on one member', { timeout: STEP_TIMEOUT_MS }, () 
     expect(await kubectl('logs', '--tail=1', 'client')).toBe('hello');
   });
 
-  test.each([['--members', '3'], ['--tls']])('kind-up %s refuses an existing cluster that was created with other options', async (...options) => {
-    await expect(kindUp(['--image', cluster.image, ...options])).rejects.toThrow(
-      /was created with --members 1, without --tls.*\n.*scripts\/kind-down/,
-    );
-    expect(await docker('ps', '--all', '--filter', 'name=-etcd-', '--format', '{{.Names}}')).toBe(cluster.members[0]);
-  });
+  test.each([['--members', '3'], ['--tls']])(
+    'kind-up %s refuses an existing cluster that was created with other options',
+    async (...options) => {
+      await expect(kindUp(['--image', cluster.image, ...options])).rejects.toThrow(
+        /was created with --members 1, without --tls.*\n.*scripts\/kind-down/,
+      );
+      expect(await docker('ps', '--all', '--filter', 'name=-etcd-', '--format', '{{.Names}}')).toBe(cluster.members[0]);
+    },
+  );
 
-  test('the Kubernetes compliance checks pass while the member is repeatedly killed', () => expectComplianceUnderKills(cluster.members));
+  test('the Kubernetes compliance checks pass while the member is repeatedly killed', () =>
+    expectComplianceUnderKills(cluster.members));
 });

@@ -28,7 +28,8 @@ describe.skipIf(NO_KIND)('Kind on three members with TLS', { timeout: STEP_TIMEO
     expect(manifest).toContain(`--etcd-servers=${cluster.members.map((member) => `https://${member}:2379`).join()}\n`);
   });
 
-  test('the Kubernetes compliance checks pass while members are repeatedly killed', () => expectComplianceUnderKills(cluster.members));
+  test('the Kubernetes compliance checks pass while members are repeatedly killed', () =>
+    expectComplianceUnderKills(cluster.members));
 
   test('kind-up starts a stopped cluster, but only with the same options', async () => {
     await kubectl('create', 'configmap', 'kept');

@@ -161,34 +161,37 @@ describe.skipIf(NO_KIND)('`quorate undo` of a namespace deletion on Kind', { tim
     await KindCluster.stop();
   }, STEP_TIMEOUT_MS);
 
-  test.each(CASES)('setup: an application in namespace $namespace responds, and the namespace is then deleted', async ({ namespace, encrypted }) => {
-    await run(
-      'docker',
-      ['exec', '-i', CONTROL_PLANE, 'tee', `${API_SERVER_FILES}/encryption.json`],
-      encryptionConfig(encrypted),
-    );
-    const expected = [encrypted.length > 0, namespace === 'everything'];
-    await eventually(async () => {
-      await apply(
-        ['Secret', 'ConfigMap'].map((kind) => ({
-          apiVersion: 'v1',
-          kind,
-          metadata: { name: 'probe', labels: { at: String(Date.now()) } },
-        })),
+  test.each(CASES)(
+    'setup: an application in namespace $namespace responds, and the namespace is then deleted',
+    async ({ namespace, encrypted }) => {
+      await run(
+        'docker',
+        ['exec', '-i', CONTROL_PLANE, 'tee', `${API_SERVER_FILES}/encryption.json`],
+        encryptionConfig(encrypted),
       );
-      expect([await isEncrypted('secrets/default/probe'), await isEncrypted('configmaps/default/probe')]).toEqual(
+      const expected = [encrypted.length > 0, namespace === 'everything'];
+      await eventually(async () => {
+        await apply(
+          ['Secret', 'ConfigMap'].map((kind) => ({
+            apiVersion: 'v1',
+            kind,
+            metadata: { name: 'probe', labels: { at: String(Date.now()) } },
+          })),
+        );
+        expect([await isEncrypted('secrets/default/probe'), await isEncrypted('configmaps/default/probe')]).toEqual(
+          expected,
+        );
+      });
+      await createApplication(namespace);
+      expect([await isEncrypted(`secrets/${namespace}/owned`), await isEncrypted(`namespaces/${namespace}`)]).toEqual(
         expected,
       );
-    });
-    await createApplication(namespace);
-    expect([await isEncrypted(`secrets/${namespace}/owned`), await isEncrypted(`namespaces/${namespace}`)]).toEqual(
-      expected,
-    );
-    await expectResponse(namespace);
-    objects.set(namespace, await objectsOf(namespace));
-    expect(objects.get(namespace)!.length).toBeGreaterThan(CONFIG_MAPS + 5);
-    await kubectl('delete', 'namespace', namespace, '--timeout=15m');
-  });
+      await expectResponse(namespace);
+      objects.set(namespace, await objectsOf(namespace));
+      expect(objects.get(namespace)!.length).toBeGreaterThan(CONFIG_MAPS + 5);
+      await kubectl('delete', 'namespace', namespace, '--timeout=15m');
+    },
+  );
 
   test('after a compaction, undo finds the deletions in the backup but not in the live store', async () => {
     processes = await otherProcesses();
@@ -228,20 +231,23 @@ describe.skipIf(NO_KIND)('`quorate undo` of a namespace deletion on Kind', { tim
     await eventually(async () => expect(await kubectl('get', 'configmap/orphan', '--ignore-not-found')).toBe(''));
   });
 
-  test.each(CASES)('restores namespace $namespace with its original UIDs, and its Service responds', async ({ namespace }) => {
-    const startMs = performance.now();
-    const printed = await undo(...undoOptions.get(namespace)!, '--apply');
-    restoredAtMs = performance.now();
-    // No retry: the objects must be readable as soon as the command has ended.
-    expect(await objectsOf(namespace)).toEqual(objects.get(namespace));
-    await expectResponse(namespace);
-    const summary = printed.slice(printed.indexOf('Plan for'));
-    console.info(
-      `${namespace}: objects back after ${Math.round(restoredAtMs - startMs)} ms, Service after ${Math.round(performance.now() - startMs)} ms\n${summary}`,
-    );
-    expect(printed).not.toContain('hunter2');
-    durationsMs.set(namespace, restoredAtMs - startMs);
-  });
+  test.each(CASES)(
+    'restores namespace $namespace with its original UIDs, and its Service responds',
+    async ({ namespace }) => {
+      const startMs = performance.now();
+      const printed = await undo(...undoOptions.get(namespace)!, '--apply');
+      restoredAtMs = performance.now();
+      // No retry: the objects must be readable as soon as the command has ended.
+      expect(await objectsOf(namespace)).toEqual(objects.get(namespace));
+      await expectResponse(namespace);
+      const summary = printed.slice(printed.indexOf('Plan for'));
+      console.info(
+        `${namespace}: objects back after ${Math.round(restoredAtMs - startMs)} ms, Service after ${Math.round(performance.now() - startMs)} ms\n${summary}`,
+      );
+      expect(printed).not.toContain('hunter2');
+      durationsMs.set(namespace, restoredAtMs - startMs);
+    },
+  );
 
   test('five minutes later, the garbage collector has deleted none of the restored objects', async () => {
     await sleep(restoredAtMs + SURVIVAL_MS - performance.now());

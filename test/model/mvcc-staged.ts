@@ -83,12 +83,12 @@ function oneOperation(rig: StoreRig, random: SeededRandom, txn: StagedTxn, run: 
     const rangeEnd = randomRangeEnd(random);
     const range = [fromBinaryString(key), fromBinaryString(rangeEnd)] as const;
     const previous = run(txn.rangeWork(rangeOf(...range))).kvs;
-    const lent: Uint8Array[] = [];
+    const visited: Uint8Array[] = [];
     const visitor = {
-      take: (bytes: Uint8Array, start: number, end: number) => void lent.push(bytes.slice(start, end)),
+      take: (bytes: Uint8Array, start: number, end: number) => void visited.push(bytes.slice(start, end)),
     };
     const deleted = run(txn.deleteRangeWork(...range, visitor));
-    assert.deepEqual(lent.map(toBinaryString), previous.map(toBinaryString));
+    assert.deepEqual(visited.map(toBinaryString), previous.map(toBinaryString));
     assert.equal(deleted, model.delete(key, rangeEnd).length);
   } else if (choice < 10) {
     const query = randomQuery(random, model);

@@ -240,9 +240,9 @@ function rangeInSlices(rig: StoreRig, random: SeededRandom): void {
     () => rig.model.query(query),
     () => undefined,
   );
-  const lent: Uint8Array[] = [];
+  const visited: Uint8Array[] = [];
   const take = (bytes: Uint8Array, start: number, end: number): void =>
-    void lent.push(Uint8Array.from(bytes.subarray(start, end)));
+    void visited.push(Uint8Array.from(bytes.subarray(start, end)));
   const lends = random.below(2) === 0;
   const job = rig.store.rangeJob(toQuery(query), lends ? { take } : undefined);
   const both = bothOrError(
@@ -253,7 +253,7 @@ function rangeInSlices(rig: StoreRig, random: SeededRandom): void {
     assert.equal('errors' in both && both.errors[0], 'errors' in expected && expected.errors[0]);
     return;
   }
-  expectSameRange({ a: lends ? { ...both.a, kvs: lent } : both.a, b: expected.a }, query);
+  expectSameRange({ a: lends ? { ...both.a, kvs: visited } : both.a, b: expected.a }, query);
 }
 
 /** Compares all keys at every readable revision. */

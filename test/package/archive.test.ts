@@ -50,29 +50,32 @@ describe.skipIf(!isWanted)('the release archive', { timeout: TIMEOUT_MS }, () =>
     expect(readme).toBe(readFileSync(join(REPO, 'README.md'), 'utf8'));
   });
 
-  test.skipIf(!hasMachines)('contains a tutorial whose commands work, from empty machines to a restored cluster', async () => {
-    await expect(
-      followTutorial(join(REPO, `dist/quorate-${version}-linux-${process.arch}.tar.gz`)),
-    ).resolves.toBeUndefined();
-  });
+  test.skipIf(!hasMachines)(
+    'contains a tutorial whose commands work, from empty machines to a restored cluster',
+    async () => {
+      await expect(
+        followTutorial(join(REPO, `dist/quorate-${version}-linux-${process.arch}.tar.gz`)),
+      ).resolves.toBeUndefined();
+    },
+  );
 
   test('runs without an installed Node, and keeps acknowledged writes after SIGKILL', async () => {
     const program = join(work, `quorate-${version}-linux-${process.arch}/quorate`);
-    const said = await run(program, ['--version'], { env: { PATH: '/nowhere' } });
-    expect(said.stdout).toContain(`quorate Version: ${version}\n`);
-    await outlivesKills([program], { PATH: '/nowhere' });
+    const output = await run(program, ['--version'], { env: { PATH: '/nowhere' } });
+    expect(output.stdout).toContain(`quorate Version: ${version}\n`);
+    await expectSurvivesKills([program], { PATH: '/nowhere' });
   });
 
   test.skipIf(!canEmulate)('runs on arm64, and keeps acknowledged writes after SIGKILL', async () => {
     const lib = join(work, `quorate-${version}-linux-arm64/lib`);
     const command = [...emulator, join(lib, 'node'), ...nodeOptions, join(lib, 'quorate.mjs')];
-    const said = await run(command[0] ?? '', [...command.slice(1), '--version']);
-    expect(said.stdout).toContain('Node OS/Arch: linux/arm64\n');
+    const output = await run(command[0] ?? '', [...command.slice(1), '--version']);
+    expect(output.stdout).toContain('Node OS/Arch: linux/arm64\n');
     // The emulator cannot map the default amount of address space.
-    await outlivesKills(command, { QUORATE_MAP_GIB: '8' });
+    await expectSurvivesKills(command, { QUORATE_MAP_GIB: '8' });
   });
 
-  async function outlivesKills(command: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
+  async function expectSurvivesKills(command: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
     const url = `http://127.0.0.1:${await freePort()}`;
     const peerUrl = `http://127.0.0.1:${await freePort()}`;
     const flags = [

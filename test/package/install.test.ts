@@ -32,12 +32,12 @@ if (!isWanted)
 type NodeLine = keyof typeof NODES;
 type Manager = keyof typeof MANAGERS;
 
-interface Way {
+interface InstallMethod {
   readonly manager: Manager;
   readonly options?: readonly string[];
 }
 
-const WAYS: Readonly<Record<string, Way>> = {
+const INSTALL_METHODS: Readonly<Record<string, InstallMethod>> = {
   'npm 12': { manager: 'npm' },
   'npm 12 --ignore-scripts': { manager: 'npm', options: ['--ignore-scripts'] },
   'pnpm 12': { manager: 'pnpm' },
@@ -85,7 +85,7 @@ describe.skipIf(!isWanted)('the npm package', { timeout: INSTALL_MS }, () => {
   }
 
   for (const line of [22, 24, 26] as const) {
-    for (const [name, { manager, options = [] }] of Object.entries(WAYS)) {
+    for (const [name, { manager, options = [] }] of Object.entries(INSTALL_METHODS)) {
       test(`installs with ${name} on Node ${line}, and serves requests`, async () => {
         const dir = mkdtempSync(join(work, 'user-'));
         writeFileSync(join(dir, 'package.json'), '{ "name": "user", "private": true }');
@@ -182,13 +182,13 @@ async function serves(command: readonly string[], dir: string, env: NodeJS.Proce
 }
 
 async function ready(server: ChildProcess): Promise<void> {
-  let said = '';
+  let output = '';
   await new Promise<void>((resolve, reject) => {
     server.stderr?.on('data', (chunk: Buffer) => {
-      said += chunk.toString();
-      if (said.includes('ready to serve client requests')) resolve();
+      output += chunk.toString();
+      if (output.includes('ready to serve client requests')) resolve();
     });
-    server.once('exit', (code) => reject(new Error(`exited with status ${code}: ${said}`)));
+    server.once('exit', (code) => reject(new Error(`exited with status ${code}: ${output}`)));
     server.once('error', reject);
   });
 }

@@ -8,7 +8,7 @@ import { type ClusterMember, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 /** Long enough for a busy machine. The servers' own timeouts still apply. */
-export const PATIENCE_MS = 60_000;
+export const WAIT_MS = 60_000;
 /** A busy machine must not cause an election. */
 const FLAGS = ['--election-timeout=3000'];
 
@@ -42,7 +42,7 @@ export class ProductionCluster {
         `--${side}client-cert-auth`,
       ]);
       const credentials = grpc.credentials.createSsl(Buffer.from(authority.cert), Buffer.from(key), Buffer.from(cert));
-      const options = { peerScheme: 'https', credentials, link, readyTimeoutMs: PATIENCE_MS } as const;
+      const options = { peerScheme: 'https', credentials, link, readyTimeoutMs: WAIT_MS } as const;
       const members = await TestCluster.start(kinds, [...FLAGS, ...tls, ...flags], options);
       return new ProductionCluster(members, folder, credentials);
     } catch (error) {
@@ -52,7 +52,7 @@ export class ProductionCluster {
   }
 
   leader(): Promise<ClusterMember> {
-    return this.members.leader(PATIENCE_MS);
+    return this.members.leader(WAIT_MS);
   }
 
   async follower(): Promise<ClusterMember> {
@@ -101,7 +101,7 @@ export class ProductionCluster {
   #client(endpoint: string, options: grpc.ClientOptions = {}): RawClient {
     // A transparent retry would hide a closed connection.
     const client = new RawClient(endpoint, { 'grpc.enable_retries': 0, ...options }, this.#credentials);
-    client.timeoutMs = PATIENCE_MS;
+    client.timeoutMs = WAIT_MS;
     this.#clients.push(client);
     return client;
   }

@@ -12,7 +12,7 @@ import { targetKinds } from '../support/target.ts';
 import { until } from '../support/until.ts';
 import { text, under } from '../support/values.ts';
 import { openWatch, takeEvents } from '../support/watch-helpers.ts';
-import { PATIENCE_MS, ProductionCluster } from './cluster.ts';
+import { WAIT_MS, ProductionCluster } from './cluster.ts';
 import { holdLeases } from './lease-holder.ts';
 import { all, burst, fill, grantLeases, windowed } from './load.ts';
 
@@ -105,11 +105,11 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
     it('a snapshot download at 10 MB/s completes despite a network outage of 2 s', async () => {
       const { client, link } = await overLink({ roundTripMs: 40, bytesPerSecond: 10 * MB });
       const stream = client.snapshot();
-      const first = await stream.next(PATIENCE_MS);
+      const first = await stream.next(WAIT_MS);
       link.set({ blocked: 'hold' });
       await sleep(2000);
       link.set({ bytesPerSecond: 10 * MB });
-      const bytes = [first, ...(await stream.drain(PATIENCE_MS))].reduce((sum, { blob }) => sum + blob.length, 0);
+      const bytes = [first, ...(await stream.drain(WAIT_MS))].reduce((sum, { blob }) => sum + blob.length, 0);
       const checksumBytes = 32;
       expect(bytes).toBe(first.blob.length + Number(first.remaining_bytes) + checksumBytes);
     });
@@ -167,9 +167,9 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       const client = await atFollower();
       const stream = client.watch();
       for (let at = 0; at < 10_000; at++) stream.send({ create_request: { key: `shard/${at % 100}` } });
-      for (let at = 0; at < 10_000; at++) expect((await stream.next(PATIENCE_MS)).canceled).toBe(false);
+      for (let at = 0; at < 10_000; at++) expect((await stream.next(WAIT_MS)).canceled).toBe(false);
       await fill(client, 'shard/', 100, 10);
-      expect(await takeEvents(stream, 10_000, PATIENCE_MS)).toHaveLength(10_000);
+      expect(await takeEvents(stream, 10_000, WAIT_MS)).toHaveLength(10_000);
       stream.cancel();
     });
 
@@ -178,11 +178,11 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       const streams = await all(2000, async () => {
         const stream = client.watch();
         stream.send({ create_request: { key: 'shared' } });
-        await stream.next(PATIENCE_MS);
+        await stream.next(WAIT_MS);
         return stream;
       });
       await client.put({ key: 'shared', value: 'v' });
-      const events = await all(streams.length, (at) => takeEvents(streams[at]!, 1, PATIENCE_MS));
+      const events = await all(streams.length, (at) => takeEvents(streams[at]!, 1, WAIT_MS));
       expect(events.flat()).toHaveLength(2000);
       for (const stream of streams) stream.cancel();
     });
@@ -192,7 +192,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       const { stream } = await openWatch(client, under('lossy/'));
       const writer = await atFollower();
       await windowed(2000, 200, (at) => writer.put({ key: `lossy/${at}`, value: 'v' }));
-      const revisions = (await takeEvents(stream, 2000, PATIENCE_MS)).map(({ kv }) => Number(kv.mod_revision));
+      const revisions = (await takeEvents(stream, 2000, WAIT_MS)).map(({ kv }) => Number(kv.mod_revision));
       expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
       expect(new Set(revisions).size).toBe(2000);
       stream.cancel();
@@ -201,7 +201,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
     it('a watch catches up on 20 MB of history at 10 MB/s', async () => {
       const { client } = await overLink({ roundTripMs: 40, bytesPerSecond: 10 * MB });
       const { stream } = await openWatch(client, { ...under('pods/'), start_revision: 1 });
-      const events = await takeEvents(stream, 2000, PATIENCE_MS);
+      const events = await takeEvents(stream, 2000, WAIT_MS);
       expect(new Set(events.map(({ kv }) => text(kv.key))).size).toBe(2000);
       stream.cancel();
     });
@@ -228,7 +228,7 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
       for (const link of peerLinks) link.set({});
       expect(results.filter((result) => result instanceof Error)).toHaveLength(3000);
       await until('a write succeeds', async () => Boolean(await client.put({ key: 'outage', value: 'v' })));
-      expect((await takeEvents(stream, 1, PATIENCE_MS)).length).toBeGreaterThan(0);
+      expect((await takeEvents(stream, 1, WAIT_MS)).length).toBeGreaterThan(0);
       stream.cancel();
     });
 
@@ -246,15 +246,15 @@ describeClusters('members 40 ms apart', { roundTripMs: 40 }, ['--bcrypt-cost=4']
   });
 });
 
-const DISTANT_FLAGS = ['--heartbeat-interval=500', '--election-timeout=5000'];
+const HIGH_LATENCY_FLAGS = ['--heartbeat-interval=500', '--election-timeout=5000'];
 
-describeClusters('members 500 ms apart', { roundTripMs: 500 }, DISTANT_FLAGS, (cluster) => {
+describeClusters('members 500 ms apart', { roundTripMs: 500 }, HIGH_LATENCY_FLAGS, (cluster) => {
   it('a follower serves a write, a lease renewal and a TimeToLive', async () => {
     const client = cluster().connect(await cluster().follower());
     const { ID } = await client.leaseGrant({ TTL: 600 });
     const stream = client.leaseKeepAlive();
     stream.send({ ID });
-    const [renewal, time] = await Promise.all([stream.next(PATIENCE_MS), client.leaseTimeToLive({ ID })]);
+    const [renewal, time] = await Promise.all([stream.next(WAIT_MS), client.leaseTimeToLive({ ID })]);
     expect([renewal.TTL, time.grantedTTL]).toEqual([600n, 600n]);
     stream.cancel();
   });

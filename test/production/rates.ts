@@ -10,7 +10,7 @@ import type { ClusterMember } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { under } from '../support/values.ts';
 import { openWatch, takeEvents } from '../support/watch-helpers.ts';
-import { PATIENCE_MS, type ProductionCluster } from './cluster.ts';
+import { WAIT_MS, type ProductionCluster } from './cluster.ts';
 import { all, fill, grantLeases, windowed } from './load.ts';
 
 const IN_FLIGHT = 200;
@@ -55,7 +55,7 @@ async function renewalRate(client: RawClient, streamCount: number, perStream: nu
   const streams = Array.from({ length: streamCount }, () => client.leaseKeepAlive());
   ids.forEach((ID, at) => streams[at % streamCount]!.send({ ID }));
   const rate = await callRate(streamCount, async (at) => {
-    const { ID, TTL } = await streams[at]!.next(PATIENCE_MS);
+    const { ID, TTL } = await streams[at]!.next(WAIT_MS);
     if (TTL <= 0) throw new Error(`lease ${ID} is gone`);
     streams[at]!.send({ ID });
   });
@@ -78,8 +78,8 @@ async function expiryRate(cluster: ProductionCluster, client: RawClient): Promis
   await windowed(ids.length, 1000, (at) => client.put({ key: `expiring/${at}`, lease: ids[at]! }));
   const { stream } = await openWatch(client, under('expiring/'));
   await cluster.moveLeader(await cluster.follower());
-  const left = ids.length - (await takeEvents(stream, 1, PATIENCE_MS)).length;
-  return perSecond(left, () => takeEvents(stream, left, PATIENCE_MS));
+  const left = ids.length - (await takeEvents(stream, 1, WAIT_MS)).length;
+  return perSecond(left, () => takeEvents(stream, left, WAIT_MS));
 }
 
 async function loginRate(client: RawClient): Promise<number> {
@@ -101,14 +101,14 @@ async function catchUpRate(cluster: ProductionCluster, entries: number, valueByt
   return perSecond((entries * valueBytes) / MB, async () => {
     await follower.server.restart();
     const revision = async () => (await follower.client.range({ key: 'last', serializable: true })).header.revision;
-    await until('the follower has caught up', async () => (await revision()) >= header.revision, PATIENCE_MS);
+    await until('the follower has caught up', async () => (await revision()) >= header.revision, WAIT_MS);
   });
 }
 
 async function downloadRate(cluster: ProductionCluster, client: RawClient, roundTripMs: number): Promise<number> {
   await fill(client, 'pods/', 10_000, 10_000);
-  const distant = await cluster.connectOver(await cluster.follower(), { roundTripMs });
-  return perSecond(100, () => distant.client.snapshot().drain(PATIENCE_MS));
+  const remote = await cluster.connectOver(await cluster.follower(), { roundTripMs });
+  return perSecond(100, () => remote.client.snapshot().drain(WAIT_MS));
 }
 
 export function operations(roundTripMs: number): Operation[] {
@@ -139,6 +139,6 @@ export function operations(roundTripMs: number): Operation[] {
     }),
     bytes('catching up from the log', (cluster) => catchUpRate(cluster, 4000, 25_000)),
     bytes('catching up from a snapshot', (cluster) => catchUpRate(cluster, ENTRIES_FOR_SNAPSHOT, 10_000)),
-    bytes('snapshot download by a distant client', (cluster, client) => downloadRate(cluster, client, roundTripMs)),
+    bytes('snapshot download by a remote client', (cluster, client) => downloadRate(cluster, client, roundTripMs)),
   ];
 }

@@ -11,9 +11,9 @@ import { OPEN_END, text } from '../../support/values.ts';
 const FLAGS = { flags: ['--bcrypt-cost=4'] };
 
 /** The test users. Permissions: read and write on own/, read only on read/, write only on write/. */
-class Cast {
+class Users {
   readonly target: Target;
-  readonly nobody: AuthClient;
+  readonly anonymous: AuthClient;
   readonly root: AuthClient;
   readonly user: AuthClient;
   /** May read and write everything, and is not root. */
@@ -21,29 +21,29 @@ class Cast {
 
   private constructor(target: Target, root: AuthClient, user: AuthClient, worker: AuthClient) {
     this.target = target;
-    this.nobody = new AuthClient(target.client);
+    this.anonymous = new AuthClient(target.client);
     this.root = root;
     this.user = user;
     this.worker = worker;
   }
 
-  static async gather(target: Target): Promise<Cast> {
-    const nobody = new AuthClient(target.client);
-    await nobody.addUser('root', 'toor');
-    await nobody.give('root', 'root');
-    await nobody.addUser('user', 'secret');
-    await nobody.give(
+  static async gather(target: Target): Promise<Users> {
+    const anonymous = new AuthClient(target.client);
+    await anonymous.addUser('root', 'toor');
+    await anonymous.give('root', 'root');
+    await anonymous.addUser('user', 'secret');
+    await anonymous.give(
       'user',
       'role',
       { permType: 'READWRITE', key: 'own/', range_end: 'own0' },
       { permType: 'READ', key: 'read/', range_end: 'read0' },
       { permType: 'WRITE', key: 'write/', range_end: 'write0' },
     );
-    await nobody.addUser('worker', 'work');
-    await nobody.give('worker', 'all', { permType: 'READWRITE', key: '\0', range_end: OPEN_END });
-    await nobody.call('AuthEnable');
-    const root = await nobody.login('root', 'toor');
-    return new Cast(target, root, await nobody.login('user', 'secret'), await nobody.login('worker', 'work'));
+    await anonymous.addUser('worker', 'work');
+    await anonymous.give('worker', 'all', { permType: 'READWRITE', key: '\0', range_end: OPEN_END });
+    await anonymous.call('AuthEnable');
+    const root = await anonymous.login('root', 'toor');
+    return new Users(target, root, await anonymous.login('user', 'secret'), await anonymous.login('worker', 'work'));
   }
 
   get client(): RawClient {
@@ -86,14 +86,14 @@ async function first<T>(stream: { next(): Promise<T>; cancel(): void }): Promise
 describeTargets(
   'with authentication on',
   (target) => {
-    let cast: Cast;
+    let users: Users;
     /** Leases with a key that the user may write, with a key that the user may not access, and without keys. */
     const leases = { own: 0n, alien: 0n, bare: 0n };
 
     beforeEach(async () => {
-      if (cast !== undefined) return;
-      cast = await Cast.gather(target());
-      const { client, root } = cast;
+      if (users !== undefined) return;
+      users = await Users.gather(target());
+      const { client, root } = users;
       for (const name of ['own', 'alien', 'bare'] as const) {
         leases[name] = (await client.leaseGrant({ TTL: 600 }, root.options)).ID;
       }
@@ -157,9 +157,9 @@ describeTargets(
     ];
 
     it.each(administration)('%s is refused for every caller except root', async (_, call, asRoot) => {
-      const { client, nobody, user, worker, root } = cast;
+      const { client, anonymous, user, worker, root } = users;
       const stranger = { metadata: { token: 'made.1' } };
-      expect(await outcome(call(client, nobody.options))).toBe(EMPTY_NAME);
+      expect(await outcome(call(client, anonymous.options))).toBe(EMPTY_NAME);
       expect(await outcome(call(client, stranger))).toBe(BAD_TOKEN);
       expect(await outcome(call(client, user.options))).toBe(DENIED);
       expect(await outcome(call(client, worker.options))).toBe(DENIED);
@@ -172,7 +172,11 @@ describeTargets(
       ['MemberList', (client, options) => client.memberList({}, options)],
       ['MemberList, linearizable', (client, options) => client.memberList({ linearizable: true }, options)],
       ['Alarm, asking', unary('Maintenance', 'Alarm', { action: 'GET' })],
-      ['LeaseRevoke of an unknown lease', (client, options) => client.leaseRevoke(5n, options), 'requested lease not found'],
+      [
+        'LeaseRevoke of an unknown lease',
+        (client, options) => client.leaseRevoke(5n, options),
+        'requested lease not found',
+      ],
       ['TimeToLive', (client, options) => client.leaseTimeToLive({ ID: leases.alien }, options)],
       ['TimeToLive of an unknown lease', (client, options) => client.leaseTimeToLive({ ID: 5n, keys: true }, options)],
       [
@@ -188,7 +192,11 @@ describeTargets(
       ['KeepAlive of a lease without keys', keepAlive(() => leases.bare)],
       ['KeepAlive of a lease with permitted keys', keepAlive(() => leases.own)],
       ['KeepAlive of a lease with forbidden keys', keepAlive(() => leases.alien), DENIED],
-      ['LeaseRevoke of a lease with forbidden keys', (client, options) => client.leaseRevoke(leases.alien, options), DENIED],
+      [
+        'LeaseRevoke of a lease with forbidden keys',
+        (client, options) => client.leaseRevoke(leases.alien, options),
+        DENIED,
+      ],
       ['LeaseLeases while a lease has forbidden keys', (client, options) => client.leaseLeases(options), DENIED],
       ['UserGet of the caller', unary('Auth', 'UserGet', { name: 'user' })],
       ['UserGet of an unknown user', unary('Auth', 'UserGet', { name: 'none' }), DENIED],
@@ -198,18 +206,18 @@ describeTargets(
 
     for (const [what, call, asUser = 'OK'] of forUsers) {
       it(`${what} requires a valid token, and returns "${asUser}" to a non-root user`, async () => {
-        const { client, nobody, user } = cast;
-        expect(await outcome(call(client, nobody.options))).toBe(EMPTY_NAME);
+        const { client, anonymous, user } = users;
+        expect(await outcome(call(client, anonymous.options))).toBe(EMPTY_NAME);
         expect(await outcome(call(client, { metadata: { token: 'made' } }))).toBe(BAD_TOKEN);
         expect(await outcome(call(client, user.options))).toBe(asUser);
       });
     }
 
     it('AuthStatus needs no token since 3.7 and root before, and always rejects an invalid token', async () => {
-      const { client, nobody, user, root } = cast;
+      const { client, anonymous, user, root } = users;
       const ask = unary('Auth', 'AuthStatus', {});
       const isOpen = target().atLeast('3.7');
-      expect(await outcome(ask(client, nobody.options))).toBe(isOpen ? 'OK' : EMPTY_NAME);
+      expect(await outcome(ask(client, anonymous.options))).toBe(isOpen ? 'OK' : EMPTY_NAME);
       expect(await outcome(ask(client, user.options))).toBe(isOpen ? 'OK' : DENIED);
       expect(await outcome(ask(client, root.options))).toBe('OK');
       expect(await outcome(ask(client, { metadata: { token: 'made.1' } }))).toBe(BAD_TOKEN);
@@ -222,29 +230,52 @@ describeTargets(
     });
 
     it('Status requires an authenticated user, and root up to 3.5', async () => {
-      const { client, nobody, user, root } = cast;
-      expect(await outcome(client.status(nobody.options))).toBe(EMPTY_NAME);
+      const { client, anonymous, user, root } = users;
+      expect(await outcome(client.status(anonymous.options))).toBe(EMPTY_NAME);
       expect(await outcome(client.status(user.options))).toBe(target().atLeast('3.6') ? 'OK' : DENIED);
       expect(await outcome(client.status(root.options))).toBe('OK');
     });
 
     const onKeys: readonly (readonly [string, Call, string?])[] = [
       ['a Range over exactly the permitted prefix', (c, o) => c.range({ key: 'own/', range_end: 'own0' }, o)],
-      ['a Range that ends beyond the permitted prefix', (c, o) => c.range({ key: 'own/', range_end: 'own1' }, o), DENIED],
-      ['an open-ended Range from the permitted prefix', (c, o) => c.range({ key: 'own/', range_end: OPEN_END }, o), DENIED],
+      [
+        'a Range that ends beyond the permitted prefix',
+        (c, o) => c.range({ key: 'own/', range_end: 'own1' }, o),
+        DENIED,
+      ],
+      [
+        'an open-ended Range from the permitted prefix',
+        (c, o) => c.range({ key: 'own/', range_end: OPEN_END }, o),
+        DENIED,
+      ],
       ['a serializable Range of a forbidden key', (c, o) => c.range({ key: 'alien/a', serializable: true }, o), DENIED],
       ['an empty Range inside the permitted prefix', (c, o) => c.range({ key: 'own/b', range_end: 'own/a' }, o)],
-      ['an empty Range whose range_end is outside the permitted prefix', (c, o) => c.range({ key: 'own/b', range_end: 'a' }, o)],
-      ['an empty Range whose key is outside the permitted prefix', (c, o) => c.range({ key: 'z', range_end: 'own/a' }, o), DENIED],
+      [
+        'an empty Range whose range_end is outside the permitted prefix',
+        (c, o) => c.range({ key: 'own/b', range_end: 'a' }, o),
+      ],
+      [
+        'an empty Range whose key is outside the permitted prefix',
+        (c, o) => c.range({ key: 'z', range_end: 'own/a' }, o),
+        DENIED,
+      ],
       ['a Put of a write-only key', (c, o) => c.put({ key: 'write/a' }, o)],
       ['a Put with prev_kv of a write-only key', (c, o) => c.put({ key: 'write/a', prev_kv: true }, o), DENIED],
       ['a Put with ignore_value of a write-only key', (c, o) => c.put({ key: 'write/a', ignore_value: true }, o)],
       ['a Put on a lease with permitted keys', (c, o) => c.put({ key: 'own/a', lease: leases.own }, o)],
       ['a Put on a lease with forbidden keys', (c, o) => c.put({ key: 'own/a', lease: leases.alien }, o), DENIED],
       ['a DeleteRange of write-only keys', (c, o) => c.deleteRange({ key: 'write/', range_end: 'write0' }, o)],
-      ['a DeleteRange with prev_kv of a write-only key', (c, o) => c.deleteRange({ key: 'write/a', prev_kv: true }, o), DENIED],
+      [
+        'a DeleteRange with prev_kv of a write-only key',
+        (c, o) => c.deleteRange({ key: 'write/a', prev_kv: true }, o),
+        DENIED,
+      ],
       ['a read-only Txn on a readable key', (c, o) => c.txn({ success: [{ request_range: { key: 'read/a' } }] }, o)],
-      ['a read-only Txn on a forbidden key', (c, o) => c.txn({ success: [{ request_range: { key: 'alien/a' } }] }, o), DENIED],
+      [
+        'a read-only Txn on a forbidden key',
+        (c, o) => c.txn({ success: [{ request_range: { key: 'alien/a' } }] }, o),
+        DENIED,
+      ],
       [
         'a read-only Txn that compares a forbidden key',
         (c, o) => c.txn({ compare: [{ key: 'alien/a' }], success: [{ request_range: { key: 'read/a' } }] }, o),
@@ -256,8 +287,16 @@ describeTargets(
         (c, o) => c.txn({ success: [put('own/a')], failure: [put('read/a')] }, o),
         DENIED,
       ],
-      ['a Txn that puts a write-only key with prev_kv', (c, o) => c.txn({ success: [put('write/a', { prev_kv: true })] }, o), DENIED],
-      ['a Txn that puts on a lease with forbidden keys', (c, o) => c.txn({ success: [put('own/a', { lease: leases.alien })] }, o), DENIED],
+      [
+        'a Txn that puts a write-only key with prev_kv',
+        (c, o) => c.txn({ success: [put('write/a', { prev_kv: true })] }, o),
+        DENIED,
+      ],
+      [
+        'a Txn that puts on a lease with forbidden keys',
+        (c, o) => c.txn({ success: [put('own/a', { lease: leases.alien })] }, o),
+        DENIED,
+      ],
       [
         'a nested Txn that deletes a write-only key with prev_kv',
         (c, o) => {
@@ -275,19 +314,19 @@ describeTargets(
 
     for (const [what, call, asUser = 'OK'] of onKeys) {
       it(`${what} returns "${asUser}" to a user with limited key permissions`, async () => {
-        const { client, nobody, user, worker } = cast;
-        expect(await outcome(call(client, nobody.options))).toBe(EMPTY_NAME);
+        const { client, anonymous, user, worker } = users;
+        expect(await outcome(call(client, anonymous.options))).toBe(EMPTY_NAME);
         expect(await outcome(call(client, user.options))).toBe(asUser);
         expect(await outcome(call(client, worker.options))).toBe('OK');
       });
     }
 
     it('an empty Txn is allowed without a token', async () => {
-      expect(await outcome(cast.client.txn({}, cast.nobody.options))).toBe('OK');
+      expect(await outcome(users.client.txn({}, users.anonymous.options))).toBe('OK');
     });
 
     it('a refused watch reports the auth error in cancel_reason, and the stream stays open', async () => {
-      const { client, user, nobody } = cast;
+      const { client, user, anonymous } = users;
       const reasonFor = async (options: CallOptions): Promise<string> => {
         const stream = client.watch(options);
         stream.send({ create_request: { key: 'alien/a' } });
@@ -295,7 +334,7 @@ describeTargets(
       };
       const reason = (code: string, message: string): string =>
         `rpc error: code = ${code} desc = etcdserver: ${message}`;
-      expect(await reasonFor(nobody.options)).toBe(reason('InvalidArgument', EMPTY_NAME));
+      expect(await reasonFor(anonymous.options)).toBe(reason('InvalidArgument', EMPTY_NAME));
       expect(await reasonFor({ metadata: { token: 'made.1' } })).toBe(reason('Unauthenticated', BAD_TOKEN));
       expect(await reasonFor(user.options)).toBe(reason('PermissionDenied', DENIED));
       const stream = client.watch(user.options);
@@ -309,7 +348,7 @@ describeTargets(
     });
 
     it('accepts a token in the `token` or `authorization` header, and prefers `token`', async () => {
-      const { client, user } = cast;
+      const { client, user } = users;
       const token = user.options.metadata?.['token'] ?? '';
       expect(token).toMatch(/^[a-zA-Z]{16}\.\d+$/);
       const range = (metadata: Record<string, string>): Promise<unknown> =>
@@ -324,7 +363,7 @@ describeTargets(
     it('a request whose token names a future Raft index blocks until its deadline', async () => {
       const far = { metadata: { token: 'abcdefghijklmnop.999999' }, timeoutMs: 300 };
       const askedMs = performance.now();
-      const error: unknown = await cast.client.range({ key: 'own/a' }, far).catch((reason: unknown) => reason);
+      const error: unknown = await users.client.range({ key: 'own/a' }, far).catch((reason: unknown) => reason);
       expect(performance.now() - askedMs).toBeGreaterThan(250);
       // The client or the server may notice the deadline first. A server whose wait is cancelled reports an invalid
       // token.
@@ -333,26 +372,26 @@ describeTargets(
 
     it('UserAdd refuses a password longer than 72 bytes before it validates the user name', async () => {
       const long = 'bcrypt: password length exceeds 72 bytes';
-      await expectStatus(cast.root.addUser('', 'x'.repeat(73)), Status.Unknown, long);
-      await expectStatus(cast.root.addUser('long', 'é'.repeat(37)), Status.Unknown, long);
-      await cast.root.addUser('long', 'é'.repeat(36));
-      await cast.nobody.login('long', 'é'.repeat(36));
-      await expectError(cast.nobody.login('long', 'é'.repeat(35)), 'AuthFailed');
+      await expectStatus(users.root.addUser('', 'x'.repeat(73)), Status.Unknown, long);
+      await expectStatus(users.root.addUser('long', 'é'.repeat(37)), Status.Unknown, long);
+      await users.root.addUser('long', 'é'.repeat(36));
+      await users.anonymous.login('long', 'é'.repeat(36));
+      await expectError(users.anonymous.login('long', 'é'.repeat(35)), 'AuthFailed');
     });
 
     it('a user created with an empty password can log in, but not after the password is changed to empty', async () => {
-      await cast.root.addUser('blank', '');
-      await cast.nobody.login('blank', '');
-      await expectError(cast.nobody.login('blank', 'x'), 'AuthFailed');
-      await cast.root.call('UserChangePassword', { name: 'blank', password: '' });
-      await expectError(cast.nobody.login('blank', ''), 'AuthFailed');
+      await users.root.addUser('blank', '');
+      await users.anonymous.login('blank', '');
+      await expectError(users.anonymous.login('blank', 'x'), 'AuthFailed');
+      await users.root.call('UserChangePassword', { name: 'blank', password: '' });
+      await expectError(users.anonymous.login('blank', ''), 'AuthFailed');
     });
 
     it('granting and revoking permissions takes effect immediately for an existing token', async () => {
-      const { client, root, nobody } = cast;
+      const { client, root, anonymous } = users;
       await root.addUser('temp', 'x');
       await root.call('RoleAdd', { name: 'temp' });
-      const temp = await nobody.login('temp', 'x');
+      const temp = await anonymous.login('temp', 'x');
       const range = (): Promise<string> => outcome(client.range({ key: 'temp/a' }, temp.options));
       expect(await range()).toBe(DENIED);
       await root.call('UserGrantRole', { user: 'temp', role: 'temp' });
@@ -370,7 +409,7 @@ describeTargets(
     });
 
     it('allows a Range that spans adjacent permissions from several roles, but not one that spans a gap', async () => {
-      const { client, root, nobody } = cast;
+      const { client, root, anonymous } = users;
       await root.addUser('patch', 'x');
       const pieces = [
         ['patch-1', 'p1', 'p3'],
@@ -378,7 +417,7 @@ describeTargets(
         ['patch-3', 'p6', 'p7'],
       ] as const;
       for (const [role, key, range_end] of pieces) await root.give('patch', role, { permType: 'READ', key, range_end });
-      const { options } = await nobody.login('patch', 'x');
+      const { options } = await anonymous.login('patch', 'x');
       expect(await outcome(client.range({ key: 'p1', range_end: 'p5' }, options))).toBe('OK');
       expect(await outcome(client.range({ key: 'p2', range_end: 'p4' }, options))).toBe('OK');
       expect(await outcome(client.range({ key: 'p1', range_end: 'p6' }, options))).toBe(DENIED);

@@ -90,33 +90,33 @@ describeTargets('users and roles', (target) => {
 });
 
 describeTargets('authentication', (target) => {
-  const nobody = (): AuthClient => new AuthClient(target().client);
+  const anonymous = (): AuthClient => new AuthClient(target().client);
   let root: AuthClient;
   let user: AuthClient;
 
   beforeEach(async () => {
     if (user !== undefined) return;
-    await nobody().addUser('root', 'toor');
-    await nobody().give('root', 'root');
-    await nobody().addUser('user', 'secret');
-    await nobody().give(
+    await anonymous().addUser('root', 'toor');
+    await anonymous().give('root', 'root');
+    await anonymous().addUser('user', 'secret');
+    await anonymous().give(
       'user',
       'role',
       { permType: 'READWRITE', key: 'own/', range_end: 'own0' },
       { permType: 'READ', key: 'read/', range_end: 'read0' },
       { permType: 'WRITE', key: 'write/', range_end: 'write0' },
     );
-    await nobody().call('AuthEnable');
-    await nobody()
+    await anonymous().call('AuthEnable');
+    await anonymous()
       .call('AuthEnable')
       .catch(() => {});
-    root = await nobody().login('root', 'toor');
-    user = await nobody().login('user', 'secret');
+    root = await anonymous().login('root', 'toor');
+    user = await anonymous().login('user', 'secret');
   });
 
   it('rejects a wrong password and an unknown user', async () => {
-    await expectError(nobody().login('user', 'wrong'), 'AuthFailed');
-    await expectError(nobody().login('unknown', 'secret'), 'AuthFailed');
+    await expectError(anonymous().login('user', 'wrong'), 'AuthFailed');
+    await expectError(anonymous().login('unknown', 'secret'), 'AuthFailed');
   });
 
   it('rejects requests without a token or with an invalid token', async () => {
@@ -224,7 +224,7 @@ describeTargets('authentication', (target) => {
   it('rejects a password login for a user created without a password', async () => {
     await root.addUser('bare', '', { options: { no_password: true } });
     await expectStatus(
-      nobody().login('bare', 'x'),
+      anonymous().login('bare', 'x'),
       Status.Unknown,
       'auth: authentication failed, password was given for no password user',
     );
@@ -232,16 +232,16 @@ describeTargets('authentication', (target) => {
 
   it("invalidates a user's tokens when the password changes", async () => {
     await root.addUser('changing', 'old');
-    const before = await nobody().login('changing', 'old');
+    const before = await anonymous().login('changing', 'old');
     await root.call('UserChangePassword', { name: 'changing', password: 'new' });
     await expectError(target().client.range({ key: 'x' }, before.options), 'InvalidAuthToken');
-    await expectError(nobody().login('changing', 'old'), 'AuthFailed');
-    await nobody().login('changing', 'new');
+    await expectError(anonymous().login('changing', 'old'), 'AuthFailed');
+    await anonymous().login('changing', 'new');
   });
 
   it('can be disabled by root', async () => {
     await root.call('AuthDisable');
     await target().client.put({ key: 'free' });
-    expect(await nobody().call('AuthStatus')).toMatchObject({ enabled: false });
+    expect(await anonymous().call('AuthStatus')).toMatchObject({ enabled: false });
   });
 });

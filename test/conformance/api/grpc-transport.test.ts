@@ -26,7 +26,7 @@ const WATCH = '/etcdserverpb.Watch/Watch';
 const RANGE_A = Buffer.from([0x0a, 1, 0x61]);
 const WATCH_A = Buffer.from([0x0a, 3, 0x0a, 1, 0x61]);
 
-interface Answer {
+interface CallResult {
   readonly http: string | undefined;
   readonly code: string | undefined;
   readonly message: string | undefined;
@@ -52,12 +52,12 @@ function request(path: string, changes: Changes): Buffer {
 }
 
 /** Makes a call on a new connection. */
-async function call(target: TargetGetter, path: string, changes: Changes, body: Uint8Array): Promise<Answer> {
+async function call(target: TargetGetter, path: string, changes: Changes, body: Uint8Array): Promise<CallResult> {
   const client = await FrameClient.connect(target().server.clientPort);
   try {
     client.send(headers(1, request(path, changes)), data(1, body));
     await client.find((frame) => frame.streamId === 1 && (isEnd(frame) || isReset(frame)));
-    return answerIn(client.frames);
+    return resultOf(client.frames);
   } finally {
     client.socket.destroy();
   }
@@ -66,7 +66,7 @@ async function call(target: TargetGetter, path: string, changes: Changes, body: 
 const isEnd = ({ type, flags }: Frame): boolean => type <= T.Headers && (flags & F.EndStream) !== 0;
 const isReset = ({ type, payload }: Frame): boolean => type === T.RstStream && payload.readUInt32BE() !== E.NoError;
 
-function answerIn(frames: readonly Frame[]): Answer {
+function resultOf(frames: readonly Frame[]): CallResult {
   const decoder = new HpackDecoder();
   const blocks = frames
     .filter(({ type }) => type === T.Headers)
@@ -83,12 +83,17 @@ function answerIn(frames: readonly Frame[]): Answer {
   };
 }
 
-const refused = (http: string, code: string, text: string): Answer => ({ http, code, message: text, reset: undefined });
-const OK: Answer = { http: '200', code: '0', message: undefined, reset: undefined };
-const RESET: Answer = { http: undefined, code: undefined, message: undefined, reset: E.Protocol };
+const refused = (http: string, code: string, text: string): CallResult => ({
+  http,
+  code,
+  message: text,
+  reset: undefined,
+});
+const OK: CallResult = { http: '200', code: '0', message: undefined, reset: undefined };
+const RESET: CallResult = { http: undefined, code: undefined, message: undefined, reset: E.Protocol };
 
 describeTargets('a gRPC request', (target) => {
-  const range = (changes: Changes, body: Uint8Array = message(RANGE_A)): Promise<Answer> =>
+  const range = (changes: Changes, body: Uint8Array = message(RANGE_A)): Promise<CallResult> =>
     call(target, RANGE, changes, body);
 
   test.each([
@@ -125,9 +130,12 @@ describeTargets('a gRPC request', (target) => {
     expect(await range({ 'grpc-timeout': timeout })).toEqual(OK);
   });
 
-  test.each(['application/grpc+proto', 'application/grpc;charset=utf-8'])('with content-type %s is served', async (type) => {
-    expect(await range({ 'content-type': type })).toEqual(OK);
-  });
+  test.each(['application/grpc+proto', 'application/grpc;charset=utf-8'])(
+    'with content-type %s is served',
+    async (type) => {
+      expect(await range({ 'content-type': type })).toEqual(OK);
+    },
+  );
 
   test.each(['application/grpcx', 'APPLICATION/GRPC', 'application/json', undefined])(
     'with content-type %s is rejected with HTTP 415',
@@ -150,7 +158,7 @@ describeTargets('a gRPC request', (target) => {
     return out;
   }
 
-  test.each<[string, Changes, Uint8Array, Answer]>([
+  test.each<[string, Changes, Uint8Array, CallResult]>([
     ['is', gzip, flagged(gzipSync(RANGE_A)), OK],
     ['is uncompressed under grpc-encoding gzip is served', gzip, message(RANGE_A), OK],
     [
@@ -189,8 +197,8 @@ describeTargets('a gRPC request', (target) => {
       flagged(RANGE_A, 2),
       refused('200', '13', 'grpc: received unexpected payload format 2'),
     ],
-  ])('whose message %s', async (_how, changes, body, answer) => {
-    expect(await range(changes, body)).toEqual(answer);
+  ])('whose message %s', async (_how, changes, body, response) => {
+    expect(await range(changes, body)).toEqual(response);
   });
 
   test('that decompresses to more than the size limit is rejected', async () => {
@@ -214,8 +222,8 @@ describeTargets('a gRPC request', (target) => {
   });
 
   test('without :authority is served, except by etcd 3.6 and later', async () => {
-    const answer = refused('400', '13', 'no host or :authority header present');
-    expect(await range({ ':authority': undefined })).toEqual(target().isEtcdSince('3.6') ? answer : OK);
+    const response = refused('400', '13', 'no host or :authority header present');
+    expect(await range({ ':authority': undefined })).toEqual(target().isEtcdSince('3.6') ? response : OK);
   });
 
   test.each([
@@ -286,7 +294,7 @@ describeTargets(
     });
 
     /** Acknowledges the server's pings, so that the test observes only the effect of the client's pings. */
-    function answerPings(client: FrameClient): () => void {
+    function acknowledgePings(client: FrameClient): () => void {
       let seen = 0;
       const timer = setInterval(() => {
         for (; seen < client.frames.length; seen++) {
@@ -300,7 +308,7 @@ describeTargets(
     describe('that pings too often', () => {
       test.concurrent.each(['without', 'with'])('%s open streams receives GOAWAY too_many_pings', async (how) => {
         const client = await connect();
-        const stop = answerPings(client);
+        const stop = acknowledgePings(client);
         if (how === 'with') openWatch(client, 1);
         for (let i = 0; i < 40 && goaways(client).length === 0; i++) {
           client.send(PING);
@@ -316,7 +324,7 @@ describeTargets(
 
     test.concurrent('that has an open stream and pings at the allowed rate stays open', async () => {
       const client = await connect();
-      const stop = answerPings(client);
+      const stop = acknowledgePings(client);
       openWatch(client, 1);
       for (let i = 0; i < 4; i++) {
         await sleep(1200);
@@ -331,7 +339,7 @@ describeTargets(
 
     test('receives a graceful GOAWAY and is closed when the server stops', async () => {
       const client = await connect();
-      const stop = answerPings(client);
+      const stop = acknowledgePings(client);
       openWatch(client, 1);
       await client.find(({ type, streamId }) => type === T.Data && streamId === 1);
       target().server.signal('SIGTERM');

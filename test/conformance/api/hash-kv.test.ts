@@ -31,15 +31,15 @@ class Both {
 
   async expectEqual(revision = 0): Promise<void> {
     const { client } = this.#target();
-    const answer = await client.hashKv(revision);
+    const response = await client.hashKv(revision);
     const { hash, compactRevision } = this.model.hashKv(revision);
-    expect({ revision, hash: answer.hash, compacted: answer.compact_revision }).toEqual({
+    expect({ revision, hash: response.hash, compacted: response.compact_revision }).toEqual({
       revision,
       hash,
       compacted: BigInt(compactRevision),
     });
-    expect(answer.header.revision).toBe(BigInt(this.model.revision));
-    if (this.#target().atLeast('3.6')) expect(answer.hash_revision).toBe(BigInt(revision || this.model.revision));
+    expect(response.header.revision).toBe(BigInt(this.model.revision));
+    if (this.#target().atLeast('3.6')) expect(response.hash_revision).toBe(BigInt(revision || this.model.revision));
   }
 }
 

@@ -9,12 +9,12 @@ describeTargets('HTTP endpoints', (target) => {
     target().client.alarm({ action, memberID: target().memberId, alarm: type });
 
   it('/version returns the server and cluster versions', async () => {
-    const answer = await get('/version');
-    expect(answer.status).toBe(200);
-    expect(answer.headers['content-type']).toMatch(/^application\/json/);
+    const response = await get('/version');
+    expect(response.status).toBe(200);
+    expect(response.headers['content-type']).toMatch(/^application\/json/);
     const minor = target().version.replace(/\.\d+$/, '.0');
     const versions = { etcdserver: target().version, etcdcluster: minor };
-    expect(JSON.parse(answer.body)).toEqual(target().atLeast('3.6') ? { ...versions, storage: minor } : versions);
+    expect(JSON.parse(response.body)).toEqual(target().atLeast('3.6') ? { ...versions, storage: minor } : versions);
     expect((await get('/version', 'POST')).status).toBe(405);
   });
 
@@ -29,9 +29,9 @@ describeTargets('HTTP endpoints', (target) => {
       ['/v3/kv//range//', '/v3/kv/range/'],
     ] as const) {
       const page = `<a href="${location.replace('&', '&amp;')}">${words}</a>.\n\n`;
-      const answer = await get(path);
-      expect(answer, path).toMatchObject({ status, headers: { location } });
-      expect(answer.body).toBe(page);
+      const response = await get(path);
+      expect(response, path).toMatchObject({ status, headers: { location } });
+      expect(response.body).toBe(page);
       expect(await get(path, 'POST')).toMatchObject({ status, headers: { location }, body: '' });
     }
   });
@@ -43,11 +43,11 @@ describeTargets('HTTP endpoints', (target) => {
   });
 
   it('/health reports a healthy member with status 200', async () => {
-    const answer = await get('/health');
-    expect(answer.status).toBe(200);
-    expect(answer.headers['content-type']).toBe('text/plain; charset=utf-8');
-    expect(answer.body).toBe('{"health":"true","reason":""}');
-    expect(await get('/health?serializable=true')).toMatchObject({ status: 200, body: answer.body });
+    const response = await get('/health');
+    expect(response.status).toBe(200);
+    expect(response.headers['content-type']).toBe('text/plain; charset=utf-8');
+    expect(response.body).toBe('{"health":"true","reason":""}');
+    expect(await get('/health?serializable=true')).toMatchObject({ status: 200, body: response.body });
   });
 
   it('/health returns 405 for methods other than GET', async () => {
@@ -77,9 +77,9 @@ describeTargets('HTTP endpoints', (target) => {
 
   for (const [path, names] of Object.entries(checks)) {
     it(`${path} returns ok, and lists each check with ?verbose`, async () => {
-      const answer = await get(path);
-      expect(answer).toMatchObject({ status: 200, body: 'ok\n' });
-      expect(answer.headers['content-type']).toMatch(/^text\/plain/);
+      const response = await get(path);
+      expect(response).toMatchObject({ status: 200, body: 'ok\n' });
+      expect(response.headers['content-type']).toMatch(/^text\/plain/);
       for (const query of ['?verbose', '?verbose=1']) {
         const lines = (await get(path + query)).body.split('\n');
         expect(lines.slice(-2)).toEqual(['ok', '']);
@@ -105,10 +105,10 @@ describeTargets('HTTP endpoints', (target) => {
 
   it('a CORRUPT alarm fails /readyz, which lists each check, but not /livez', async () => {
     await alarm('ACTIVATE', 'CORRUPT');
-    const answer = await get('/readyz');
-    expect(answer.status).toBe(503);
-    expect(answer.body.split('\n')).toContain('[-]data_corruption failed: alarm activated: CORRUPT');
-    expect(answer.body.split('\n')).toContain('[+]serializable_read ok');
+    const response = await get('/readyz');
+    expect(response.status).toBe(503);
+    expect(response.body.split('\n')).toContain('[-]data_corruption failed: alarm activated: CORRUPT');
+    expect(response.body.split('\n')).toContain('[+]serializable_read ok');
     expect((await get('/readyz/data_corruption')).status).toBe(503);
     expect(await get('/readyz/linearizable_read')).toMatchObject({ status: 200 });
     expect(await get('/readyz?exclude=data_corruption')).toMatchObject({ status: 200, body: 'ok\n' });
@@ -119,10 +119,10 @@ describeTargets('HTTP endpoints', (target) => {
 
   it('/metrics exposes the families that alerts and dashboards use, in Prometheus text format', async () => {
     await target().client.put({ key: 'metric', value: 'v' });
-    const answer = await get('/metrics');
-    expect(answer.status).toBe(200);
-    expect(answer.headers['content-type']).toMatch(/^text\/plain/);
-    const families = new Set([...answer.body.matchAll(/^# TYPE (\S+) /gm)].map((match) => match[1]));
+    const response = await get('/metrics');
+    expect(response.status).toBe(200);
+    expect(response.headers['content-type']).toMatch(/^text\/plain/);
+    const families = new Set([...response.body.matchAll(/^# TYPE (\S+) /gm)].map((match) => match[1]));
     const expected = `etcd_server_has_leader etcd_server_is_leader etcd_server_leader_changes_seen_total
       etcd_server_proposals_committed_total etcd_server_proposals_applied_total etcd_server_proposals_pending
       etcd_server_proposals_failed_total etcd_server_slow_apply_total etcd_server_slow_read_indexes_total
@@ -170,14 +170,14 @@ describeTargets('HTTP endpoints', (target) => {
   });
 
   it('serves HTTP/1.1 and gRPC on one port at the same time', async () => {
-    const answers = await Promise.all([
-      ...Array.from({ length: 10 }, () => get('/health').then((answer) => answer.status)),
+    const responses = await Promise.all([
+      ...Array.from({ length: 10 }, () => get('/health').then((response) => response.status)),
       ...Array.from({ length: 10 }, (_, i) =>
         target()
           .client.put({ key: `mixed${i}` })
           .then(() => 200),
       ),
     ]);
-    expect(answers.every((status) => status === 200)).toBe(true);
+    expect(responses.every((status) => status === 200)).toBe(true);
   });
 });

@@ -77,9 +77,9 @@ describeTargets('lease', (target) => {
   });
 
   it('TimeToLive of an unknown lease returns TTL -1, not an error', async () => {
-    const answer = await target().client.leaseTimeToLive({ ID: 0xdead, keys: true });
-    expect(answer).toMatchObject({ ID: 0xdeadn, TTL: -1n, grantedTTL: 0n, keys: [] });
-    expect(answer.header.revision).toBeGreaterThan(0n);
+    const response = await target().client.leaseTimeToLive({ ID: 0xdead, keys: true });
+    expect(response).toMatchObject({ ID: 0xdeadn, TTL: -1n, grantedTTL: 0n, keys: [] });
+    expect(response.header.revision).toBeGreaterThan(0n);
   });
 
   it('LeaseLeases lists leases in expiry order and omits revoked ones', async () => {
@@ -160,8 +160,8 @@ describeTargets('lease keep-alive', (target) => {
     const second = await client.leaseGrant({ TTL: 40 });
     const stream = client.leaseKeepAlive();
     for (const ID of [first.ID, second.ID, first.ID]) stream.send({ ID });
-    const answers = [await stream.next(), await stream.next(), await stream.next()];
-    expect(answers.map(({ ID, TTL }) => [ID, TTL])).toEqual([
+    const responses = [await stream.next(), await stream.next(), await stream.next()];
+    expect(responses.map(({ ID, TTL }) => [ID, TTL])).toEqual([
       [first.ID, 30n],
       [second.ID, 40n],
       [first.ID, 30n],

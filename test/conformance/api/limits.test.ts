@@ -72,7 +72,7 @@ describeTargets('limits', (target) => {
     stream.cancel();
   });
 
-  it('accepts a token while authentication is off', async () => {
+  it('ignores an auth token while authentication is disabled', async () => {
     const { client } = target();
     const { header } = await client.put({ key: target().prefix() }, { metadata: { token: 'made.up' } });
     expect(header.revision).toBeGreaterThan(1n);
@@ -134,11 +134,11 @@ describeTargets('keep-alive enforcement', (target) => {
   ): Promise<{ code: number; text: string } | undefined> {
     return new Promise((resolve, reject) => {
       const session = connect(target().server.clientUrl);
-      const finish = (answer: { code: number; text: string } | undefined): void => {
+      const finish = (response: { code: number; text: string } | undefined): void => {
         clearInterval(pinging);
         clearTimeout(ending);
         session.destroy();
-        resolve(answer);
+        resolve(response);
       };
       const pinging = setInterval(() => {
         if (!session.closed && !session.destroyed) session.ping(() => {});

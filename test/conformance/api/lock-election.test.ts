@@ -24,7 +24,7 @@ describeTargets('lock service', (target) => {
     await unlock(key);
   });
 
-  it('grants a lease of 60 s when none is given', async () => {
+  it('Lock grants a lease of 60 s if the request names none', async () => {
     const { client } = target();
     const { key } = await lock(target().prefix());
     const { kvs } = await client.range({ key });
@@ -61,7 +61,7 @@ describeTargets('lock service', (target) => {
     expect(text((await second).key).startsWith(`${name}/`)).toBe(true);
   });
 
-  it('refuses an unknown lease and an empty key', async () => {
+  it('Lock refuses an unknown lease, and Unlock an empty key', async () => {
     await expectStatus(lock(target().prefix(), 0x7e57), Status.Unknown, 'etcdserver: requested lease not found');
     await expectStatus(unlock(new Uint8Array()), Status.Unknown, 'etcdserver: key is not provided');
   });
@@ -226,13 +226,13 @@ describeTargets(
       target().client.unary(service, method, request, user.options);
 
     it("enforce the caller's key permissions", async () => {
-      const nobody = new AuthClient(target().client);
-      await nobody.addUser('root', 'toor');
-      await nobody.give('root', 'root');
-      await nobody.addUser('user', 'secret');
-      await nobody.give('user', 'role', { permType: 'READWRITE', key: 'own/', range_end: 'own0' });
-      await nobody.call('AuthEnable');
-      const user = await nobody.login('user', 'secret');
+      const anonymous = new AuthClient(target().client);
+      await anonymous.addUser('root', 'toor');
+      await anonymous.give('root', 'root');
+      await anonymous.addUser('user', 'secret');
+      await anonymous.give('user', 'role', { permType: 'READWRITE', key: 'own/', range_end: 'own0' });
+      await anonymous.call('AuthEnable');
+      const user = await anonymous.login('user', 'secret');
       const lock = (who: AuthClient, name: string): Promise<{ key: Uint8Array }> =>
         as(who, 'v3lockpb.Lock', 'Lock', { name });
       const { key } = await lock(user, 'own/lock');
@@ -240,13 +240,13 @@ describeTargets(
       const denied = 'etcdserver: permission denied';
       await expectStatus(lock(user, 'other'), Status.Unknown, denied);
       await expectStatus(as(user, 'v3lockpb.Lock', 'Unlock', { key: 'other' }), Status.Unknown, denied);
-      await expectStatus(lock(nobody, 'own/lock'), Status.Unknown, 'etcdserver: user name is empty');
+      await expectStatus(lock(anonymous, 'own/lock'), Status.Unknown, 'etcdserver: user name is empty');
       const forged = new AuthClient(target().client, 'forged');
       await expectStatus(lock(forged, 'own/lock'), Status.Unknown, 'etcdserver: invalid auth token');
       const leader = (name: string): Promise<unknown> => as(user, 'v3electionpb.Election', 'Leader', { name });
       await expectStatus(leader('own/election'), Status.Unknown, 'election: no leader');
       await expectStatus(leader('other'), Status.Unknown, denied);
-      for (const who of [user, nobody, forged]) {
+      for (const who of [user, anonymous, forged]) {
         const observer = target().client.serverStream(
           'v3electionpb.Election',
           'Observe',

@@ -29,7 +29,7 @@ describeTargets('put', (target) => {
     expect(await get(key)).toMatchObject({ value: '2', create_revision: created, mod_revision: changed, version: 2n });
   });
 
-  it('starts again at version 1 after a delete', async () => {
+  it('a key that is deleted and created again restarts at version 1', async () => {
     const { client } = target();
     const key = target().prefix();
     await client.put({ key, value: '1' });

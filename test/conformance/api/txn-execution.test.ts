@@ -61,21 +61,21 @@ describeTargets('txn execution', (target) => {
     const { header, succeeded, responses } = await reading;
     await writing;
     const ranges = responses.map(({ response_range }) => response_range);
-    expect({ succeeded, answers: ranges.length }).toEqual({ succeeded: true, answers: 2 });
+    expect({ succeeded, replies: ranges.length }).toEqual({ succeeded: true, replies: 2 });
     const [first, second] = ranges;
     const past = { ...range, revision: header.revision };
-    for (const [answer, order] of [
+    for (const [response, order] of [
       [first, 'ASCEND'],
       [second, 'DESCEND'],
     ] as const) {
       const { kvs, count, more } = await client.range({ ...past, sort_order: order });
-      expect(answer?.header?.revision).toBe(header.revision);
-      expect({ count: answer?.count, more: answer?.more }).toEqual({ count, more });
-      expect(answer?.kvs.map(plainKv)).toEqual(kvs.map(plainKv));
+      expect(response?.header?.revision).toBe(header.revision);
+      expect({ count: response?.count, more: response?.more }).toEqual({ count, more });
+      expect(response?.kvs.map(plainKv)).toEqual(kvs.map(plainKv));
     }
   });
 
-  it('gives all its writes one revision', async () => {
+  it('all writes of one txn share a single revision', async () => {
     const { client } = target();
     const key = target().prefix();
     const { header } = await client.txn({ success: [put(`${key}b`, '1'), put(`${key}a`, '2'), put(`${key}c`, '3')] });

@@ -70,16 +70,16 @@ describeTargets('watch progress request', (target) => {
     }
     const { stream } = await openWatch(client, { key, start_revision: first });
     let last = first - 1n;
-    let answered = false;
+    let hasResponded = false;
     const asking = setInterval(() => stream.send(progress), 2);
-    while (!answered) {
+    while (!hasResponded) {
       const response = await stream.next();
       for (const event of response.events) {
         expect(event.kv.mod_revision).toBe(last + 1n);
         last = event.kv.mod_revision;
       }
       if (response.watch_id !== -1n) continue;
-      answered = true;
+      hasResponded = true;
       expect(last).toBe(response.header.revision);
     }
     clearInterval(asking);
@@ -100,14 +100,14 @@ describeTargets('watch progress request', (target) => {
       writing = false;
     });
     let promised = 0n;
-    let answers = 0;
+    let responses = 0;
     let events = 0;
     while (writing || events < 1250) {
       const response = await stream.next();
       if (response.watch_id === -1n) {
         expect(response.header.revision).toBeGreaterThanOrEqual(promised);
         promised = response.header.revision;
-        answers++;
+        responses++;
       }
       for (const event of response.events) {
         expect(event.kv.mod_revision).toBeGreaterThan(promised);
@@ -117,7 +117,7 @@ describeTargets('watch progress request', (target) => {
     clearInterval(asking);
     await written;
     expect(events).toBe(1250);
-    expect(answers).toBeGreaterThan(0);
+    expect(responses).toBeGreaterThan(0);
     stream.cancel();
   });
 });

@@ -51,7 +51,7 @@ function runAndKill(
 }
 
 /** Checks that all batches up to `reported` are complete, and returns the latest batch number. */
-function expectWhole(path: string, reported: number): number {
+function expectComplete(path: string, reported: number): number {
   const backend = openDatabase({ path });
   const index = readIndex(backend);
   expect(index).toBeGreaterThanOrEqual(reported);
@@ -85,7 +85,7 @@ test('kill -9 during commits loses no acknowledged batch and leaves no partial b
   let newest = 0;
   for (let round = 0; round < 5; round++) {
     const reported = await runAndKill(path, 1_000_000, 1 + random.below(60), random.below(5));
-    newest = expectWhole(path, reported ?? newest);
+    newest = expectComplete(path, reported ?? newest);
   }
   expect(newest).toBeGreaterThan(5);
 });
@@ -96,7 +96,7 @@ test('kill -9 during defragmentation loses no acknowledged batch and leaves no t
   let newest = 0;
   for (let round = 0; round < 5; round++) {
     const reported = await runAndKill(path, 3, 1 + random.below(30), random.below(8));
-    newest = expectWhole(path, reported ?? newest);
+    newest = expectComplete(path, reported ?? newest);
     expect(readdirSync(dir).sort()).toEqual(['data.mdb', 'data.mdb-lock']);
   }
 });

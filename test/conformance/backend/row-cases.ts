@@ -21,7 +21,7 @@ export function rowCases(subject: Subject): void {
     const value = (at: number): Uint8Array => new Uint8Array([0, 10, 40_000][at] ?? 0).fill(at + 1);
     await commit(subject(), (batch) => keys.forEach((key, at) => batch.put('rev', key, value(at))));
     withView(subject(), (view) => {
-      const lent = (key: Uint8Array): string | undefined => {
+      const visited = (key: Uint8Array): string | undefined => {
         let seen: string | undefined;
         const found = view.visit('rev', key, {
           take: (from, start, end) => void (seen = toHex(from.slice(start, end))),
@@ -29,8 +29,8 @@ export function rowCases(subject: Subject): void {
         expect(found).toBe(seen !== undefined);
         return seen;
       };
-      keys.forEach((key, at) => expect(lent(key)).toBe(toHex(value(at))));
-      for (const absent of [bytes('shor'), bytes('shortt'), longKey(5000, 2)]) expect(lent(absent)).toBeUndefined();
+      keys.forEach((key, at) => expect(visited(key)).toBe(toHex(value(at))));
+      for (const absent of [bytes('shor'), bytes('shortt'), longKey(5000, 2)]) expect(visited(absent)).toBeUndefined();
     });
   });
 

@@ -50,16 +50,17 @@ export function scan(view: BackendView, table: Table, from: Uint8Array = new Uin
   const rows: Rows = [];
   const cursor = view.cursor(table);
   for (let on = cursor.seek(from); on; on = cursor.next()) {
-    const value = toHex(lent(cursor));
-    checkLentKey(cursor, from);
+    const value = toHex(visitedValue(cursor));
+    checkVisitedKey(cursor, from);
     rows.push([toHex(cursor.key), toHex(cursor.value)]);
-    if (toHex(cursor.value) !== value) throw new Error(`row ${toHex(cursor.key)}: the zero-copy value ${value} differs from cursor.value`);
+    if (toHex(cursor.value) !== value)
+      throw new Error(`row ${toHex(cursor.key)}: the zero-copy value ${value} differs from cursor.value`);
   }
   return rows;
 }
 
 /** Checks that zero-copy access to the key, and comparison with it, agree with `cursor.key`. */
-function checkLentKey(cursor: Cursor, other: Uint8Array): void {
+function checkVisitedKey(cursor: Cursor, other: Uint8Array): void {
   let key: Uint8Array = other;
   cursor.visitKey({ take: (from, start, end) => (key = from.slice(start, end)) });
   const probes = [other, key, successor(key), key.subarray(0, -1)];
@@ -71,7 +72,7 @@ function checkLentKey(cursor: Cursor, other: Uint8Array): void {
 }
 
 /** A copy of the current row's value, read through the zero-copy visitor. */
-export function lent(cursor: Cursor): Uint8Array {
+export function visitedValue(cursor: Cursor): Uint8Array {
   let value: Uint8Array | undefined;
   cursor.visitValue({ take: (from, start, end) => (value = from.slice(start, end)) });
   return must(value, 'visited value');

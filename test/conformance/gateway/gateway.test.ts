@@ -28,17 +28,16 @@ describe.skipIf(reason !== undefined)('the JSON gateway returns the same respons
       body: '{"key":"AQ=="}',
     });
     isSpaced = body.includes('", "');
-    if (!isSpaced)
-      console.info('this etcd build prints JSON without spaces, so spaces are not compared');
+    if (!isSpaced) console.info('this etcd build prints JSON without spaces, so spaces are not compared');
   });
   afterAll(async () => {
     await Promise.all(targets.map((target) => target.stop()));
   });
 
   const onBoth = async <T>(ask: (target: Target) => Promise<T>): Promise<T> => {
-    const answers = await Promise.all(targets.map(ask));
-    expect(answers[1]).toEqual(answers[0]);
-    return answers[0] as T;
+    const responses = await Promise.all(targets.map(ask));
+    expect(responses[1]).toEqual(responses[0]);
+    return responses[0] as T;
   };
 
   const expectSame = (path: string, body: string | Buffer, how: Exchange = {}): Promise<string> =>
@@ -144,12 +143,12 @@ describe.skipIf(reason !== undefined)('the JSON gateway returns the same respons
     await expectSame('/v3/kv/range', '', { method: 'OPTIONS', headers: { Origin: 'http://b.example:80' } });
     await expectSame('/v3/kv/range', range, { headers: { Host: 'localhost:1' } });
     for (const { server } of targets) {
-      const answer = await http(`${server.clientUrl}/v3/kv/range`, {
+      const response = await http(`${server.clientUrl}/v3/kv/range`, {
         method: 'POST',
         headers: { Host: 'evil.example' },
       });
-      expect(answer.status).toBe(421);
-      expect(answer.body).toContain('--host-whitelist');
+      expect(response.status).toBe(421);
+      expect(response.body).toContain('--host-whitelist');
     }
   });
 
@@ -266,14 +265,14 @@ describe.skipIf(reason !== undefined)('the JSON gateway returns the same respons
       }),
     );
     for (const name of ['Authorization', 'Grpc-Metadata-Token']) {
-      const answers = await Promise.all(
+      const responses = await Promise.all(
         targets.map(async (target, i) => {
           const options = { method: 'POST', body: range, headers: { [name]: tokens[i] ?? '' } };
           return shown(target, await http(`${target.server.clientUrl}/v3/kv/range`, options));
         }),
       );
-      expect(answers[0]).toContain('"kvs"');
-      expect(answers[1]).toEqual(answers[0]);
+      expect(responses[0]).toContain('"kvs"');
+      expect(responses[1]).toEqual(responses[0]);
     }
   });
 });

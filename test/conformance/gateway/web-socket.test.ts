@@ -109,10 +109,10 @@ describeTargets(
 
     it('authenticates with a token in the Bearer subprotocol or in a cookie', async (context) => {
       target().requires(context, '3.6', 'the Bearer token prefix');
-      const nobody = new AuthClient(target().client);
-      await nobody.addUser('root', 'toor');
-      await nobody.give('root', 'root');
-      await nobody.call('AuthEnable');
+      const anonymous = new AuthClient(target().client);
+      await anonymous.addUser('root', 'toor');
+      await anonymous.give('root', 'root');
+      await anonymous.call('AuthEnable');
       const { token } = await target().client.unary<{ token: string }>('etcdserverpb.Auth', 'Authenticate', {
         name: 'root',
         password: 'toor',

@@ -8,29 +8,25 @@ import { KubeStore } from './kube-store.ts';
 describeTargets('kubernetes leases', (target) => {
   const store = (): KubeStore => new KubeStore(target().client);
 
-  it(
-    'a lease shared by many objects deletes all of them when it expires',
-    { timeout: 120_000 },
-    async () => {
-      const { client } = target();
-      const prefix = `/registry/${target().prefix()}events/`;
-      const count = 1000;
-      // Long enough to create all objects before the lease expires, even on a busy machine.
-      const lease = await client.leaseGrant({ TTL: 8 });
-      const { revision } = await store().list(prefix, 1);
-      const stream = await store().watch(prefix, revision);
-      const names = Array.from({ length: count }, (_, i) => `${prefix}e${String(i).padStart(4, '0')}`);
-      await Promise.all(names.map((name) => store().create(name, 'event', lease.ID)));
-      await takeEvents(stream, count, 60_000);
-      expect(await store().count(prefix)).toBe(BigInt(count));
-      const deleted = await takeEvents(stream, count, 60_000);
-      expect(deleted.map((event) => [event.type, text(event.kv.key)])).toEqual(names.map((name) => ['DELETE', name]));
-      expect(new Set(deleted.map((event) => event.kv.mod_revision)).size).toBe(1);
-      expect(deleted.every((event) => event.prev_kv?.lease === lease.ID)).toBe(true);
-      expect(await store().count(prefix)).toBe(0n);
-      stream.cancel();
-    },
-  );
+  it('a lease shared by many objects deletes all of them when it expires', { timeout: 120_000 }, async () => {
+    const { client } = target();
+    const prefix = `/registry/${target().prefix()}events/`;
+    const count = 1000;
+    // Long enough to create all objects before the lease expires, even on a busy machine.
+    const lease = await client.leaseGrant({ TTL: 8 });
+    const { revision } = await store().list(prefix, 1);
+    const stream = await store().watch(prefix, revision);
+    const names = Array.from({ length: count }, (_, i) => `${prefix}e${String(i).padStart(4, '0')}`);
+    await Promise.all(names.map((name) => store().create(name, 'event', lease.ID)));
+    await takeEvents(stream, count, 60_000);
+    expect(await store().count(prefix)).toBe(BigInt(count));
+    const deleted = await takeEvents(stream, count, 60_000);
+    expect(deleted.map((event) => [event.type, text(event.kv.key)])).toEqual(names.map((name) => ['DELETE', name]));
+    expect(new Set(deleted.map((event) => event.kv.mod_revision)).size).toBe(1);
+    expect(deleted.every((event) => event.prev_kv?.lease === lease.ID)).toBe(true);
+    expect(await store().count(prefix)).toBe(0n);
+    stream.cancel();
+  });
 
   it("an update moves an apiserver's masterleases key to a new lease", async () => {
     const { client } = target();

@@ -67,11 +67,11 @@ describeTargets('kubernetes objects', (target) => {
   it('exactly one of 50 concurrent updates at the same revision succeeds', async () => {
     const key = newKey();
     const first = (await store().create(key, 'v')).header.revision;
-    const answers = await Promise.all(Array.from({ length: 50 }, (_, i) => store().update(key, first, `w${i}`)));
-    const winners = answers.filter((answer) => answer.succeeded);
+    const responses = await Promise.all(Array.from({ length: 50 }, (_, i) => store().update(key, first, `w${i}`)));
+    const winners = responses.filter((response) => response.succeeded);
     expect(winners).toHaveLength(1);
     const winner = winners[0]?.header.revision;
-    for (const loser of answers.filter((answer) => !answer.succeeded)) {
+    for (const loser of responses.filter((response) => !response.succeeded)) {
       expect(loser.responses[0]?.response_range?.kvs[0]?.mod_revision).toBe(winner);
     }
   });

@@ -5,33 +5,33 @@ import { ObjectMissing, type ObjectStore } from '#adapters/backup/object-store.t
 import { bytesOf, call, chunksOf, textOf } from './objects.ts';
 
 /** An initially empty backup destination. Each call of `open` returns another store on the same destination. */
-export interface ObjectStorePlace {
+export interface Destination {
   open(): Promise<ObjectStore>;
   remove(): Promise<void>;
 }
 
-export function objectStoreSuite(name: string, makePlace: () => Promise<ObjectStorePlace>): void {
+export function objectStoreSuite(name: string, makeDestination: () => Promise<Destination>): void {
   describe(`object store: ${name}`, () => {
     const opened: ObjectStore[] = [];
-    const places: ObjectStorePlace[] = [];
-    const emptyPlace = async (): Promise<ObjectStorePlace> => {
-      const place = await makePlace();
+    const places: Destination[] = [];
+    const emptyDestination = async (): Promise<Destination> => {
+      const place = await makeDestination();
       places.push(place);
       return place;
     };
-    const openAt = async (place: ObjectStorePlace): Promise<ObjectStore> => {
+    const openAt = async (place: Destination): Promise<ObjectStore> => {
       const store = await place.open();
       opened.push(store);
       return store;
     };
-    const openNew = async (): Promise<ObjectStore> => openAt(await emptyPlace());
+    const openNew = async (): Promise<ObjectStore> => openAt(await emptyDestination());
     afterEach(async () => {
       for (const store of opened.splice(0)) await store.close();
       for (const place of places.splice(0)) await place.remove();
     });
 
     test('a written object can be read back, also through a second store instance', async () => {
-      const place = await emptyPlace();
+      const place = await emptyDestination();
       const store = await openAt(place);
       expect(await store.create('a/b', chunksOf('hello ', 'world'), call)).toBe(true);
       expect(await textOf(store, 'a/b')).toBe('hello world');

@@ -51,10 +51,10 @@ test('trusts an S3 server with a private CA only when that CA is configured', as
 });
 
 /** Records the access key of each request in the returned array. `respond` may replace the server's response. */
-function watchKeys(proxy: S3Proxy, answer: (body: string) => ProxyResponse | undefined = () => undefined): string[] {
+function watchKeys(proxy: S3Proxy, respond: (body: string) => ProxyResponse | undefined = () => undefined): string[] {
   const keys: string[] = [];
   proxy.handler = (passing) => {
-    const own = answer(passing.body.toString());
+    const own = respond(passing.body.toString());
     if (own !== undefined) return Promise.resolve(own);
     keys.push(/Credential=([^/]*)/.exec(passing.headers.authorization ?? '')?.[1] ?? '');
     return passing.forward();
@@ -62,50 +62,56 @@ function watchKeys(proxy: S3Proxy, answer: (body: string) => ProxyResponse | und
   return keys;
 }
 
-test.skipIf(checksSignatures)('S3 access keys rotated in the credentials file are picked up within minutes', async () => {
-  const proxy = await startProxy();
-  const keys = watchKeys(proxy);
-  const writeKey = (key: string): string =>
-    folder.write('credentials', `[default]\naws_access_key_id=${key}\naws_secret_access_key=secret\n`);
-  vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
-  vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
-  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', writeKey('old-key'));
-  const store = await open(newS3Url(proxy.port));
-  await namesIn(store);
-  writeKey('new-key');
-  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 60_000 });
-  await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'new-key']);
-  expect(keys[0]).toBe('old-key');
-});
+test.skipIf(checksSignatures)(
+  'S3 access keys rotated in the credentials file are picked up within minutes',
+  async () => {
+    const proxy = await startProxy();
+    const keys = watchKeys(proxy);
+    const writeKey = (key: string): string =>
+      folder.write('credentials', `[default]\naws_access_key_id=${key}\naws_secret_access_key=secret\n`);
+    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
+    vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', writeKey('old-key'));
+    const store = await open(newS3Url(proxy.port));
+    await namesIn(store);
+    writeKey('new-key');
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 60_000 });
+    await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'new-key']);
+    expect(keys[0]).toBe('old-key');
+  },
+);
 
-test.skipIf(checksSignatures)('exchanges a web identity token for role credentials, and renews them before they expire', async () => {
-  const proxy = await startProxy();
-  vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
-  vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
-  vi.stubEnv('AWS_ROLE_ARN', 'arn:aws:iam::123456789012:role/backup');
-  vi.stubEnv('AWS_WEB_IDENTITY_TOKEN_FILE', folder.write('token', 'token-1'));
-  vi.stubEnv('AWS_ENDPOINT_URL_STS', `http://127.0.0.1:${proxy.port}`);
-  const keys = watchKeys(proxy, (body) => {
-    const token = /WebIdentityToken=(token-\d)/.exec(body)?.[1];
-    return token === undefined ? undefined : keysFor(token);
-  });
-  const store = await open(newS3Url(proxy.port));
-  await namesIn(store);
-  folder.write('token', 'token-2');
-  // The client keeps using the expiring credentials while it requests new ones.
-  await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'key-for-token-2']);
-  expect(keys[0]).toBe('key-for-token-1');
-});
+test.skipIf(checksSignatures)(
+  'exchanges a web identity token for role credentials, and renews them before they expire',
+  async () => {
+    const proxy = await startProxy();
+    vi.stubEnv('AWS_ACCESS_KEY_ID', undefined);
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', undefined);
+    vi.stubEnv('AWS_ROLE_ARN', 'arn:aws:iam::123456789012:role/backup');
+    vi.stubEnv('AWS_WEB_IDENTITY_TOKEN_FILE', folder.write('token', 'token-1'));
+    vi.stubEnv('AWS_ENDPOINT_URL_STS', `http://127.0.0.1:${proxy.port}`);
+    const keys = watchKeys(proxy, (body) => {
+      const token = /WebIdentityToken=(token-\d)/.exec(body)?.[1];
+      return token === undefined ? undefined : keysFor(token);
+    });
+    const store = await open(newS3Url(proxy.port));
+    await namesIn(store);
+    folder.write('token', 'token-2');
+    // The client keeps using the expiring credentials while it requests new ones.
+    await expect.poll(async () => [await namesIn(store), keys.at(-1)]).toEqual([[], 'key-for-token-2']);
+    expect(keys[0]).toBe('key-for-token-1');
+  },
+);
 
 /** An AWS STS response. The credentials expire in four minutes, and renewal starts five minutes before expiry. */
 function keysFor(token: string): ProxyResponse {
   const keys = `<AccessKeyId>key-for-${token}</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>session</SessionToken>`;
   const expiration = new Date(Date.now() + 4 * 60_000).toISOString();
   const result = `<Credentials>${keys}<Expiration>${expiration}</Expiration></Credentials>`;
-  const answer = `<AssumeRoleWithWebIdentityResult>${result}</AssumeRoleWithWebIdentityResult>`;
+  const respond = `<AssumeRoleWithWebIdentityResult>${result}</AssumeRoleWithWebIdentityResult>`;
   return {
     status: 200,
     headers: { 'content-type': 'text/xml' },
-    body: `<AssumeRoleWithWebIdentityResponse>${answer}</AssumeRoleWithWebIdentityResponse>`,
+    body: `<AssumeRoleWithWebIdentityResponse>${respond}</AssumeRoleWithWebIdentityResponse>`,
   };
 }

@@ -49,7 +49,7 @@ afterEach(async () => {
   await proxy.stop();
 });
 
-async function becomeImpatient(): Promise<void> {
+async function useShortTimeout(): Promise<void> {
   await store.close();
   store = await s3StoreOpener(new URL(url), SILENCE_MS)();
 }
@@ -60,9 +60,9 @@ test('a small object is uploaded with a single PUT', async () => {
 });
 
 test('a write whose response is lost or late is retried and still reports success', async () => {
-  await becomeImpatient();
+  await useShortTimeout();
   for (const fault of [CUT, SILENCE] as const) {
-    proxy.handler = atFirst(isPut, async (passing) => {
+    proxy.handler = onFirstMatch(isPut, async (passing) => {
       await passing.forward();
       return fault;
     });
@@ -72,7 +72,7 @@ test('a write whose response is lost or late is retried and still reports succes
 });
 
 test('a retried write reports a conflict if another writer created the object meanwhile', async () => {
-  proxy.handler = atFirst(isPut, async () => {
+  proxy.handler = onFirstMatch(isPut, async () => {
     await store.create('x', chunksOf('theirs'), call);
     return CUT;
   });
@@ -82,7 +82,7 @@ test('a retried write reports a conflict if another writer created the object me
 
 test('a multipart upload succeeds although the response to its completion is lost', async () => {
   const bytes = randomBytes(2 * PART_BYTES);
-  proxy.handler = atFirst(isCompletion, async (passing) => {
+  proxy.handler = onFirstMatch(isCompletion, async (passing) => {
     await passing.forward();
     return CUT;
   });
@@ -91,7 +91,7 @@ test('a multipart upload succeeds although the response to its completion is los
 });
 
 test('a multipart upload that loses its name to another writer leaves no parts', async () => {
-  proxy.handler = atFirst(isCompletion, async (passing) => {
+  proxy.handler = onFirstMatch(isCompletion, async (passing) => {
     await store.create('x', chunksOf('theirs'), call);
     return passing.forward();
   });
@@ -133,11 +133,11 @@ test('a write is retried after 503 SlowDown', async () => {
 });
 
 test('requests to an unresponsive server time out, and succeed once it recovers', async () => {
-  await becomeImpatient();
+  await useShortTimeout();
   proxy.handler = () => Promise.resolve(SILENCE);
   await Promise.all([
-    expect(store.create('x', chunksOf('text'), call)).rejects.toThrow(`${placeOf(url)}/x: `),
-    expect(namesOf(store)).rejects.toThrow(placeOf(url)),
+    expect(store.create('x', chunksOf('text'), call)).rejects.toThrow(`${destinationOf(url)}/x: `),
+    expect(namesOf(store)).rejects.toThrow(destinationOf(url)),
   ]);
   proxy.handler = undefined;
   expect(await store.create('x', chunksOf('text'), call)).toBe(true);
@@ -171,7 +171,7 @@ test('requests fail with ECONNREFUSED while the server is down, and succeed afte
 });
 
 test('an interrupted or stalled download resumes at its offset', async () => {
-  await becomeImpatient();
+  await useShortTimeout();
   const bytes = randomBytes(3_000_000);
   await store.create('x', chunksOf(bytes), call);
   const faults: Partial<ProxyResponse>[] = [{ cutAfter: 1_000_000 }, { cutAfter: 0 }, { silentAfter: 500_000 }];
@@ -184,53 +184,63 @@ test('a download that is interrupted repeatedly fails instead of returning a tru
   await store.create('x', chunksOf(randomBytes(1000)), call);
   let cutAfter = 100;
   proxy.handler = async (passing) => {
-    const answer = { ...(await passing.forward()), cutAfter };
+    const response = { ...(await passing.forward()), cutAfter };
     cutAfter = 0;
-    return answer;
+    return response;
   };
-  await expect(bytesOf(store, 'x')).rejects.toThrow(`${placeOf(url)}/x: `);
+  await expect(bytesOf(store, 'x')).rejects.toThrow(`${destinationOf(url)}/x: `);
 });
 
 // This test changes the URL, which the signature covers.
-test.skipIf(checksSignatures)('a listing tolerates empty and repeated pages, and fails on endless pagination', async () => {
-  const names = ['first', ...Array.from({ length: 5 }, (_, i) => `name-${i}`)];
-  for (const name of names.slice(1)) await store.create(name, chunksOf('x'), call);
-  /** A truncated page of the three names after `after`, with the continuation token `next`. */
-  const page = async ({ url: asked, forward }: PassingRequest, after: string, next?: string): Promise<ProxyResponse> => {
-    const from = `${new URL(url).pathname.slice(1)}/${after}`;
-    const answer = await forward({
-      url: `${asked.replace(/&?continuation-token=[^&]*/, '')}&max-keys=3&start-after=${from}`,
-    });
-    const more = `<IsTruncated>${next !== undefined}</IsTruncated><NextContinuationToken>${next}</NextContinuationToken>`;
-    const body = answer.body.toString().replace(/<(IsTruncated|NextContinuationToken)>.*<.\1>/g, '');
-    return { ...answer, body: body.replace('</ListBucketResult>', `${more}</ListBucketResult>`) };
-  };
-  const pages: Readonly<Record<string, (passing: PassingRequest) => Promise<ProxyResponse>>> = {
-    '': (passing) => page(passing, '', 'again'),
-    again: (passing) => page(passing, '', 'empty'),
-    empty: (passing) => page(passing, 'zzz', 'rest'),
-    rest: (passing) => page(passing, 'name-1'),
-  };
-  proxy.handler = (passing) => {
-    if (passing.url.includes('delimiter=')) return passing.forward();
-    const token = new URL(passing.url, 'http://s3').searchParams.get('continuation-token') ?? '';
-    return pages[token]?.(passing) ?? refusal(400, 'InvalidArgument');
-  };
-  expect(await namesOf(store)).toEqual(names);
-  proxy.handler = (passing) => page(passing, '', 'same');
-  await expect(namesOf(store)).rejects.toThrow('no end');
-});
+test.skipIf(checksSignatures)(
+  'a listing tolerates empty and repeated pages, and fails on endless pagination',
+  async () => {
+    const names = ['first', ...Array.from({ length: 5 }, (_, i) => `name-${i}`)];
+    for (const name of names.slice(1)) await store.create(name, chunksOf('x'), call);
+    /** A truncated page of the three names after `after`, with the continuation token `next`. */
+    const page = async (
+      { url: asked, forward }: PassingRequest,
+      after: string,
+      next?: string,
+    ): Promise<ProxyResponse> => {
+      const from = `${new URL(url).pathname.slice(1)}/${after}`;
+      const response = await forward({
+        url: `${asked.replace(/&?continuation-token=[^&]*/, '')}&max-keys=3&start-after=${from}`,
+      });
+      const more = `<IsTruncated>${next !== undefined}</IsTruncated><NextContinuationToken>${next}</NextContinuationToken>`;
+      const body = response.body.toString().replace(/<(IsTruncated|NextContinuationToken)>.*<.\1>/g, '');
+      return { ...response, body: body.replace('</ListBucketResult>', `${more}</ListBucketResult>`) };
+    };
+    const pages: Readonly<Record<string, (passing: PassingRequest) => Promise<ProxyResponse>>> = {
+      '': (passing) => page(passing, '', 'again'),
+      again: (passing) => page(passing, '', 'empty'),
+      empty: (passing) => page(passing, 'zzz', 'rest'),
+      rest: (passing) => page(passing, 'name-1'),
+    };
+    proxy.handler = (passing) => {
+      if (passing.url.includes('delimiter=')) return passing.forward();
+      const token = new URL(passing.url, 'http://s3').searchParams.get('continuation-token') ?? '';
+      return pages[token]?.(passing) ?? refusal(400, 'InvalidArgument');
+    };
+    expect(await namesOf(store)).toEqual(names);
+    proxy.handler = (passing) => page(passing, '', 'same');
+    await expect(namesOf(store)).rejects.toThrow('no end');
+  },
+);
 
-test.skipIf(checksSignatures)('a server that ignores If-None-Match, and so would overwrite objects, is refused', async () => {
-  proxy.handler = (passing) => passing.forward({ without: 'if-none-match' });
-  const own = await openObjectStore(url);
-  for (const content of ['text', randomBytes(PART_BYTES + 1)]) {
-    await expect(own.create('x', chunksOf(content), call)).rejects.toThrow('the server replaces objects');
-  }
-  expect(proxy.seen.filter((seen) => seen.includes('/x?'))).toEqual([]);
-  expect(await namesOf(own)).toEqual(['first']);
-  await own.close();
-});
+test.skipIf(checksSignatures)(
+  'a server that ignores If-None-Match, and so would overwrite objects, is refused',
+  async () => {
+    proxy.handler = (passing) => passing.forward({ without: 'if-none-match' });
+    const own = await openObjectStore(url);
+    for (const content of ['text', randomBytes(PART_BYTES + 1)]) {
+      await expect(own.create('x', chunksOf(content), call)).rejects.toThrow('the server replaces objects');
+    }
+    expect(proxy.seen.filter((seen) => seen.includes('/x?'))).toEqual([]);
+    expect(await namesOf(own)).toEqual(['first']);
+    await own.close();
+  },
+);
 
 test('a server that rejects conditional writes is refused, and probed again later', async () => {
   proxy.handler = (passing) => (isPut(passing) ? refusal(501, 'NotImplemented') : passing.forward());
@@ -252,7 +262,7 @@ test('every upload has the checksum that Object Lock requires', async () => {
   await own.close();
 });
 
-test('a uid without a home directory can write', async () => {
+test("writes succeed when the process's uid has no home directory", async () => {
   // What Node does for a uid without a passwd entry. Changing the uid for real would need root.
   const noHome = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
     os.homedir = () => { throw new Error('uv_os_homedir returned ENOENT'); }; syncBuiltinESMExports();`;
@@ -286,7 +296,7 @@ test('kill -9 at any step of an upload leaves a complete object or none, and lef
     const between = await S3Proxy.start(server.port);
     const place = newS3Url(between.port);
     const child = spawn(process.execPath, [join(REPO, 'test/support/upload-to-s3.ts'), place], { stdio: 'inherit' });
-    between.handler = atFirst(is, async (passing) => {
+    between.handler = onFirstMatch(is, async (passing) => {
       if (isCarriedOut) await passing.forward();
       child.kill('SIGKILL');
       return CUT;
@@ -321,12 +331,12 @@ async function uploadsIn(place: string): Promise<string[]> {
 }
 
 /** The destination as it appears in error messages. */
-function placeOf(text: string): string {
+function destinationOf(text: string): string {
   return text.replace(/\?.*/, '');
 }
 
 /** Applies `fault` only to the first matching request. */
-function atFirst(is: (passing: PassingRequest) => boolean, fault: Handler): Handler {
+function onFirstMatch(is: (passing: PassingRequest) => boolean, fault: Handler): Handler {
   let isOver = false;
   return (passing) => {
     if (isOver || !is(passing)) return passing.forward();

@@ -94,7 +94,7 @@ test.each(['http', 'https'])('TLS is tunnelled through an %s proxy, and tunnels 
     headers.push(...Object.keys(passing.headers));
     return passing
       .forward()
-      .then((answer) => ({ ...answer, headers: { ...answer.headers, connection: 'keep-alive' } }));
+      .then((response) => ({ ...response, headers: { ...response.headers, connection: 'keep-alive' } }));
   };
   secure.seen.length = 0;
   await expectUsable(await open('https'));
@@ -116,7 +116,7 @@ test.each(['http', 'https'])('NO_PROXY exempts an %s store', async (scheme) => {
   expect(proxy.seen).toEqual([]);
 });
 
-test('a refusal names the proxy and not its password', async () => {
+test('a proxy authentication error names the proxy without revealing its password', async () => {
   vi.stubEnv('HTTPS_PROXY', (await startProxy()).url.replace('user', 'other'));
   await expect(namesOf(await open('https'))).rejects.toThrow(
     /through the proxy http:\/\/127.0.0.1:\d+: HTTP status 407$/,

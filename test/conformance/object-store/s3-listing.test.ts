@@ -96,12 +96,12 @@ async function listed(behaviour: Behaviour, backup: readonly Entry[] = BACKUP): 
   mock.handler = ({ method, url: path }) => {
     const query = new URL(path, 'http://s3').searchParams;
     const all = stored.filter(({ name }) => name.startsWith(query.get('prefix') ?? ''));
-    const answer = query.has('versions')
+    const response = query.has('versions')
       ? (behaviour.versions ?? versionsPage(all, query))
       : objectsPage(all, query, behaviour);
     const isVersioned = method === 'HEAD' && backup.some(({ isDeleted }) => isDeleted);
     const headers = { server: behaviour.server, ...(isVersioned && { 'x-amz-version-id': 'b' }) };
-    return Promise.resolve({ ...answer, headers });
+    return Promise.resolve({ ...response, headers });
   };
   const store = await openObjectStore(url);
   try {

@@ -44,14 +44,14 @@ export interface SnapshotToSend {
 }
 
 /** A member's initial state. */
-interface Beginning {
+interface InitialState {
   readonly id: bigint;
   readonly clusterId: bigint;
   readonly members: readonly ClusterMember[];
   readonly disk: Disk;
 }
 
-function beginning({ cluster, name, join }: RaftMemberOptions): Beginning {
+function initialState({ cluster, name, join }: RaftMemberOptions): InitialState {
   const disk = emptyDisk(confState([]));
   if (join !== undefined) return { ...join, disk };
   const members = Object.entries(cluster).map(([name, url]) => ({ name, peerURLs: [url] }));
@@ -80,7 +80,7 @@ export class RaftMember implements PeerHandler {
 
   constructor(options: RaftMemberOptions) {
     const { listenUrl, electionTicks = 40, serverVersion = '3.5.30' } = options;
-    const { id, clusterId, members, disk } = beginning(options);
+    const { id, clusterId, members, disk } = initialState(options);
     this.id = id;
     this.#members = members;
     const tuning = { electionTicks, heartbeatTicks: 1, random: new SeededRandom(1), preVote: true, checkQuorum: true };

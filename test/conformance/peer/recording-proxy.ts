@@ -3,7 +3,7 @@ import { createServer, connect, type AddressInfo, type Server } from 'node:net';
 
 export interface Recording {
   request: Buffer;
-  answer: Buffer;
+  response: Buffer;
 }
 
 export class RecordingProxy {
@@ -18,11 +18,11 @@ export class RecordingProxy {
     const server = createServer();
     const proxy = new RecordingProxy(server);
     server.on('connection', (client) => {
-      const recording = { request: Buffer.alloc(0), answer: Buffer.alloc(0) };
+      const recording = { request: Buffer.alloc(0), response: Buffer.alloc(0) };
       proxy.recordings.push(recording);
       const target = connect(port, '127.0.0.1');
       client.on('data', (chunk: Buffer) => (recording.request = Buffer.concat([recording.request, chunk])));
-      target.on('data', (chunk: Buffer) => (recording.answer = Buffer.concat([recording.answer, chunk])));
+      target.on('data', (chunk: Buffer) => (recording.response = Buffer.concat([recording.response, chunk])));
       client.pipe(target).pipe(client);
       client.on('error', () => target.destroy());
       target.on('error', () => client.destroy());
@@ -39,9 +39,9 @@ export class RecordingProxy {
   body(path: string): Buffer {
     const bodies = this.recordings
       .filter(({ request }) => request.toString('latin1').startsWith(`GET ${path}`))
-      .map(({ answer }) => answer)
-      .filter((answer) => answer.toString('latin1', 0, 15).includes(' 200'))
-      .map((answer) => unchunked(answer.subarray(answer.indexOf('\r\n\r\n') + 4)));
+      .map(({ response }) => response)
+      .filter((response) => response.toString('latin1', 0, 15).includes(' 200'))
+      .map((response) => unchunked(response.subarray(response.indexOf('\r\n\r\n') + 4)));
     return bodies.reduce((longest, body) => (body.length > longest.length ? body : longest), Buffer.alloc(0));
   }
 

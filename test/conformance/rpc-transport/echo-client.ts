@@ -4,7 +4,7 @@ import * as grpc from '@grpc/grpc-js';
 
 const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
 
-export interface Answer {
+export interface CallResult {
   readonly code: number;
   readonly details: string;
   readonly messages: Buffer[];
@@ -35,7 +35,7 @@ export class EchoClient {
   }
 
   /** Never rejects: the result includes the status. */
-  unary(method: string, request: Uint8Array, options: CallOptions = {}): Promise<Answer> {
+  unary(method: string, request: Uint8Array, options: CallOptions = {}): Promise<CallResult> {
     return new Promise((resolve) => {
       const path = method.startsWith('/') ? method : `/t.Echo/${method}`;
       const call = this.grpc.makeUnaryRequest(
@@ -75,7 +75,7 @@ export class EchoClient {
 /** Collects all messages and the final status of a stream. */
 export function collect(
   call: grpc.ClientReadableStream<Buffer> | grpc.ClientDuplexStream<Uint8Array, Buffer>,
-): Promise<Answer> {
+): Promise<CallResult> {
   return new Promise((resolve) => {
     const messages: Buffer[] = [];
     call.on('data', (message: Buffer) => messages.push(message));

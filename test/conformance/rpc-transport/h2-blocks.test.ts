@@ -15,7 +15,7 @@ import { BufferList, type TransportCall } from '#adapters/rpc/transport.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { POOL, segmentsOf } from '../../support/blocks.ts';
 import { CertificateFolder } from '../../support/certificates.ts';
-import { answerOf, grpcFrame, openCall } from './raw-http2.ts';
+import { responseOf, grpcFrame, openCall } from './raw-http2.ts';
 
 const WIDE = 2 ** 30;
 const certificates = new CertificateFolder();
@@ -55,22 +55,22 @@ async function startRig(isTls: boolean) {
 }
 
 /** Responds to all calls with one message, whose buffer is overwritten as soon as it is released. */
-function answerAll(calls: readonly TransportCall[], bytes: number) {
+function respondToAll(calls: readonly TransportCall[], bytes: number) {
   const writer = new BlockWriter(POOL);
   const field = Uint8Array.from({ length: 1009 }, (_, at) => at % 251);
   for (let at = 0; at < bytes; at += field.length) writer.field(0x12, field, at % 7, field.length);
   const blocks = writer.finish();
   const pieces = [Uint8Array.of(1, 2, 3), ...segmentsOf(blocks), Uint8Array.of(4, 5)];
-  const answer = { body: grpcFrame(Buffer.concat(pieces)), blocksOut: blocks.length };
+  const response = { body: grpcFrame(Buffer.concat(pieces)), blocksOut: blocks.length };
   for (const block of blocks) {
     shareAmong(block, calls.length);
     reuseAfterwards(block, (buffer) => {
       new Uint8Array(buffer).fill(0xff);
-      answer.blocksOut--;
+      response.blocksOut--;
     });
   }
   for (const call of calls) call.sendUnary(new BufferList(pieces, true));
-  return answer;
+  return response;
 }
 
 describe.each([false, true])('a response buffer shared by several HTTP/2 streams (TLS: %s)', (isTls) => {
@@ -84,11 +84,13 @@ describe.each([false, true])('a response buffer shared by several HTTP/2 streams
       const streams = sessions.flatMap((session, at) =>
         Array.from({ length: at === 0 ? 1 : random.below(3) }, () => openCall(session, '/t/List').end()),
       );
-      const answers = Promise.all(streams.map(answerOf));
-      const answer = answerAll(await opened(streams.length), bytes);
-      const whole = (await answers).filter(({ body, trailers }) => body.equals(answer.body) && trailers !== undefined);
+      const responses = Promise.all(streams.map(responseOf));
+      const response = respondToAll(await opened(streams.length), bytes);
+      const whole = (await responses).filter(
+        ({ body, trailers }) => body.equals(response.body) && trailers !== undefined,
+      );
       expect(whole.length, `${bytes} bytes`).toBe(streams.length);
-      await vi.waitFor(() => expect([answer.blocksOut, held.total]).toEqual([0, 0]), { timeout: 15_000 });
+      await vi.waitFor(() => expect([response.blocksOut, held.total]).toEqual([0, 0]), { timeout: 15_000 });
     }
     expect(writeBlock.mock.calls.length).toBeGreaterThan(20);
     for (const session of sessions) session.destroy();
@@ -98,11 +100,11 @@ describe.each([false, true])('a response buffer shared by several HTTP/2 streams
     const { connect, opened } = await startRig(isTls);
     const sessions = await Promise.all([WIDE, WIDE, WIDE].map(connect));
     const [leaving, cancelling, staying] = sessions.map((session) => openCall(session, '/t/List').end());
-    const answers = Promise.all([leaving!, cancelling!, staying!].map(answerOf));
+    const responses = Promise.all([leaving!, cancelling!, staying!].map(responseOf));
     leaving!.once('data', () => sessions[0]!.destroy());
     cancelling!.once('data', () => cancelling!.close(http2.constants.NGHTTP2_CANCEL));
-    const { body } = answerAll(await opened(3), 20_000_000);
-    expect((await answers).map((answer) => answer.body.equals(body))).toEqual([false, false, true]);
+    const { body } = respondToAll(await opened(3), 20_000_000);
+    expect((await responses).map((response) => response.body.equals(body))).toEqual([false, false, true]);
     for (const session of sessions) session.destroy();
   });
 
@@ -111,7 +113,7 @@ describe.each([false, true])('a response buffer shared by several HTTP/2 streams
     const session = await connect(0);
     const stream = openCall(session, '/t/List').end();
     stream.on('error', () => {});
-    const { body } = answerAll(await opened(1), 500_000);
+    const { body } = respondToAll(await opened(1), 500_000);
     session.settings({ initialWindowSize: body.length - 100 });
     await vi.waitFor(() => expect(held.total).toBeLessThan(600_000), { timeout: 15_000 });
     await new Promise((resolve) => session.ping(resolve));

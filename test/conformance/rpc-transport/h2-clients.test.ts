@@ -11,7 +11,7 @@ import { SeededRandom } from '#core/base/random.ts';
 import { H2Transport } from '#adapters/rpc/h2/h2-transport.ts';
 import { startEchoServer, uint32s } from './echo-server.ts';
 import type { EchoServer } from './echo-server.ts';
-import { answerOf, grpcFrame, openCall, post } from './raw-http2.ts';
+import { responseOf, grpcFrame, openCall, post } from './raw-http2.ts';
 
 describe('h2 transport with an nghttp2 client', () => {
   let server: EchoServer;
@@ -63,21 +63,24 @@ describe('h2 transport with an nghttp2 client', () => {
     session.destroy();
   });
 
-  it.each([1, 100, 16_383, 1_000_000])('delivers a complete stream through a flow-control window of %i bytes', async (initialWindowSize) => {
-    const session = open({ settings: { initialWindowSize } });
-    const messages = initialWindowSize === 1 ? 5 : 50;
-    const bytes = initialWindowSize === 1 ? 20 : 5000;
-    const answer = await post(session, '/t.Echo/Count', grpcFrame(uint32s(messages, bytes)));
-    expect(answer.trailers?.['grpc-status']).toBe('0');
-    expect(answer.body).toHaveLength(messages * (bytes + 9));
-    session.destroy();
-  });
+  it.each([1, 100, 16_383, 1_000_000])(
+    'delivers a complete stream through a flow-control window of %i bytes',
+    async (initialWindowSize) => {
+      const session = open({ settings: { initialWindowSize } });
+      const messages = initialWindowSize === 1 ? 5 : 50;
+      const bytes = initialWindowSize === 1 ? 20 : 5000;
+      const response = await post(session, '/t.Echo/Count', grpcFrame(uint32s(messages, bytes)));
+      expect(response.trailers?.['grpc-status']).toBe('0');
+      expect(response.body).toHaveLength(messages * (bytes + 9));
+      session.destroy();
+    },
+  );
 
   it('serves 30 parallel streams with large requests and responses', async () => {
     const session = open({ maxSessionMemory: 200 });
     const big = Buffer.alloc(700_000, 'x');
-    const answers = await Promise.all(Array.from({ length: 30 }, () => post(session, '/t.Echo/Now', grpcFrame(big))));
-    expect(answers.every(({ body }) => body.length === big.length + 5)).toBe(true);
+    const responses = await Promise.all(Array.from({ length: 30 }, () => post(session, '/t.Echo/Now', grpcFrame(big))));
+    expect(responses.every(({ body }) => body.length === big.length + 5)).toBe(true);
     session.destroy();
   });
 
@@ -86,11 +89,11 @@ describe('h2 transport with an nghttp2 client', () => {
     const session = open();
     for (let i = 0; i < 300; i++) {
       const stream = openCall(session, `/t.Echo/${['Now', 'Later', 'Hold', 'Chat', 'Stall'][random.below(5)] ?? ''}`);
-      const answer = answerOf(stream);
+      const response = responseOf(stream);
       stream.write(grpcFrame(Buffer.from('x')));
       if (random.below(2) === 0) await new Promise(setImmediate);
       stream.close(http2.constants.NGHTTP2_CANCEL);
-      await answer;
+      await response;
     }
     expect((await post(session, '/t.Echo/Now', grpcFrame(Buffer.from('y')))).trailers?.['grpc-status']).toBe('0');
     expect(server.dispatcher.openStreams).toBe(0);

@@ -131,8 +131,8 @@ it(`survives ${ROUNDS} fuzzed connections (FUZZ_SEED=${SEED})`, { timeout: 60_00
       client.send(bytes);
       if (random.below(5) === 0) await new Promise(setImmediate);
     }
-    const answer = await good.unary('Now', Buffer.from(String(round)), { timeoutMs: 2000 });
-    expect({ round, answer: String(answer.messages[0]) }).toEqual({ round, answer: String(round) });
+    const response = await good.unary('Now', Buffer.from(String(round)), { timeoutMs: 2000 });
+    expect({ round, response: String(response.messages[0]) }).toEqual({ round, response: String(round) });
     if (random.below(2) === 0) client.socket.destroy();
     else client.socket.end();
   }

@@ -472,24 +472,27 @@ describe('h2 transport at frame level', () => {
     });
 
     /** clientv3 does this for a single lease renewal, before or after the server has seen the half-close. */
-    it.each(['open', 'over'])('tolerates a client that resets every stream after its response (stream state: %s)', async (state) => {
-      await stopTime();
-      const client = await connect();
-      client.send(frame(T.WindowUpdate, 0, 0, uint32(1_000_000)));
-      for (let id = 1; id < 20_000; id += 200) {
-        const ids = Array.from({ length: 100 }, (_, i) => id + 2 * i);
-        for (const i of ids) client.send(headers(i, block('/t.Echo/Chat')), data(i, message('hi'), 0));
-        await client.find(({ type, streamId }) => type === T.Data && streamId === id + 198);
-        for (const i of ids) {
-          if (state === 'over') client.send(data(i, Buffer.alloc(0)));
-          client.send(frame(T.RstStream, 0, i, uint32(8)));
+    it.each(['open', 'half-closed'])(
+      'tolerates a client that resets every stream after its response (stream state: %s)',
+      async (state) => {
+        await stopTime();
+        const client = await connect();
+        client.send(frame(T.WindowUpdate, 0, 0, uint32(1_000_000)));
+        for (let id = 1; id < 20_000; id += 200) {
+          const ids = Array.from({ length: 100 }, (_, i) => id + 2 * i);
+          for (const i of ids) client.send(headers(i, block('/t.Echo/Chat')), data(i, message('hi'), 0));
+          await client.find(({ type, streamId }) => type === T.Data && streamId === id + 198);
+          for (const i of ids) {
+            if (state === 'half-closed') client.send(data(i, Buffer.alloc(0)));
+            client.send(frame(T.RstStream, 0, i, uint32(8)));
+          }
+          client.frames.length = 0;
         }
-        client.frames.length = 0;
-      }
-      client.send(headers(20_001), data(20_001));
-      await client.end(20_001);
-      expect(client.isClosed).toBe(false);
-    });
+        client.send(headers(20_001), data(20_001));
+        await client.end(20_001);
+        expect(client.isClosed).toBe(false);
+      },
+    );
 
     it('keeps the connection open when a client resets new streams faster than the rate limit', async () => {
       await stopTime();

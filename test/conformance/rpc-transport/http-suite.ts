@@ -6,26 +6,26 @@ import { NodeClock } from '#adapters/platform/node-clock.ts';
 import { MemoryBudget } from '#server/callers/memory-budget.ts';
 import { startEchoServer } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions, MakeTransport } from './echo-server.ts';
-import { answerOf, connect, grpcFrame, post, type RawAnswer } from './raw-http2.ts';
+import { responseOf, connect, grpcFrame, post, type RawResponse } from './raw-http2.ts';
 
 interface Rig {
   readonly server: EchoServer;
   readonly session: ClientHttp2Session;
 }
 
-function ask(
+function send(
   session: ClientHttp2Session,
   path: string,
   body?: Uint8Array,
   headers: OutgoingHttpHeaders = {},
-): Promise<RawAnswer> {
+): Promise<RawResponse> {
   const stream = session.request(
     { ':method': body === undefined ? 'GET' : 'POST', ':path': path, ...headers },
     { endStream: body === undefined },
   );
-  const answer = answerOf(stream);
+  const response = responseOf(stream);
   if (body !== undefined) stream.end(body);
-  return answer;
+  return response;
 }
 
 export function httpSuite(name: string, make: MakeTransport): void {
@@ -46,83 +46,83 @@ export function httpSuite(name: string, make: MakeTransport): void {
 
     it('returns status, headers and body while a gRPC call shares the connection', async () => {
       const { session, server } = await start();
-      const [answer, call] = await Promise.all([
-        ask(session, '/a%20b?c=d'),
+      const [response, call] = await Promise.all([
+        send(session, '/a%20b?c=d'),
         post(session, '/t.Echo/Now', grpcFrame(Buffer.from('hi'))),
       ]);
       const body = `GET /a b c=d 127.0.0.1:${server.port}`;
-      expect(answer.headers).toMatchObject({
+      expect(response.headers).toMatchObject({
         ':status': 200,
         'content-type': 'text/plain; charset=utf-8',
         'content-length': String(body.length),
       });
-      expect(Date.parse(String(answer.headers.date))).toBeGreaterThan(0);
-      expect(answer.body.toString()).toBe(body);
-      expect(answer.rstCode).toBe(0);
+      expect(Date.parse(String(response.headers.date))).toBeGreaterThan(0);
+      expect(response.body.toString()).toBe(body);
+      expect(response.rstCode).toBe(0);
       expect(call.body).toEqual(grpcFrame(Buffer.from('hi')));
     });
 
     it('reads request bodies of any size, and supports Expect: 100-continue', async () => {
       const { session } = await start();
       for (const bytes of [0, 1, 70_000, 5_000_000]) {
-        expect((await ask(session, '/size', Buffer.alloc(bytes))).body.toString()).toBe(String(bytes));
+        expect((await send(session, '/size', Buffer.alloc(bytes))).body.toString()).toBe(String(bytes));
       }
       const stream = session.request({ ':method': 'POST', ':path': '/size', expect: '100-continue' });
-      const answer = answerOf(stream);
+      const response = responseOf(stream);
       stream.on('continue', () => stream.end('patient'));
-      expect((await answer).body.toString()).toBe('7');
+      expect((await response).body.toString()).toBe('7');
     });
 
     it('reassembles a body that arrives one byte at a time', async () => {
       const { session } = await start();
       const stream = session.request({ ':method': 'POST', ':path': '/size' });
-      const answer = answerOf(stream);
+      const response = responseOf(stream);
       for (let i = 0; i < 300; i++) stream.write('x');
       stream.end();
-      expect((await answer).body.toString()).toBe('300');
+      expect((await response).body.toString()).toBe('300');
     });
 
     it('responds even if the request body is unread or unfinished', async () => {
       const { session } = await start();
-      expect((await ask(session, '/unread', Buffer.alloc(100_000))).body.toString()).toMatch(/^POST \/unread/);
+      expect((await send(session, '/unread', Buffer.alloc(100_000))).body.toString()).toMatch(/^POST \/unread/);
       const stream = session.request({ ':method': 'POST', ':path': '/early' });
-      const answer = answerOf(stream);
+      const response = responseOf(stream);
       stream.write('x');
       stream.once('end', () => stream.end());
-      expect((await answer).body.toString()).toMatch(/^POST \/early/);
+      expect((await response).body.toString()).toMatch(/^POST \/early/);
     });
 
     it('sends large buffered and streamed responses, and no body for HEAD', async () => {
       const { session } = await start();
-      expect((await ask(session, '/bytes?count=3000000')).body).toHaveLength(3_000_000);
-      const lines = (await ask(session, '/parts?count=300')).body.toString().split('\n');
+      expect((await send(session, '/bytes?count=3000000')).body).toHaveLength(3_000_000);
+      const lines = (await send(session, '/parts?count=300')).body.toString().split('\n');
       expect([lines.length, lines.at(-2)]).toEqual([300_001, '299']);
       for (const path of ['/bytes?count=9', '/parts?count=9']) {
-        const answer = await ask(session, path, undefined, { ':method': 'HEAD' });
-        expect([answer.headers[':status'], answer.body.length]).toEqual([200, 0]);
+        const response = await send(session, path, undefined, { ':method': 'HEAD' });
+        expect([response.headers[':status'], response.body.length]).toEqual([200, 0]);
       }
     });
 
     it('sends headers larger than one frame, and replaces line breaks in header values', async () => {
       const { session } = await start();
-      const { headers } = await ask(session, '/headers');
+      const { headers } = await send(session, '/headers');
       expect(headers).toMatchObject({ ':status': 418, 'x-long': 'l'.repeat(40_000) });
       expect(headers['x-lines']).toMatch(/^a +b$/);
     });
 
     it('returns 500 and logs the error when a handler throws', async () => {
       const { session, server } = await start();
-      expect((await ask(session, '/bug')).headers[':status']).toBe(500);
+      expect((await send(session, '/bug')).headers[':status']).toBe(500);
       expect(server.logged.map(({ message }) => message)).toContain('HTTP handler failed');
     });
 
     it('notifies the handler when the client disconnects', async () => {
       const { session, server } = await start();
       const stream = session.request({ ':path': '/never' });
-      const answer = answerOf(stream);
-      await ask(session, '/after');
+      const response = responseOf(stream);
+      await send(session, '/after');
       stream.close(8);
-      await answer;
+      await response;
       await expect.poll(() => server.http.gone).toEqual(['/never']);
     });
 
@@ -141,7 +141,7 @@ export function httpSuite(name: string, make: MakeTransport): void {
     it('closes an idle connection when an idle timeout is set', async () => {
       const { session } = await start({ idleTimeoutMs: 200 });
       const closed = new Promise((resolve) => session.on('close', () => resolve('closed')));
-      await ask(session, '/once');
+      await send(session, '/once');
       await expect(closed).resolves.toBe('closed');
     });
 

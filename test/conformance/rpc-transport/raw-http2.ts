@@ -2,7 +2,7 @@
 
 import http2 from 'node:http2';
 
-export interface RawAnswer {
+export interface RawResponse {
   readonly headers: http2.IncomingHttpHeaders;
   readonly trailers: http2.IncomingHttpHeaders | undefined;
   readonly body: Buffer;
@@ -43,7 +43,7 @@ export function openCall(
   });
 }
 
-export function answerOf(stream: http2.ClientHttp2Stream): Promise<RawAnswer> {
+export function responseOf(stream: http2.ClientHttp2Stream): Promise<RawResponse> {
   return new Promise((resolve) => {
     let headers: http2.IncomingHttpHeaders = {};
     let trailers: http2.IncomingHttpHeaders | undefined;
@@ -63,9 +63,9 @@ export function post(
   path: string,
   body: Uint8Array,
   headers: http2.OutgoingHttpHeaders = {},
-): Promise<RawAnswer> {
+): Promise<RawResponse> {
   const stream = openCall(session, path, headers);
-  const answer = answerOf(stream);
+  const response = responseOf(stream);
   stream.end(body);
-  return answer;
+  return response;
 }

@@ -32,15 +32,17 @@ export function transportSuite(name: string, make: MakeTransport): void {
 
       it('matches 500 concurrent calls on one connection with their responses', async () => {
         const requests = Array.from({ length: 500 }, (_, i) => bytes(`request ${i} ${'x'.repeat(i * 7)}`));
-        const answers = await Promise.all(requests.map((request, i) => client.unary(i % 2 ? 'Now' : 'Later', request)));
-        expect(answers.map(({ messages }) => messages[0])).toEqual(requests);
+        const responses = await Promise.all(
+          requests.map((request, i) => client.unary(i % 2 ? 'Now' : 'Later', request)),
+        );
+        expect(responses.map(({ messages }) => messages[0])).toEqual(requests);
         expect(server.transport.connections).toBe(1);
       });
 
       it('receives and sends messages larger than the flow-control window', async () => {
         const big = Buffer.alloc(1_500_000, 'abcdefghij');
-        const answer = await client.unary('Now', big);
-        expect(answer.messages[0]?.equals(big)).toBe(true);
+        const response = await client.unary('Now', big);
+        expect(response.messages[0]?.equals(big)).toBe(true);
       });
 
       it("accepts a request at the size limit, and refuses one byte more with grpc-go's error text", async () => {
@@ -56,8 +58,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
 
       it('returns the status code and exact message of an EtcdError', async () => {
         for (const text of ['etcdserver: no leader', '100% übel, 日本\n\t"quoted"', '%41 stays', 'a']) {
-          const answer = await client.unary('Fail', Buffer.concat([Buffer.from([14]), bytes(text)]));
-          expect(answer).toEqual({ code: 14, details: text, messages: [] });
+          const response = await client.unary('Fail', Buffer.concat([Buffer.from([14]), bytes(text)]));
+          expect(response).toEqual({ code: 14, details: text, messages: [] });
         }
         expect(await client.unary('FailLater', bytes(''))).toMatchObject({
           code: 5,
@@ -66,8 +68,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
       });
 
       it('returns Internal when a handler throws, logs the error and keeps serving', async () => {
-        const answer = await client.unary('Bug', bytes(''));
-        expect(answer.code).toBe(13);
+        const response = await client.unary('Bug', bytes(''));
+        expect(response.code).toBe(13);
         const entry = server.logged.find(({ message }) => message === 'handler failed');
         expect(entry?.fields).toMatchObject({
           method: '/t.Echo/Bug',
@@ -88,16 +90,16 @@ export function transportSuite(name: string, make: MakeTransport): void {
       });
 
       it('passes metadata, token, peer address and path to the handler', async () => {
-        const ask = async (header: string, metadata: Record<string, string>): Promise<unknown[]> => {
-          const answer = await client.unary('Metadata', bytes(header), { metadata });
-          return JSON.parse(answer.messages[0]?.toString() ?? '') as unknown[];
+        const send = async (header: string, metadata: Record<string, string>): Promise<unknown[]> => {
+          const response = await client.unary('Metadata', bytes(header), { metadata });
+          return JSON.parse(response.messages[0]?.toString() ?? '') as unknown[];
         };
-        const [value, token, peer, path] = await ask('x-thing', { 'x-thing': 'value 1', token: 'abc.1' });
+        const [value, token, peer, path] = await send('x-thing', { 'x-thing': 'value 1', token: 'abc.1' });
         expect([value, token, path]).toEqual(['value 1', 'abc.1', '/t.Echo/Metadata']);
         expect(peer).toMatch(/^127\.0\.0\.1:\d+$/);
-        expect((await ask('absent', { authorization: 'Bearer tok' })).slice(0, 2)).toEqual([null, 'tok']);
-        expect((await ask('absent', { authorization: 'tok2', token: 'Bearer tok1' }))[1]).toBe('tok1');
-        expect((await ask('absent', {}))[1]).toBeNull();
+        expect((await send('absent', { authorization: 'Bearer tok' })).slice(0, 2)).toEqual([null, 'tok']);
+        expect((await send('absent', { authorization: 'tok2', token: 'Bearer tok1' }))[1]).toBe('tok1');
+        expect((await send('absent', {}))[1]).toBeNull();
       });
     });
 
@@ -165,11 +167,11 @@ export function transportSuite(name: string, make: MakeTransport): void {
     describe('deadlines and cancellation', () => {
       it('notifies the handler when the client cancels', async () => {
         const abort = new AbortController();
-        const answer = client.unary('Hold', bytes(''), { signal: abort.signal });
+        const response = client.unary('Hold', bytes(''), { signal: abort.signal });
         await vi.waitFor(() => expect(server.contexts).toHaveLength(1));
         expect(server.contexts[0]?.cancelled).toBe(false);
         abort.abort();
-        expect((await answer).code).toBe(1);
+        expect((await response).code).toBe(1);
         await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
         expect(server.contexts[0]?.cancelled).toBe(true);
       });
@@ -190,8 +192,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
 
       it('passes the deadline to the handler, and ends the call when it expires', async () => {
         const before = performance.now();
-        const answer = await client.unary('Hold', bytes(''), { timeoutMs: 150 });
-        expect(answer.code).toBe(4);
+        const response = await client.unary('Hold', bytes(''), { timeoutMs: 150 });
+        expect(response.code).toBe(4);
         expect(performance.now() - before).toBeGreaterThan(140);
         await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Hold']));
         expect(server.contexts[0]?.deadlineMs).toBeGreaterThan(before);
@@ -214,9 +216,9 @@ export function transportSuite(name: string, make: MakeTransport): void {
       });
 
       it('delivers the messages sent before a failure, then the error status', async () => {
-        const answer = await collect(client.serverStream('FailAfter', Buffer.from([3])));
-        expect(answer.messages.map((message) => message.readUInt32BE(0))).toEqual([0, 1, 2]);
-        expect(answer).toMatchObject({ code: 11, details: 'etcdserver: mvcc: required revision has been compacted' });
+        const response = await collect(client.serverStream('FailAfter', Buffer.from([3])));
+        expect(response.messages.map((message) => message.readUInt32BE(0))).toEqual([0, 1, 2]);
+        expect(response).toMatchObject({ code: 11, details: 'etcdserver: mvcc: required revision has been compacted' });
       });
 
       it('exchanges messages in both directions, and ends after the client half-closes', async () => {
@@ -233,9 +235,9 @@ export function transportSuite(name: string, make: MakeTransport): void {
       });
 
       it('ends a stream with Internal when its handler throws', async () => {
-        const answer = await collect(client.bidi('BadStream'));
-        expect(answer.code).toBe(13);
-        expect(answer.messages.map(String)).toEqual(['one']);
+        const response = await collect(client.bidi('BadStream'));
+        expect(response.code).toBe(13);
+        expect(response.messages.map(String)).toEqual(['one']);
         expect(server.dispatcher.openStreams).toBe(0);
       });
 
@@ -285,8 +287,8 @@ export function transportSuite(name: string, make: MakeTransport): void {
         stream.pause();
         await vi.waitFor(() => expect(server.streams).toHaveLength(1));
         for (let i = 0; i < 40; i++) server.streams[0]?.send(new Uint8Array(100_000));
-        const answers = await Promise.all(Array.from({ length: 50 }, (_, i) => client.unary('Now', numbered(i))));
-        expect(answers.every(({ code }) => code === 0)).toBe(true);
+        const responses = await Promise.all(Array.from({ length: 50 }, (_, i) => client.unary('Now', numbered(i))));
+        expect(responses.every(({ code }) => code === 0)).toBe(true);
         stream.cancel();
         await vi.waitFor(() => expect(server.cancelled).toEqual(['/t.Echo/Stall']));
       });

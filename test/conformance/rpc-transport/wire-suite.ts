@@ -10,7 +10,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { EchoClient } from './echo-client.ts';
 import { RECEIVE_BYTES_MAX, startEchoServer } from './echo-server.ts';
 import type { EchoServer, EchoServerOptions, MakeTransport } from './echo-server.ts';
-import { answerOf, connect, grpcFrame, openCall, post } from './raw-http2.ts';
+import { responseOf, connect, grpcFrame, openCall, post } from './raw-http2.ts';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
@@ -33,29 +33,33 @@ export function wireSuite(name: string, make: MakeTransport): void {
 
     it('sends headers, message and trailers as the gRPC protocol specifies', async () => {
       const session = await open((await start()).port);
-      const answer = await post(session, '/t.Echo/Now', grpcFrame(bytes('hi')));
-      expect(answer.headers).toMatchObject({
+      const response = await post(session, '/t.Echo/Now', grpcFrame(bytes('hi')));
+      expect(response.headers).toMatchObject({
         ':status': 200,
         'content-type': expect.stringMatching(/^application\/grpc/) as string,
       });
-      expect(answer.body).toEqual(grpcFrame(bytes('hi')));
-      expect(answer.trailers).toMatchObject({ 'grpc-status': '0' });
-      expect(answer.rstCode).toBe(0);
+      expect(response.body).toEqual(grpcFrame(bytes('hi')));
+      expect(response.trailers).toMatchObject({ 'grpc-status': '0' });
+      expect(response.rstCode).toBe(0);
     });
 
     it('sends an error as a trailers-only response with a percent-encoded message', async () => {
       const session = await open((await start()).port);
-      const answer = await post(session, '/t.Echo/Fail', grpcFrame(Buffer.concat([Buffer.from([3]), bytes('50% ü')])));
-      expect(answer.headers).toMatchObject({ ':status': 200, 'grpc-status': '3' });
-      expect(decodeURIComponent(String(answer.headers['grpc-message']))).toBe('50% ü');
-      expect(answer.trailers).toBeUndefined();
+      const response = await post(
+        session,
+        '/t.Echo/Fail',
+        grpcFrame(Buffer.concat([Buffer.from([3]), bytes('50% ü')])),
+      );
+      expect(response.headers).toMatchObject({ ':status': 200, 'grpc-status': '3' });
+      expect(decodeURIComponent(String(response.headers['grpc-message']))).toBe('50% ü');
+      expect(response.trailers).toBeUndefined();
     });
 
     it('accepts gzip-compressed requests', async () => {
       const session = await open((await start()).port);
       const body = grpcFrame(gzipSync(bytes('squeezed '.repeat(1000))), true);
-      const answer = await post(session, '/t.Echo/Size', body, { 'grpc-encoding': 'gzip' });
-      expect(answer.body).toEqual(grpcFrame(bytes('9000')));
+      const response = await post(session, '/t.Echo/Size', body, { 'grpc-encoding': 'gzip' });
+      expect(response.body).toEqual(grpcFrame(bytes('9000')));
     });
 
     it('refuses gzip data that is invalid or exceeds the size limit, and unknown encodings', async () => {
@@ -75,14 +79,14 @@ export function wireSuite(name: string, make: MakeTransport): void {
     it('reassembles a message that is split across DATA frames', async () => {
       const session = await open((await start()).port);
       const stream = openCall(session, '/t.Echo/Now');
-      const answer = answerOf(stream);
+      const response = responseOf(stream);
       const body = grpcFrame(bytes('in pieces'));
       for (const byte of body) {
         stream.write(Buffer.from([byte]));
         await new Promise(setImmediate);
       }
       stream.end();
-      expect((await answer).body).toEqual(body);
+      expect((await response).body).toEqual(body);
     });
 
     it('refuses a unary call with zero or two request messages', async () => {
@@ -96,27 +100,29 @@ export function wireSuite(name: string, make: MakeTransport): void {
     it("returns DeadlineExceeded with grpc-go's error text when grpc-timeout expires", async () => {
       const session = await open((await start()).port);
       const startedMs = performance.now();
-      const answer = await post(session, '/t.Echo/Hold', grpcFrame(bytes('')), { 'grpc-timeout': '100m' });
-      expect(answer.headers).toMatchObject({ 'grpc-status': '4' });
-      expect(decodeURIComponent(String(answer.headers['grpc-message']))).toBe('context deadline exceeded');
+      const response = await post(session, '/t.Echo/Hold', grpcFrame(bytes('')), { 'grpc-timeout': '100m' });
+      expect(response.headers).toMatchObject({ 'grpc-status': '4' });
+      expect(decodeURIComponent(String(response.headers['grpc-message']))).toBe('context deadline exceeded');
       expect(performance.now() - startedMs).toBeGreaterThan(90);
       expect(performance.now() - startedMs).toBeLessThan(1000);
     });
 
     it('returns 415 for a non-gRPC content type', async () => {
       const session = await open((await start()).port);
-      const answer = await post(session, '/t.Echo/Now', grpcFrame(bytes('x')), { 'content-type': 'application/json' });
-      expect(answer.headers[':status']).toBe(415);
+      const response = await post(session, '/t.Echo/Now', grpcFrame(bytes('x')), {
+        'content-type': 'application/json',
+      });
+      expect(response.headers[':status']).toBe(415);
     });
 
     it('announces max-concurrent-streams', async () => {
       const server = await start({ maxConcurrentStreams: 7 });
       const session = await open(server.port);
       expect(session.remoteSettings.maxConcurrentStreams).toBe(7);
-      const answers = await Promise.all(
+      const responses = await Promise.all(
         Array.from({ length: 50 }, () => post(session, '/t.Echo/Later', grpcFrame(bytes('x')))),
       );
-      expect(answers.every(({ trailers }) => trailers?.['grpc-status'] === '0')).toBe(true);
+      expect(responses.every(({ trailers }) => trailers?.['grpc-status'] === '0')).toBe(true);
     });
 
     it('sends GOAWAY (ENHANCE_YOUR_CALM, too_many_pings) to a client that pings too often', async () => {

@@ -47,10 +47,10 @@ describeSecureServers(
     test.each(['/health', '/version', '/livez', '/readyz?verbose', '/metrics', '/debug/vars', '/debug/pprof/cmdline'])(
       'the client port serves %s',
       async (path) => {
-        const answer = await http2(rig().process.clientUrl + path, { tls: tls() });
-        expect(answer.status).toBe(200);
-        expect(answer.body).not.toBe('');
-        expect(answer.headers).toMatchObject({ 'access-control-allow-origin': '*' });
+        const response = await http2(rig().process.clientUrl + path, { tls: tls() });
+        expect(response.status).toBe(200);
+        expect(response.body).not.toBe('');
+        expect(response.headers).toMatchObject({ 'access-control-allow-origin': '*' });
       },
     );
 

@@ -5,7 +5,7 @@ import { RawClient } from '../../support/raw-client.ts';
 import { describeSecureServers } from '../../support/secure-server.ts';
 
 const folder = new CertificateFolder();
-const shown: Record<string, Issued> = {};
+const certificates: Record<string, Issued> = {};
 let authority: Authority;
 let server: Issued;
 let crlFile: string;
@@ -14,19 +14,21 @@ beforeAll(async () => {
   authority = await folder.authority('ours');
   const others = await folder.authority('others');
   server = await authority.issue('server', { hosts: ['127.0.0.1'] });
-  shown['valid'] = await authority.issue('good', { hosts: [] });
-  shown['issued for 127.0.0.1'] = await authority.issue('here', { hosts: ['127.0.0.1'] });
-  shown['issued for localhost'] = await authority.issue('local', { hosts: ['localhost'] });
-  shown['issued for 10.0.0.1'] = await authority.issue('there', { hosts: ['10.0.0.1'] });
-  shown['issued for 10.0.0.1 and localhost'] = await authority.issue('both', { hosts: ['10.0.0.1', 'localhost'] });
-  shown['issued for nowhere.invalid'] = await authority.issue('nowhere', { hosts: ['nowhere.invalid'] });
-  shown['issued for a.example'] = await authority.issue('a', { hosts: ['a.example', '127.0.0.1'] });
-  shown['from an untrusted CA'] = await others.issue('stranger', { hosts: [] });
-  shown['expired'] = await authority.issue('expired', { hosts: [], days: -1 });
-  shown['for server use only'] = await authority.issue('misused', { hosts: [], usages: ['server'] });
-  shown['with the same subject as its CA'] = await authority.issue('alike', { hosts: [], isSelfIssued: true });
-  shown['revoked'] = await authority.issue('revoked', { hosts: [] });
-  crlFile = await authority.revoke([shown['revoked'].serial, '5000']);
+  certificates['valid'] = await authority.issue('good', { hosts: [] });
+  certificates['issued for 127.0.0.1'] = await authority.issue('here', { hosts: ['127.0.0.1'] });
+  certificates['issued for localhost'] = await authority.issue('local', { hosts: ['localhost'] });
+  certificates['issued for 10.0.0.1'] = await authority.issue('there', { hosts: ['10.0.0.1'] });
+  certificates['issued for 10.0.0.1 and localhost'] = await authority.issue('both', {
+    hosts: ['10.0.0.1', 'localhost'],
+  });
+  certificates['issued for nowhere.invalid'] = await authority.issue('nowhere', { hosts: ['nowhere.invalid'] });
+  certificates['issued for a.example'] = await authority.issue('a', { hosts: ['a.example', '127.0.0.1'] });
+  certificates['from an untrusted CA'] = await others.issue('stranger', { hosts: [] });
+  certificates['expired'] = await authority.issue('expired', { hosts: [], days: -1 });
+  certificates['for server use only'] = await authority.issue('misused', { hosts: [], usages: ['server'] });
+  certificates['with the same subject as its CA'] = await authority.issue('alike', { hosts: [], isSelfIssued: true });
+  certificates['revoked'] = await authority.issue('revoked', { hosts: [] });
+  crlFile = await authority.revoke([certificates['revoked'].serial, '5000']);
 });
 afterAll(() => folder.remove());
 
@@ -59,17 +61,17 @@ describeSecureServers(
       ['for server use only', false],
       ['revoked', false],
     ];
-    test.each(CLIENTS)('client port, certificate: %s; accepted: %s', async (which, isLetIn) => {
-      const own = shown[which];
+    test.each(CLIENTS)('client port, certificate: %s; accepted: %s', async (which, isAccepted) => {
+      const own = certificates[which];
       expect(own === undefined).toBe(which === 'none');
-      expect(await rig().isServed(`${rig().process.clientUrl}/health`, own)).toBe(isLetIn);
-      expect(await rig().isServed(`${rig().process.clientUrl}/version`, own)).toBe(isLetIn);
+      expect(await rig().isServed(`${rig().process.clientUrl}/health`, own)).toBe(isAccepted);
+      expect(await rig().isServed(`${rig().process.clientUrl}/version`, own)).toBe(isAccepted);
     });
 
     test('gRPC accepts a valid client certificate, and rejects a missing or revoked one', async () => {
-      expect(await rig().range(shown['valid'])).toBe(true);
+      expect(await rig().range(certificates['valid'])).toBe(true);
       expect(await rig().range(undefined)).toBe(false);
-      expect(await rig().range(shown['revoked'])).toBe(false);
+      expect(await rig().range(certificates['revoked'])).toBe(false);
     });
 
     const PEERS: [string, boolean][] = [
@@ -86,15 +88,15 @@ describeSecureServers(
       ['for server use only', false],
       ['revoked', false],
     ];
-    test.each(PEERS)('peer port, certificate: %s; accepted: %s', async (which, isLetIn) => {
-      const own = shown[which];
-      expect(await rig().isServed(`${rig().peerUrl}/members`, own)).toBe(isLetIn);
-      expect(await rig().isServed(`${rig().peerUrl}/version`, own)).toBe(isLetIn);
+    test.each(PEERS)('peer port, certificate: %s; accepted: %s', async (which, isAccepted) => {
+      const own = certificates[which];
+      expect(await rig().isServed(`${rig().peerUrl}/members`, own)).toBe(isAccepted);
+      expect(await rig().isServed(`${rig().peerUrl}/version`, own)).toBe(isAccepted);
     });
 
     test('each rejected certificate is logged with the reason and the remote address', async () => {
-      await rig().isServed(`${rig().process.clientUrl}/health`, shown['revoked']);
-      await rig().isServed(`${rig().peerUrl}/members`, shown['issued for nowhere.invalid']);
+      await rig().isServed(`${rig().process.clientUrl}/health`, certificates['revoked']);
+      await rig().isServed(`${rig().peerUrl}/members`, certificates['issued for nowhere.invalid']);
       await expect.poll(() => rig().rejected('client').at(-1), { timeout: 10_000 }).toMatch(/serial .* revoked/);
       await expect
         .poll(() => rig().rejected('peer').at(-1), { timeout: 10_000 })
@@ -105,7 +107,7 @@ describeSecureServers(
     });
 
     test('TLS 1.3 defaults to AES-128 or ChaCha20 rather than the slower AES-256', async () => {
-      const { cipher } = await rig().get(`${rig().process.clientUrl}/health`, shown['valid']);
+      const { cipher } = await rig().get(`${rig().process.clientUrl}/health`, certificates['valid']);
       expect(cipher).toMatch(/^TLS_(?:AES_128_GCM|CHACHA20_POLY1305)_SHA256$/);
     });
 
@@ -136,20 +138,20 @@ describeSecureServers(
       ['issued for a.example', true],
       ['issued for 127.0.0.1', false],
       ['valid', false],
-    ])('client port, certificate: %s; accepted: %s', async (which, isLetIn) => {
-      expect(await rig().isServed(`${rig().process.clientUrl}/health`, shown[which])).toBe(isLetIn);
-      expect(await rig().range(shown[which])).toBe(isLetIn);
+    ])('client port, certificate: %s; accepted: %s', async (which, isAccepted) => {
+      expect(await rig().isServed(`${rig().process.clientUrl}/health`, certificates[which])).toBe(isAccepted);
+      expect(await rig().range(certificates[which])).toBe(isAccepted);
     });
 
     test.each([
       ['issued for 127.0.0.1', true],
       ['issued for a.example', false],
-    ])('peer port, certificate: %s; accepted: %s', async (which, isLetIn) => {
-      expect(await rig().isServed(`${rig().peerUrl}/members`, shown[which])).toBe(isLetIn);
+    ])('peer port, certificate: %s; accepted: %s', async (which, isAccepted) => {
+      expect(await rig().isServed(`${rig().peerUrl}/members`, certificates[which])).toBe(isAccepted);
     });
 
     test('only the configured cipher suite is negotiated', async () => {
-      const own = shown['issued for a.example'];
+      const own = certificates['issued for a.example'];
       const url = `${rig().process.clientUrl}/health`;
       expect((await rig().get(url, own)).cipher).toBe('TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256');
       await expect(rig().get(url, own, { ciphers: 'ECDHE-ECDSA-AES256-GCM-SHA384' })).rejects.toThrow();

@@ -19,7 +19,7 @@ export interface ContainerClusterOptions {
   readonly flags?: readonly string[];
 }
 
-interface Place {
+interface ClusterEnvironment {
   readonly image: string;
   readonly peers: StartedNetwork;
   readonly clients: ClientNetwork;
@@ -28,10 +28,10 @@ interface Place {
 
 export class ContainerCluster {
   readonly members: ContainerMember[] = [];
-  readonly #place: Place;
+  readonly #place: ClusterEnvironment;
   #names = 0;
 
-  private constructor(place: Place) {
+  private constructor(place: ClusterEnvironment) {
     this.#place = place;
   }
 
@@ -134,13 +134,13 @@ export class ContainerMember {
   /** Stable across restarts. */
   readonly endpoint: string;
   readonly client: RawClient;
-  readonly #place: Place;
+  readonly #place: ClusterEnvironment;
   readonly #address: string;
   readonly #volume = `quorate-test-${randomUUID()}`;
   #id: string | undefined;
   #initial = '';
 
-  constructor(place: Place, name: string, address: string) {
+  constructor(place: ClusterEnvironment, name: string, address: string) {
     this.#place = place;
     this.name = name;
     this.#address = address;

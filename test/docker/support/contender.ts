@@ -29,7 +29,7 @@ export interface Contender {
   kill(): void;
 }
 
-interface Record_ {
+interface LeaseRecord {
   /** Empty if there is no holder. */
   readonly holder: string;
   readonly renewals: number;
@@ -134,7 +134,7 @@ export class LeaseContender extends HoldingContender {
       if (holder !== this.name && holder !== '' && nowMs < this.#seen.sinceMs + this.#times.leaseMs) return;
     }
     if (this.isStopped) return;
-    const record: Record_ = { holder: this.name, renewals: ++this.#renewals };
+    const record: LeaseRecord = { holder: this.name, renewals: ++this.#renewals };
     const startedMs = performance.now();
     const { succeeded } = await (kv === undefined
       ? this.#store.create(this.#key, JSON.stringify(record))
@@ -143,8 +143,8 @@ export class LeaseContender extends HoldingContender {
   }
 }
 
-function recordOf(value: Uint8Array): Record_ {
-  return JSON.parse(text(value)) as Record_;
+function recordOf(value: Uint8Array): LeaseRecord {
+  return JSON.parse(text(value)) as LeaseRecord;
 }
 
 const CALL_TIMEOUT_MS = 2000;

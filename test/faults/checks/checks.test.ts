@@ -1,6 +1,13 @@
 /** Tests the checkers: a valid history passes, and each kind of corruption violates the expected rule. */
 import { describe, expect, test } from 'vitest';
-import { type Answer, type Entry, History, type Operation, type Request, type WatchedEvent } from '../history.ts';
+import {
+  type OperationResult,
+  type Entry,
+  History,
+  type Operation,
+  type Request,
+  type WatchedEvent,
+} from '../history.ts';
 import { check } from '../round.ts';
 import { Ledger } from './ledger.ts';
 import { checkSingleKeys } from './single-keys.ts';
@@ -36,12 +43,12 @@ const swap = (key: string, equals: number, value: string): Request => {
 const read = (key: string): Request => ({ kind: 'range', key });
 const remove = (key: string): Request => ({ kind: 'change', change: { kind: 'delete', key } });
 
-class Story {
+class HistoryBuilder {
   readonly history = new History();
 
-  tell(callMs: number, returnMs: number, request: Request, answer?: Answer): this {
+  add(callMs: number, returnMs: number, request: Request, result?: OperationResult): this {
     const operation = this.history.begin('c', 'm1', request);
-    this.history.operations.splice(-1, 1, { ...operation, callMs, returnMs: answer ? returnMs : Infinity, answer });
+    this.history.operations.splice(-1, 1, { ...operation, callMs, returnMs: result ? returnMs : Infinity, result });
     return this;
   }
 }
@@ -49,15 +56,15 @@ class Story {
 /** The events above, as two clients and a watch observe them. */
 function good(): History {
   const one = { count: 1, more: false };
-  const { history } = new Story()
-    .tell(0, 1, put('r/0', 'v1'), { revision: 2 })
-    .tell(2, 3, read('r/0'), { revision: 2, entries: [A1], ...one })
-    .tell(4, 9, swap('r/0', 2, 'v2'))
-    .tell(10, 11, read('r/0'), { revision: 3, entries: [A2], ...one })
-    .tell(12, 13, swap('r/0', 2, 'v9'), { revision: 3, succeeded: false, entries: [A2] })
-    .tell(14, 15, remove('r/0'), { revision: 4, deleted: 1 })
-    .tell(16, 17, read('r/0'), { revision: 4, entries: [], count: 0, more: false })
-    .tell(100, 101, put('l/x', 'v3', 77n), { revision: 5 });
+  const { history } = new HistoryBuilder()
+    .add(0, 1, put('r/0', 'v1'), { revision: 2 })
+    .add(2, 3, read('r/0'), { revision: 2, entries: [A1], ...one })
+    .add(4, 9, swap('r/0', 2, 'v2'))
+    .add(10, 11, read('r/0'), { revision: 3, entries: [A2], ...one })
+    .add(12, 13, swap('r/0', 2, 'v9'), { revision: 3, succeeded: false, entries: [A2] })
+    .add(14, 15, remove('r/0'), { revision: 4, deleted: 1 })
+    .add(16, 17, read('r/0'), { revision: 4, entries: [], count: 0, more: false })
+    .add(100, 101, put('l/x', 'v3', 77n), { revision: 5 });
   history.leases.push({
     id: 77n,
     ttlMs: 2000,
@@ -89,9 +96,9 @@ function good(): History {
   return history;
 }
 
-function verdict(spoil: (history: History) => void, events = EVENTS, revision = 6): string {
+function verdict(corrupt: (history: History) => void, events = EVENTS, revision = 6): string {
   const history = good();
-  spoil(history);
+  corrupt(history);
   try {
     check(history, new Ledger(events, revision));
     return 'good';
@@ -101,11 +108,11 @@ function verdict(spoil: (history: History) => void, events = EVENTS, revision = 
   }
 }
 
-function alter(at: number, answer: Partial<Answer>, times: { callMs?: number; returnMs?: number } = {}) {
+function alter(at: number, result: Partial<OperationResult>, times: { callMs?: number; returnMs?: number } = {}) {
   return (history: History): void => {
     const operation = history.operations[at];
-    if (operation?.answer === undefined) throw new Error(`operation ${at} has no response`);
-    history.operations[at] = { ...operation, ...times, answer: { ...operation.answer, ...answer } };
+    if (operation?.result === undefined) throw new Error(`operation ${at} has no response`);
+    history.operations[at] = { ...operation, ...times, result: { ...operation.result, ...result } };
   };
 }
 
@@ -182,7 +189,7 @@ describe('the history checker', () => {
 
 describe('the compaction checker', () => {
   const past = (revision: number, callMs: number): Operation => {
-    const { history } = new Story().tell(
+    const { history } = new HistoryBuilder().add(
       callMs,
       callMs + 1,
       { kind: 'range', key: 'r/0', revision },
@@ -212,7 +219,7 @@ describe('the compaction checker', () => {
     const refused = (asked: number) => (history: History) => {
       history.compactions.push(compacted(asked, 103));
       const error = '11 etcdserver: mvcc: required revision has been compacted';
-      history.operations.push({ ...past(2, 104), answer: undefined, returnMs: Infinity, error });
+      history.operations.push({ ...past(2, 104), result: undefined, returnMs: Infinity, error });
     };
     expect(verdict(refused(2))).toBe('unrequested compaction');
     expect(verdict(refused(3))).toBe('good');
@@ -275,7 +282,9 @@ describe('the lock checker', () => {
   test('detects two simultaneous holders, and fencing tokens that do not increase', () => {
     const overlap = { lock: 'plain', holder: 'three', token: 13, fromMs: 65, untilMs: 80 };
     expect(verdict((history) => history.holdings.push(overlap))).toBe('two holders of one lock');
-    expect(verdict((history) => history.holdings.push({ ...overlap, token: 11, fromMs: 75 }))).toBe('fencing tokens increase');
+    expect(verdict((history) => history.holdings.push({ ...overlap, token: 11, fromMs: 75 }))).toBe(
+      'fencing tokens increase',
+    );
   });
 
   test("detects a write by a former holder after its successor's write", () => {

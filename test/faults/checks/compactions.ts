@@ -6,11 +6,11 @@ import { hold, shown } from './violation.ts';
 export function checkCompactions({ operations, compactions }: History): number {
   let reads = 0;
   for (const operation of operations) {
-    const { request, answer, error, callMs } = operation;
+    const { request, result, error, callMs } = operation;
     if (request.kind !== 'range' || request.revision === undefined) continue;
     const { revision, serializable = false } = request;
     reads++;
-    if (answer !== undefined && !serializable) {
+    if (result !== undefined && !serializable) {
       const before = compactions.find((one) => one.revision > revision && one.returnMs < callMs);
       hold(before === undefined, 'compacted revision was served', () => `${shown(operation)} after ${shown(before)}`);
     }

@@ -28,19 +28,19 @@ export function checkSingleKeys(history: History): number {
 }
 
 function registerOperation(operation: Operation, values: ValuesByRevision): RegisterOperation | undefined {
-  const { request, answer, callMs, refused } = operation;
+  const { request, result, callMs, refused } = operation;
   if (refused || request.kind === 'revoke') return undefined;
-  const returnMs = answer === undefined ? Infinity : operation.returnMs;
+  const returnMs = result === undefined ? Infinity : operation.returnMs;
   if (request.kind === 'range') {
     const isOfNow = request.serializable !== true && request.revision === undefined;
-    const isRead = answer !== undefined && isOfNow && request.end === undefined;
-    return isRead ? { kind: 'read', callMs, returnMs, value: answer.entries?.[0]?.value } : undefined;
+    const isRead = result !== undefined && isOfNow && request.end === undefined;
+    return isRead ? { kind: 'read', callMs, returnMs, value: result.entries?.[0]?.value } : undefined;
   }
   const written = valueOf(request.change);
   if (request.kind === 'change') return { kind: 'write', callMs, returnMs, value: written };
   const from = request.guard.equals === 0 ? undefined : values.get(request.guard.key, request.guard.equals);
-  const done = answer?.succeeded;
-  const found = done === false ? { found: { value: answer?.entries?.[0]?.value } } : {};
+  const done = result?.succeeded;
+  const found = done === false ? { found: { value: result?.entries?.[0]?.value } } : {};
   return { kind: 'swap', callMs, returnMs, from, to: written, done, ...found };
 }
 
@@ -53,12 +53,12 @@ class ValuesByRevision {
   readonly #values = new Map<string, string>();
 
   constructor(history: History) {
-    for (const { request, answer } of history.operations) {
-      for (const entry of answer?.entries ?? []) this.#add(entry);
-      if (answer === undefined || request.kind === 'range' || request.kind === 'revoke') continue;
-      const isDone = request.kind === 'change' || answer.succeeded === true;
+    for (const { request, result } of history.operations) {
+      for (const entry of result?.entries ?? []) this.#add(entry);
+      if (result === undefined || request.kind === 'range' || request.kind === 'revoke') continue;
+      const isDone = request.kind === 'change' || result.succeeded === true;
       const { change } = request;
-      if (isDone && change.kind === 'put') this.#add({ key: change.key, value: change.value, mod: answer.revision });
+      if (isDone && change.kind === 'put') this.#add({ key: change.key, value: change.value, mod: result.revision });
     }
   }
 

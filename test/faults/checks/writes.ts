@@ -13,7 +13,7 @@ export function checkWrites(history: History, ledger: Ledger): Map<Operation, nu
   const effects = new Map<Operation, number>();
   const candidates = new Candidates(history);
   for (const operation of history.operations) {
-    if (operation.answer !== undefined) expectAcknowledged(operation, ledger, effects);
+    if (operation.result !== undefined) expectAcknowledged(operation, ledger, effects);
   }
   const byRevision = new Map([...effects].map(([operation, revision]) => [revision, operation]));
   hold(byRevision.size === effects.size, 'one write per revision', () => sharedRevision(effects));
@@ -26,17 +26,17 @@ export function checkWrites(history: History, ledger: Ledger): Map<Operation, nu
 }
 
 /** The change that an acknowledged operation made, or undefined if it made none. */
-function effectOf({ request, answer }: Operation): Change | undefined {
-  if (answer === undefined) return undefined;
+function effectOf({ request, result }: Operation): Change | undefined {
+  if (result === undefined) return undefined;
   if (request.kind === 'change') {
-    return request.change.kind === 'delete' && answer.deleted === 0 ? undefined : request.change;
+    return request.change.kind === 'delete' && result.deleted === 0 ? undefined : request.change;
   }
-  return request.kind === 'guarded' && answer.succeeded === true ? request.change : undefined;
+  return request.kind === 'guarded' && result.succeeded === true ? request.change : undefined;
 }
 
 function expectAcknowledged(operation: Operation, ledger: Ledger, effects: Map<Operation, number>): void {
   const change = effectOf(operation);
-  const revision = operation.answer?.revision ?? 0;
+  const revision = operation.result?.revision ?? 0;
   if (change === undefined) return;
   // A guarded delete of a missing key would succeed without a change, but the clients send none.
   const events = ledger.at(revision);
@@ -69,7 +69,7 @@ class Candidates {
   constructor(history: History) {
     for (const operation of history.operations) {
       const { request } = operation;
-      if (operation.answer !== undefined || operation.refused) continue;
+      if (operation.result !== undefined || operation.refused) continue;
       if (request.kind !== 'change' && request.kind !== 'guarded') continue;
       const { change } = request;
       if (change.kind === 'put') this.#puts.set(change.value, operation);

@@ -142,8 +142,8 @@ export class CrashVerifier {
   }
 
   async #compareHash(client: RawClient, load: LoadResult): Promise<void> {
-    let answer = await client.hashKv();
-    const compacted = Number(answer.compact_revision);
+    let response = await client.hashKv();
+    const compacted = Number(response.compact_revision);
     const acknowledged = Math.max(-1, ...load.compactions);
     if (compacted < Math.max(acknowledged, this.model.compactRevision)) {
       throw new Error(
@@ -152,12 +152,13 @@ export class CrashVerifier {
     }
     if (compacted > this.model.compactRevision) this.model.compact(compacted);
     const { hash } = this.model.hashKv();
-    for (let wait = 0; answer.hash !== hash && wait < 20; wait++) {
+    for (let wait = 0; response.hash !== hash && wait < 20; wait++) {
       // The compaction may still be running in the background.
       await new Promise((resolve) => setTimeout(resolve, 50));
-      answer = await client.hashKv();
+      response = await client.hashKv();
     }
-    if (answer.hash !== hash) throw new Error(`HashKV is ${answer.hash} at ${this.model.revision}, expected ${hash}`);
+    if (response.hash !== hash)
+      throw new Error(`HashKV is ${response.hash} at ${this.model.revision}, expected ${hash}`);
   }
 
   async #compareLeases(client: RawClient, load: LoadResult): Promise<void> {

@@ -4,7 +4,7 @@ import type { FaultCluster, Member } from '../cluster.ts';
 import type { Network } from '../network/network.ts';
 
 /** The context in which a fault is injected. */
-export interface Scene {
+export interface FaultContext {
   readonly cluster: FaultCluster;
   /** Derived from the round's seed. */
   readonly random: SeededRandom;
@@ -28,11 +28,11 @@ export interface Fault {
   /** Why this machine cannot inject it; undefined if it can. */
   readonly missing?: (environment: Environment) => string | undefined;
   /** Injects the fault, waits, and ends it. Members may still be recovering when it resolves. */
-  readonly make: (scene: Scene) => Promise<void>;
+  readonly make: (scene: FaultContext) => Promise<void>;
 }
 
 /** Picks the leader half of the time, and otherwise a random member. */
-export async function victim({ cluster, random }: Scene): Promise<Member> {
+export async function victim({ cluster, random }: FaultContext): Promise<Member> {
   const wantsLeader = random.below(2) === 0;
   const index = random.below(cluster.members.length);
   const leader = wantsLeader ? await cluster.probablyLeader() : undefined;
@@ -44,7 +44,7 @@ export function others(cluster: FaultCluster, ...without: readonly Member[]): Me
 }
 
 /** A random minority of the largest size that leaves a quorum. */
-export function minority({ cluster, random }: Scene): Member[] {
+export function minority({ cluster, random }: FaultContext): Member[] {
   const members = [...cluster.members];
   const chosen: Member[] = [];
   const count = (members.length - 1) >> 1;

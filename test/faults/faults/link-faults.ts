@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Member } from '../cluster.ts';
 import { CLEAR, CLIENTS, type LinkCondition } from '../network/network.ts';
-import { type Environment, type Fault, minority, named, others, type Scene, victim } from './fault.ts';
+import { type Environment, type Fault, minority, named, others, type FaultContext, victim } from './fault.ts';
 
 function needs(...conditions: (keyof LinkCondition)[]): (environment: Environment) => string | undefined {
   return ({ network }) => {
@@ -11,11 +11,16 @@ function needs(...conditions: (keyof LinkCondition)[]): (environment: Environmen
 }
 
 /** Either delays bytes, as TCP retransmission does, or drops them so that the connection eventually breaks. */
-function blocking({ random }: Scene): LinkCondition {
+function blocking({ random }: FaultContext): LinkCondition {
   return { blocked: random.below(2) === 0 ? 'hold' : 'drop' };
 }
 
-async function during(scene: Scene, from: readonly Member[], to: readonly Member[], how: LinkCondition): Promise<void> {
+async function during(
+  scene: FaultContext,
+  from: readonly Member[],
+  to: readonly Member[],
+  how: LinkCondition,
+): Promise<void> {
   scene.cluster.link(from, to, how);
   await sleep(scene.forMs);
   scene.cluster.link(from, to, CLEAR);

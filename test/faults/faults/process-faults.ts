@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { disarm } from '../aftermath.ts';
+import { disarm } from '../final-checks.ts';
 import { smallVolumesMissing } from '../machine/small-volume.ts';
 import { type Fault, minority, named, victim } from './fault.ts';
 

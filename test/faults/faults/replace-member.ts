@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RpcError } from '../../support/raw-client.ts';
 import type { FaultCluster, Member } from '../cluster.ts';
-import { type Fault, others, type Scene, victim } from './fault.ts';
+import { type Fault, others, type FaultContext, victim } from './fault.ts';
 
 const PATIENCE_MS = 30_000;
 const PEERS_UNREACHABLE = /no member answered GET|its members say (unknown, )+this one/;
@@ -38,7 +38,7 @@ export const readdMember: Fault = {
   },
 };
 
-async function removeVictim(scene: Scene): Promise<Member> {
+async function removeVictim(scene: FaultContext): Promise<Member> {
   const { cluster, note } = scene;
   const lost = await victim(scene);
   note(`${lost.name} is lost with its disk`);
@@ -51,7 +51,7 @@ async function removeVictim(scene: Scene): Promise<Member> {
 }
 
 /** As in etcd, a joining member exits if no peer responds within the dial timeout. A supervisor then starts it again. */
-async function launchJoining({ cluster, note }: Scene, member: Member): Promise<void> {
+async function launchJoining({ cluster, note }: FaultContext, member: Member): Promise<void> {
   const deadlineMs = performance.now() + PATIENCE_MS;
   for (;;) {
     try {

@@ -1,15 +1,15 @@
 /** Preloaded into a server: shifts its Date by the milliseconds in the file SHIFTED_DATE_FILE. */
 import { readFileSync } from 'node:fs';
 
-const LOOK_AGAIN_MS = 20;
+const POLL_MS = 20;
 const file = process.env.SHIFTED_DATE_FILE;
 const RealDate = Date;
 let offsetMs = 0;
 let lookedMs = -Infinity;
 
-function look() {
+function poll() {
   const nowMs = performance.now();
-  if (nowMs - lookedMs < LOOK_AGAIN_MS) return;
+  if (nowMs - lookedMs < POLL_MS) return;
   lookedMs = nowMs;
   try {
     offsetMs = Number(readFileSync(file, 'utf8')) || 0;
@@ -25,7 +25,7 @@ class ShiftedDate extends RealDate {
   }
 
   static now() {
-    look();
+    poll();
     return RealDate.now() + offsetMs;
   }
 }

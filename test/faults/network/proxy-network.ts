@@ -20,7 +20,7 @@ interface Connection {
   readonly sockets: readonly Socket[];
 }
 
-interface Place {
+interface ProxyEndpoint {
   readonly pidOf: () => number | undefined;
   readonly servers: readonly Server[];
 }
@@ -34,7 +34,7 @@ export class ProxyNetwork implements Network {
   readonly conditions = PROXY_CONDITIONS;
   readonly #random: Random;
   readonly #roundTripMs: number;
-  readonly #places = new Map<string, Place>();
+  readonly #places = new Map<string, ProxyEndpoint>();
   readonly #flows = new Map<string, Flow>();
   readonly #connections = new Set<Connection>();
   /** All open sockets, including those whose caller is not identified yet. */

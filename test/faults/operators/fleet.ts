@@ -17,7 +17,7 @@ import { type Command, type ServerKind, ServerProcess } from '../../support/serv
 const TIMEOUT_MS = 180_000;
 const CALL_MS = 5000;
 
-export interface Seat {
+export interface MemberSlot {
   readonly name: string;
   readonly dataDir: string;
   readonly clientUrl: string;
@@ -30,15 +30,15 @@ export interface Seat {
 }
 
 /** The bootstrap flags, which a member with data ignores. */
-interface Founding {
+interface BootstrapFlags {
   readonly state: 'new' | 'existing';
   readonly token: string;
-  readonly members: readonly Seat[];
+  readonly members: readonly MemberSlot[];
 }
 
 export class Fleet {
   /** The current members, running or not. */
-  seats: Seat[] = [];
+  seats: MemberSlot[] = [];
   readonly note: (what: string) => void;
   readonly #logs: string;
   #root = '';
@@ -50,12 +50,12 @@ export class Fleet {
     this.note = note;
   }
 
-  get running(): Seat[] {
+  get running(): MemberSlot[] {
     return this.seats.filter(({ server }) => server.running);
   }
 
   /** Allocates addresses and a directory name for a new member. */
-  async place(kind: ServerKind): Promise<Seat> {
+  async place(kind: ServerKind): Promise<MemberSlot> {
     this.#root ||= await mkdtemp(join(tmpdir(), 'quorate-operators-data-'));
     const name = `m${++this.#names}`;
     const [client, peer] = [await freePort(), await freePort()];
@@ -76,9 +76,9 @@ export class Fleet {
   /** Replaces all members by a new cluster that is restored from a snapshot. */
   async restore(file: string, kinds: readonly ServerKind[]): Promise<void> {
     for (const seat of this.seats) await this.forget(seat);
-    const seats: Seat[] = [];
+    const seats: MemberSlot[] = [];
     for (const kind of kinds) seats.push(await this.place(kind));
-    const founding: Founding = { state: 'new', token: `restored-${++this.#tokens}`, members: seats };
+    const bootstrap: BootstrapFlags = { state: 'new', token: `restored-${++this.#tokens}`, members: seats };
     for (const seat of seats) {
       await runTool(seat.kind === 'etcd' ? tool('etcdutl') : quorateCommand(), [
         'snapshot',
@@ -88,9 +88,9 @@ export class Fleet {
         `--data-dir=${seat.dataDir}`,
         `--initial-advertise-peer-urls=${seat.peerUrl}`,
         `--initial-cluster=${initialCluster(seats)}`,
-        `--initial-cluster-token=${founding.token}`,
+        `--initial-cluster-token=${bootstrap.token}`,
       ]);
-      seat.server = this.#process(seat, founding);
+      seat.server = this.#process(seat, bootstrap);
     }
     this.seats = seats;
     await Promise.all(seats.map((seat) => this.serve(seat)));
@@ -109,7 +109,7 @@ export class Fleet {
   }
 
   /** Adds a member, and resolves when it serves and votes. */
-  async join(kind: ServerKind, asLearner: boolean): Promise<Seat> {
+  async join(kind: ServerKind, asLearner: boolean): Promise<MemberSlot> {
     const seat = await this.place(kind);
     await this.ask('MemberAdd', async (client) => {
       const known = (await this.#members(client)).some(({ peerURLs }) => peerURLs.includes(seat.peerUrl));
@@ -127,7 +127,7 @@ export class Fleet {
   }
 
   /** Removes a member from the cluster, and its data. */
-  async remove(seat: Seat): Promise<void> {
+  async remove(seat: MemberSlot): Promise<void> {
     seat.isHeld = true;
     await this.ask('MemberRemove', async (client) => {
       const known = (await this.#members(client)).find(({ peerURLs }) => peerURLs.includes(seat.peerUrl));
@@ -138,7 +138,7 @@ export class Fleet {
   }
 
   /** Kills a member, deletes its data, and restarts it under the same ID. */
-  async emptied(seat: Seat): Promise<void> {
+  async emptied(seat: MemberSlot): Promise<void> {
     seat.isHeld = true;
     await seat.server.kill();
     await rm(seat.dataDir, { recursive: true, force: true });
@@ -148,7 +148,7 @@ export class Fleet {
   }
 
   /** Starts quorate on an etcd member's directory. */
-  async takeOver(seat: Seat): Promise<void> {
+  async takeOver(seat: MemberSlot): Promise<void> {
     seat.isHeld = true;
     await seat.server.kill();
     seat.kind = 'quorate';
@@ -158,7 +158,7 @@ export class Fleet {
   }
 
   /** Starts a member, and restarts it if it is killed meanwhile. Resolves when it is ready or removed. */
-  async serve(seat: Seat): Promise<void> {
+  async serve(seat: MemberSlot): Promise<void> {
     const deadlineMs = Date.now() + TIMEOUT_MS;
     while (!seat.isHeld) {
       if (Date.now() > deadlineMs) throw new Error(`${seat.name} is not ready:\n${seat.server.logTail(10)}`);
@@ -175,7 +175,7 @@ export class Fleet {
     }
   }
 
-  async forget(seat: Seat): Promise<void> {
+  async forget(seat: MemberSlot): Promise<void> {
     seat.isHeld = true;
     seat.client.close();
     await seat.server.kill();
@@ -213,7 +213,7 @@ export class Fleet {
     this.note(`${method} ${shown(request)}`);
   }
 
-  #process(seat: Omit<Seat, 'server' | 'isHeld'>, { state, token, members }: Founding): ServerProcess {
+  #process(seat: Omit<MemberSlot, 'server' | 'isHeld'>, { state, token, members }: BootstrapFlags): ServerProcess {
     const command: Command = seat.kind === 'etcd' ? tool('etcd') : quorateCommand();
     return ServerProcess.prepare(command, {
       name: seat.name,

@@ -9,7 +9,7 @@ import type { FaultType, Round } from '../campaign.ts';
 import { hold } from '../checks/violation.ts';
 import { saveSnapshot } from '../initial-snapshot.ts';
 import { Fleet } from './fleet.ts';
-import { FOUNDERS, NEEDS_ETCD, type StepName, STEPS } from './steps.ts';
+import { INITIAL_MEMBERS, NEEDS_ETCD, type StepName, STEPS } from './steps.ts';
 import { Traffic } from './traffic.ts';
 
 export interface OperatorOptions {
@@ -55,7 +55,7 @@ export class OperatorFaults implements FaultType {
     try {
       await fleet.restore(
         this.#snapshot,
-        Array.from({ length: FOUNDERS }, () => pick(random, kinds)),
+        Array.from({ length: INITIAL_MEMBERS }, () => pick(random, kinds)),
       );
       note('the cluster is restored');
       traffic.start();
@@ -164,9 +164,15 @@ async function expectAgreement(fleet: Fleet, traffic: Traffic): Promise<void> {
         ),
       );
       const revision = revisions.reduce((a, b) => (a < b ? a : b));
-      const told = await Promise.all(fleet.seats.map(({ client }) => client.hashKv(revision, { timeoutMs: 60_000 })));
-      const hashes = fleet.seats.map(({ name, kind }, i) => `${name} (${kind}) ${told[i]?.hash}`);
-      hold(new Set(told.map(({ hash }) => hash)).size === 1, 'HashKV', () => `at ${revision}: ${hashes.join(', ')}`);
+      const hashResponses = await Promise.all(
+        fleet.seats.map(({ client }) => client.hashKv(revision, { timeoutMs: 60_000 })),
+      );
+      const hashes = fleet.seats.map(({ name, kind }, i) => `${name} (${kind}) ${hashResponses[i]?.hash}`);
+      hold(
+        new Set(hashResponses.map(({ hash }) => hash)).size === 1,
+        'HashKV',
+        () => `at ${revision}: ${hashes.join(', ')}`,
+      );
       break;
     } catch (error) {
       if (error instanceof Error && error.name === 'Violation') throw error;

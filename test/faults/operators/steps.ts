@@ -2,10 +2,10 @@
 import type { SeededRandom } from '#core/base/random.ts';
 import { pick } from '../../support/pick.ts';
 import type { ServerKind } from '../../support/server-process.ts';
-import type { Fleet, Seat } from './fleet.ts';
+import type { Fleet, MemberSlot } from './fleet.ts';
 import type { Traffic } from './traffic.ts';
 
-export interface StepParts {
+export interface StepDeps {
   readonly fleet: Fleet;
   readonly traffic: Traffic;
   readonly random: SeededRandom;
@@ -13,9 +13,9 @@ export interface StepParts {
   readonly kinds: readonly ServerKind[];
 }
 
-type Step = (parts: StepParts) => Promise<void>;
+type Step = (parts: StepDeps) => Promise<void>;
 
-export const FOUNDERS = 3;
+export const INITIAL_MEMBERS = 3;
 
 export const STEPS = {
   /** Writes pause between the snapshot and the start of the restored cluster. */
@@ -24,7 +24,7 @@ export const STEPS = {
     const file = await fleet.ask('a snapshot', () => fleet.snapshot());
     await fleet.restore(
       file,
-      Array.from({ length: FOUNDERS }, () => pick(random, kinds)),
+      Array.from({ length: INITIAL_MEMBERS }, () => pick(random, kinds)),
     );
     traffic.start();
   },
@@ -34,7 +34,7 @@ export const STEPS = {
     const file = await fleet.ask('a snapshot', () => fleet.snapshot());
     await fleet.restore(file, [pick(random, kinds)]);
     traffic.start();
-    for (let i = 1; i < FOUNDERS; i++) await fleet.join(pick(random, kinds), random.below(2) === 0);
+    for (let i = 1; i < INITIAL_MEMBERS; i++) await fleet.join(pick(random, kinds), random.below(2) === 0);
   },
   add: async ({ fleet, random, kinds }) => {
     await fleet.join(pick(random, kinds), random.below(2) === 0);
@@ -56,7 +56,7 @@ export const STEPS = {
   /** quorate migrates an etcd member's data directory. */
   'take over': async ({ fleet, random }) => {
     const etcds = fleet.seats.filter(({ kind }) => kind === 'etcd');
-    const seat: Seat = etcds.length > 0 ? pick(random, etcds) : await replacedByEtcd(fleet, random);
+    const seat: MemberSlot = etcds.length > 0 ? pick(random, etcds) : await replacedByEtcd(fleet, random);
     await fleet.takeOver(seat);
   },
 } as const satisfies Record<string, Step>;
@@ -66,7 +66,7 @@ export type StepName = keyof typeof STEPS;
 /** These steps need an etcd version that can join the cluster. */
 export const NEEDS_ETCD: ReadonlySet<StepName> = new Set(['take over']);
 
-async function replacedByEtcd(fleet: Fleet, random: SeededRandom): Promise<Seat> {
+async function replacedByEtcd(fleet: Fleet, random: SeededRandom): Promise<MemberSlot> {
   await fleet.remove(pick(random, fleet.seats));
   return fleet.join('etcd', false);
 }

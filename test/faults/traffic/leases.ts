@@ -6,12 +6,12 @@ import type { Session } from './session.ts';
 export const LEASED = 'l/';
 const TTL_SECONDS = 2;
 const RENEW_MS = 500;
-const PATIENCE_MS = 1500;
+const REQUEST_TIMEOUT_MS = 1500;
 
 /** Grants a lease. Its TTL is counted from before the request is sent. */
 export async function grant(session: Session, ttlSeconds = TTL_SECONDS): Promise<LeaseRecord> {
   const callMs = performance.now();
-  const { ID, TTL } = await session.client.leaseGrant({ TTL: ttlSeconds }, { timeoutMs: PATIENCE_MS });
+  const { ID, TTL } = await session.client.leaseGrant({ TTL: ttlSeconds }, { timeoutMs: REQUEST_TIMEOUT_MS });
   const lease: LeaseRecord = {
     id: ID,
     ttlMs: Number(TTL) * 1000,
@@ -30,7 +30,7 @@ export async function renew(session: Session, lease: LeaseRecord): Promise<boole
   try {
     const callMs = performance.now();
     stream.send({ ID: lease.id });
-    const { TTL } = await stream.next(PATIENCE_MS);
+    const { TTL } = await stream.next(REQUEST_TIMEOUT_MS);
     if (TTL <= 0n) return false;
     const { name: member } = session.member;
     lease.renewals.push({ callMs, returnMs: performance.now(), member });

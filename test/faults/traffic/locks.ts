@@ -9,7 +9,7 @@ import type { Session } from './session.ts';
 export const LOCKS = 'lock/';
 /** The keys that a lock protects. Only the holder writes them, with its fencing token. */
 export const FENCED = 'fenced/';
-const LOCK_PATIENCE_MS = 4000;
+const LOCK_TIMEOUT_MS = 4000;
 const CRITICAL_MS = 400;
 
 /** Two kinds of lock: the server's lock service, and a key that is created under a lease. */
@@ -20,7 +20,7 @@ export function locks(session: Session): Promise<void> {
     const lease = await grant(session, 3);
     try {
       const key = usesService ? await byService(session, lease) : await byCreation(session, lease);
-      if (key !== undefined) await critical(session, lease, name, key);
+      if (key !== undefined) await criticalSection(session, lease, name, key);
     } finally {
       await revoke(session, lease);
     }
@@ -29,7 +29,7 @@ export function locks(session: Session): Promise<void> {
 
 async function byService(session: Session, lease: LeaseRecord): Promise<string> {
   const request = { name: `${LOCKS}service`, lease: lease.id };
-  const options = { timeoutMs: LOCK_PATIENCE_MS };
+  const options = { timeoutMs: LOCK_TIMEOUT_MS };
   const { key } = await session.client.unary<LockResponse>('v3lockpb.Lock', 'Lock', request, options);
   // The server may abandon the wait and delete the key before the client learns that it has the lock.
   lease.keys.add(text(key));
@@ -48,13 +48,13 @@ async function byCreation(session: Session, lease: LeaseRecord): Promise<string 
 }
 
 /** Holds the lock for a while. Ownership is only certain while the lease cannot have expired. */
-async function critical(session: Session, lease: LeaseRecord, lock: string, key: string): Promise<void> {
+async function criticalSection(session: Session, lease: LeaseRecord, lock: string, key: string): Promise<void> {
   const { entries = [] } = await session.range({ key });
   const [entry] = entries;
   if (entry === undefined || entry.lease !== lease.id) return;
   const fromMs = performance.now();
-  if (fromMs >= surelyUntil(lease)) return;
-  const holding: Holding = { lock, holder: session.name, token: entry.create, fromMs, untilMs: surelyUntil(lease) };
+  if (fromMs >= validUntil(lease)) return;
+  const holding: Holding = { lock, holder: session.name, token: entry.create, fromMs, untilMs: validUntil(lease) };
   session.history.holdings.push(holding);
   try {
     await writeFenced(session, lease, holding, key);
@@ -73,11 +73,11 @@ async function writeFenced(session: Session, lease: LeaseRecord, holding: Holdin
     const { succeeded } = await session.guarded(guard, { kind: 'put', key: `${FENCED}${lock}`, value });
     if (succeeded === false) return;
     await sleep(20);
-    if (await renewed(session, lease)) holding.untilMs = surelyUntil(lease);
+    if (await renewed(session, lease)) holding.untilMs = validUntil(lease);
   } while (performance.now() < endMs && !session.stopped);
 }
 
-function surelyUntil(lease: LeaseRecord): number {
+function validUntil(lease: LeaseRecord): number {
   return lease.protectedFromMs + lease.ttlMs;
 }
 

@@ -33,11 +33,11 @@ async function changeObject(session: Session, known: Map<string, Entry>, key: st
   const guard = { key, target: 'mod', equals: entry?.mod ?? 0 } as const;
   const value = session.history.newValue();
   const isDelete = remove && entry !== undefined;
-  const answer = await session.guarded(guard, isDelete ? { kind: 'delete', key } : { kind: 'put', key, value });
-  if (answer.succeeded === false) remember(known, key, answer.entries?.[0]);
+  const result = await session.guarded(guard, isDelete ? { kind: 'delete', key } : { kind: 'put', key, value });
+  if (result.succeeded === false) remember(known, key, result.entries?.[0]);
   else if (isDelete) known.delete(key);
   else {
-    const { revision: mod } = answer;
+    const { revision: mod } = result;
     known.set(key, { key, value, mod, create: entry?.create ?? mod, version: (entry?.version ?? 0) + 1, lease: 0n });
   }
 }

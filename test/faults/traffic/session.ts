@@ -4,18 +4,18 @@ import type { Compare, RequestOp, ResponseOp } from '../../support/api-messages.
 import { type CallOptions, RawClient, RpcError } from '../../support/raw-client.ts';
 import type { FaultCluster, Member } from '../cluster.ts';
 import {
-  type Answer,
+  type OperationResult,
   type Change,
   entryOf,
   type Guard,
   type History,
   type Operation,
-  type RangeQuestion,
+  type RangeQuery,
   type Request,
 } from '../history.ts';
 
 /** The client's request timeout. */
-const PATIENCE_MS = 2500;
+const REQUEST_TIMEOUT_MS = 2500;
 const AFTER_FAILURE_MS = 60;
 
 /** A client that stays with one member until a request fails, and then usually switches. */
@@ -84,7 +84,7 @@ export class Session {
     await sleep(AFTER_FAILURE_MS);
   }
 
-  change(change: Change): Promise<Answer> {
+  change(change: Change): Promise<OperationResult> {
     return this.#record({ kind: 'change', change }, async (client, options) => {
       if (change.kind === 'put') {
         const { header } = await client.put(putRequest(change), options);
@@ -96,7 +96,7 @@ export class Session {
   }
 
   /** A compare-and-swap, as Kubernetes uses to change objects. */
-  guarded(guard: Guard, change: Change): Promise<Answer> {
+  guarded(guard: Guard, change: Change): Promise<OperationResult> {
     return this.#record({ kind: 'guarded', guard, change }, async (client, options) => {
       const { header, succeeded, responses } = await client.txn(
         {
@@ -111,16 +111,16 @@ export class Session {
     });
   }
 
-  range(question: RangeQuestion): Promise<Answer> {
-    return this.#record({ kind: 'range', ...question }, async (client, options) => {
-      const { key, end, limit = 0, revision = 0, serializable = false } = question;
+  range(query: RangeQuery): Promise<OperationResult> {
+    return this.#record({ kind: 'range', ...query }, async (client, options) => {
+      const { key, end, limit = 0, revision = 0, serializable = false } = query;
       const request = { key, limit, revision, serializable, ...(end === undefined ? {} : { range_end: end }) };
       const { header, kvs, count, more } = await client.range(request, options);
       return { revision: Number(header.revision), entries: kvs.map(entryOf), count: Number(count), more };
     });
   }
 
-  revoke(lease: bigint): Promise<Answer> {
+  revoke(lease: bigint): Promise<OperationResult> {
     return this.#record({ kind: 'revoke', lease }, async (client, options) => {
       const { header } = await client.leaseRevoke(lease, options);
       return { revision: Number(header.revision) };
@@ -131,16 +131,19 @@ export class Session {
   async compact(revision: number, physical: boolean): Promise<void> {
     const compaction = { revision, callMs: performance.now(), returnMs: Infinity };
     this.history.compactions.push(compaction);
-    await this.client.compact({ revision, physical }, { timeoutMs: PATIENCE_MS });
+    await this.client.compact({ revision, physical }, { timeoutMs: REQUEST_TIMEOUT_MS });
     compaction.returnMs = performance.now();
   }
 
-  async #record(request: Request, call: (client: RawClient, options: CallOptions) => Promise<Answer>): Promise<Answer> {
+  async #record(
+    request: Request,
+    call: (client: RawClient, options: CallOptions) => Promise<OperationResult>,
+  ): Promise<OperationResult> {
     const operation = this.history.begin(this.name, this.#member.name, request);
     try {
-      const answer = await call(this.client, { timeoutMs: PATIENCE_MS });
-      this.history.end(operation, answer);
-      return answer;
+      const result = await call(this.client, { timeoutMs: REQUEST_TIMEOUT_MS });
+      this.history.end(operation, result);
+      return result;
     } catch (error) {
       noteError(operation, error);
       throw error;
@@ -174,6 +177,6 @@ function comparison({ key, target, equals }: Guard): Compare {
     : { key, target: 'CREATE', result: 'EQUAL', create_revision: equals };
 }
 
-function found(response: ResponseOp | undefined): Pick<Answer, 'entries'> {
+function found(response: ResponseOp | undefined): Pick<OperationResult, 'entries'> {
   return { entries: response?.response_range?.kvs.map(entryOf) ?? [] };
 }

@@ -7,7 +7,7 @@ import { LOCKS, locks } from './locks.ts';
 import { objects, OBJECTS, OBJECTS_END } from './objects.ts';
 import { registers } from './registers.ts';
 import { Session } from './session.ts';
-import { Watcher, type WatchWish } from './watchers.ts';
+import { Watcher, type WatchSpec } from './watchers.ts';
 
 const WORKERS: readonly (readonly [string, number, (session: Session) => Promise<void>])[] = [
   ['register', 6, registers],
@@ -19,7 +19,7 @@ const WORKERS: readonly (readonly [string, number, (session: Session) => Promise
 /** A watch of all keys. It records the complete history, including what the store compacts. */
 const ALL = { key: '\0', end: '\uffff' };
 
-const WATCHES: readonly Omit<WatchWish, 'fromRevision'>[] = [
+const WATCHES: readonly Omit<WatchSpec, 'fromRevision'>[] = [
   { key: 'r/', end: 'r0', prevKv: true, requireLeader: false },
   { key: OBJECTS, end: OBJECTS_END, prevKv: true, requireLeader: true },
   { key: LEASED, end: 'l0', prevKv: false, requireLeader: false },
@@ -53,7 +53,7 @@ export class Traffic {
       this.#running.push(compactions(worker, () => this.#watchedTo()));
     }
     for (let i = 0; i < 2 * WATCHES.length; i++) {
-      const wish = WATCHES[i % WATCHES.length] as WatchWish;
+      const wish = WATCHES[i % WATCHES.length] as WatchSpec;
       const watching = session('watch');
       const watcher = new Watcher(watching, { ...wish, fromRevision: 1 });
       this.#watching.push(watching);
@@ -88,7 +88,9 @@ export class Traffic {
       if (behind === undefined) return;
       if (performance.now() > deadlineMs) {
         const { name, key } = behind.record;
-        throw new Error(`${name} on ${key} is at ${behind.completeTo} of ${revision} ${timeoutMs} ms after the faults ended`);
+        throw new Error(
+          `${name} on ${key} is at ${behind.completeTo} of ${revision} ${timeoutMs} ms after the faults ended`,
+        );
       }
       await sleep(50);
     }

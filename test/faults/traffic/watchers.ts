@@ -9,7 +9,7 @@ const PROGRESS_EVERY_MS = 700;
 /** A stream that ignores progress requests for this long is abandoned. */
 const SILENCE_MS = 2500;
 
-export interface WatchWish {
+export interface WatchSpec {
   readonly key: string;
   readonly end: string;
   readonly prevKv: boolean;
@@ -21,11 +21,11 @@ export interface WatchWish {
 export class Watcher {
   readonly record: WatchRecord;
   readonly #session: Session;
-  readonly #wish: WatchWish;
+  readonly #wish: WatchSpec;
   /** The first revision that has not been received yet. */
   #next: number;
 
-  constructor(session: Session, wish: WatchWish) {
+  constructor(session: Session, wish: WatchSpec) {
     this.#session = session;
     this.#wish = wish;
     this.#next = wish.fromRevision;

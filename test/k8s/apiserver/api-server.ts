@@ -4,7 +4,7 @@ import { KubeStore } from '../../conformance/k8s/kube-store.ts';
 import { Compactor, watchCompactKey } from './compactor.ts';
 import type { Ledger } from './ledger.ts';
 import { unlessCompacted } from './errors.ts';
-import type { Pace } from './pace.ts';
+import type { RateLimiter } from './pace.ts';
 import { type ModelContext, ResourceClient } from './resource-client.ts';
 import { RESOURCES, type ResourceType } from './resources.ts';
 import { listAt } from './watch-cache.ts';
@@ -63,7 +63,7 @@ export class ApiServer {
   }
 
   /** Sends traffic until endTraffic(). */
-  beginTraffic(pace: Pace): void {
+  beginTraffic(pace: RateLimiter): void {
     const traffic = { isOver: false, done: Promise.resolve<unknown>(undefined) };
     const isOver = (): boolean => traffic.isOver;
     const writers = Array.from({ length: this.#options.workers }, () => this.#write(pace, isOver));
@@ -107,7 +107,7 @@ export class ApiServer {
     return `/registry/masterleases/10.0.0.${this.#options.number}`;
   }
 
-  async #write(pace: Pace, isOver: () => boolean): Promise<void> {
+  async #write(pace: RateLimiter, isOver: () => boolean): Promise<void> {
     while (!isOver()) {
       await pace.take();
       if (isOver()) return;

@@ -56,44 +56,44 @@ function response(events: Event[], revision = Number(events.at(-1)?.kv.mod_revis
   };
 }
 
-const tell = (...events: Event[]): void => void cache.apply(response(events), 0);
-const notice = (revision: number): void => void cache.apply(response([], revision), 0);
+const deliver = (...events: Event[]): void => void cache.apply(response(events), 0);
+const progress = (revision: number): void => void cache.apply(response([], revision), 0);
 const rules = (): string[] => [...findings.counts.keys()];
 
 describe('the watch cache checker', () => {
   it('accepts a valid sequence of events and progress notifications', () => {
-    tell(put(kv('a', 11)), put(kv('b', 12)));
-    tell(put(kv('a', 13, { created: 11, version: 2 }), kv('a', 11)), deletion('b', 13, kv('b', 12)));
-    notice(20);
-    tell(put(kv('b', 21)));
-    expect(findings.told).toEqual([]);
+    deliver(put(kv('a', 11)), put(kv('b', 12)));
+    deliver(put(kv('a', 13, { created: 11, version: 2 }), kv('a', 11)), deletion('b', 13, kv('b', 12)));
+    progress(20);
+    deliver(put(kv('b', 21)));
+    expect(findings.details).toEqual([]);
     expect([...cache.objects.keys()]).toEqual(['a', 'b']);
     expect(cache.revision).toBe(21);
   });
 
   it.each<[string, string, () => void]>([
-    ['a duplicate event', 'each event once', () => (tell(put(kv('a', 11))), tell(put(kv('a', 11), kv('a', 11))))],
-    ['events out of order', 'in order', () => tell(put(kv('a', 12)), put(kv('b', 11)))],
+    ['a duplicate event', 'each event once', () => (deliver(put(kv('a', 11))), deliver(put(kv('a', 11), kv('a', 11))))],
+    ['events out of order', 'in order', () => deliver(put(kv('a', 12)), put(kv('b', 11)))],
     [
       'a revision that is split across two responses',
       'no event for a revision that is already complete',
-      () => (tell(put(kv('a', 11))), tell(put(kv('b', 11)))),
+      () => (deliver(put(kv('a', 11))), deliver(put(kv('b', 11)))),
     ],
     [
       'an event after a progress notification for its revision',
       'no event for a revision that is already complete',
-      () => (notice(15), tell(put(kv('a', 15)))),
+      () => (progress(15), deliver(put(kv('a', 15)))),
     ],
     [
       'a missing prev_kv',
       'prev_kv is the previous version',
-      () => tell(put(kv('a', 11)), put(kv('a', 12, { created: 11, version: 2 }))),
+      () => deliver(put(kv('a', 11)), put(kv('a', 12, { created: 11, version: 2 }))),
     ],
     [
       'a stale prev_kv',
       'prev_kv is the previous version',
       () =>
-        tell(
+        deliver(
           put(kv('a', 11)),
           put(kv('a', 12, { created: 11, version: 2 }), kv('a', 11)),
           put(kv('a', 13, { created: 11, version: 3 }), kv('a', 11)),
@@ -102,18 +102,18 @@ describe('the watch cache checker', () => {
     [
       'an update that is reported as a creation',
       'create revision and version are consistent',
-      () => tell(put(kv('a', 11)), put(kv('a', 12), kv('a', 11))),
+      () => deliver(put(kv('a', 11)), put(kv('a', 12), kv('a', 11))),
     ],
     [
       'an update that skips a version',
       'create revision and version are consistent',
-      () => tell(put(kv('a', 11)), put(kv('a', 12, { created: 11, version: 3 }), kv('a', 11))),
+      () => deliver(put(kv('a', 11)), put(kv('a', 12, { created: 11, version: 3 }), kv('a', 11))),
     ],
-    ['a delete of a missing key', 'only existing keys are deleted', () => tell(deletion('a', 11))],
+    ['a delete of a missing key', 'only existing keys are deleted', () => deliver(deletion('a', 11))],
     [
       'a delete event with a value',
       'a delete event has only key and revision',
-      () => tell(put(kv('a', 11)), { ...deletion('a', 12, kv('a', 11)), kv: kv('a', 12) }),
+      () => deliver(put(kv('a', 11)), { ...deletion('a', 12, kv('a', 11)), kv: kv('a', 12) }),
     ],
     [
       'a header older than its events',
@@ -131,28 +131,28 @@ describe('the cross-check of write responses and watch events', () => {
 
   it('accepts matching responses and events in either arrival order', () => {
     ledger.acknowledged(change, 0);
-    tell(put(kv('a', 12)));
-    tell(put(kv('a', 13, { created: 12, version: 2 }), kv('a', 12)));
+    deliver(put(kv('a', 12)));
+    deliver(put(kv('a', 13, { created: 12, version: 2 }), kv('a', 12)));
     ledger.acknowledged({ revision: 13, key: 'a', type: 'PUT', value: 'v13', prevRevision: 12 }, 0);
-    notice(30);
-    expect(findings.told).toEqual([]);
+    progress(30);
+    expect(findings.details).toEqual([]);
     expect(ledger.checked).toBe(2);
   });
 
   it('detects an acknowledged write that a watch skipped', () => {
     ledger.acknowledged(change, 0);
-    tell(put(kv('b', 13)));
+    deliver(put(kv('b', 13)));
     expect(rules()).toEqual(['a watch has no gap']);
   });
 
   it("detects a progress notification that overtakes an acknowledged write's event", () => {
     ledger.acknowledged(change, 0);
-    notice(12);
+    progress(12);
     expect(rules()).toEqual(['a watch has no gap']);
   });
 
   it("detects a missed event even if the write's response arrives after the progress notification", () => {
-    notice(12);
+    progress(12);
     ledger.acknowledged(change, 0);
     expect(rules()).toEqual(['a watch has no gap']);
   });
@@ -160,7 +160,7 @@ describe('the cross-check of write responses and watch events', () => {
   it('detects an event that one watch received and another missed', () => {
     const other = new CacheState('pods', 2, ledger, findings);
     other.reset([], 10);
-    tell(put(kv('a', 12)));
+    deliver(put(kv('a', 12)));
     other.apply(response([], 12), 0);
     expect(rules()).toEqual(['a watch has no gap']);
   });
@@ -169,18 +169,18 @@ describe('the cross-check of write responses and watch events', () => {
     ['a different value', { ...change, value: 'v' }],
     ['a different previous revision (two updates of one version)', { ...change, prevRevision: 11 }],
     ['a delete instead of a put', { ...change, type: 'DELETE' as const }],
-  ])('detects a write response that contradicts its watch event: %s', (_what, told) => {
-    tell(put(kv('a', 12)));
-    ledger.acknowledged(told, 0);
+  ])('detects a write response that contradicts its watch event: %s', (_what, details) => {
+    deliver(put(kv('a', 12)));
+    ledger.acknowledged(details, 0);
     expect(rules()).toEqual(['responses and watch events agree']);
   });
 
   it('prunes only changes that every watch has received', () => {
-    tell(put(kv('a', 12)));
+    deliver(put(kv('a', 12)));
     ledger.forgetOld(1e9);
     ledger.acknowledged({ ...change, revision: 20 }, 0);
     ledger.forgetOld(1e9);
-    notice(20);
+    progress(20);
     expect(rules()).toEqual(['a watch has no gap']);
   });
 });

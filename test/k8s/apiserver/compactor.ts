@@ -32,9 +32,13 @@ export class Compactor {
     });
     if (!succeeded) {
       const kv = responses[0]?.response_range?.kvs[0];
-      this.#context.findings.hold(kv !== undefined && kv.version !== this.#version, 'a failed compaction claim has a winner', () => {
-        return `version ${this.#version} was refused; it is ${kv?.version}`;
-      });
+      this.#context.findings.hold(
+        kv !== undefined && kv.version !== this.#version,
+        'a failed compaction claim has a winner',
+        () => {
+          return `version ${this.#version} was refused; it is ${kv?.version}`;
+        },
+      );
       this.#version = kv?.version ?? 0n;
       this.#revision = header.revision;
       return;
@@ -69,10 +73,10 @@ export class Compactor {
       create_request: { key: '/registry/pods/', range_end: '/registry/pods0', start_revision: at - 1, prev_kv: true },
     });
     try {
-      let answer = await watch.next(15_000);
-      if (answer.created && !answer.canceled) answer = await watch.next(15_000);
-      findings.hold(answer.canceled && Number(answer.compact_revision) >= at, rule, () => {
-        return `a watch from ${at - 1}: canceled ${answer.canceled}, compact_revision ${answer.compact_revision}`;
+      let response = await watch.next(15_000);
+      if (response.created && !response.canceled) response = await watch.next(15_000);
+      findings.hold(response.canceled && Number(response.compact_revision) >= at, rule, () => {
+        return `a watch from ${at - 1}: canceled ${response.canceled}, compact_revision ${response.compact_revision}`;
       });
     } finally {
       watch.cancel();

@@ -7,7 +7,7 @@ const COMPACTED = 'etcdserver: mvcc: required revision has been compacted';
 const NOT_FOUND = 5;
 const LEASE_NOT_FOUND = 'etcdserver: requested lease not found';
 /** The time for reconnects and elections after a server restarts. */
-const AFTERMATH_MS = 30_000;
+const RECOVERY_MS = 30_000;
 
 /** Decides which errors are expected: those while a server is down or has just restarted. */
 export class Errors {
@@ -26,7 +26,7 @@ export class Errors {
   }
 
   faultEnds(): void {
-    this.#excusedUntilMs = performance.now() + AFTERMATH_MS;
+    this.#excusedUntilMs = performance.now() + RECOVERY_MS;
   }
 
   get isFault(): boolean {

@@ -1,16 +1,16 @@
 /** A run's violations by rule, including errors without a fault. Only the first few of each rule are kept in full. */
-const TOLD_PER_RULE_MAX = 5;
+const DETAILS_PER_RULE_MAX = 5;
 
 export class Findings {
   readonly #counts = new Map<string, number>();
-  readonly #told: string[] = [];
+  readonly #details: string[] = [];
 
   get total(): number {
     return [...this.#counts.values()].reduce((sum, count) => sum + count, 0);
   }
 
-  get told(): readonly string[] {
-    return this.#told;
+  get details(): readonly string[] {
+    return this.#details;
   }
 
   /** The number of violations of each rule. */
@@ -23,7 +23,7 @@ export class Findings {
     if (condition) return true;
     const count = (this.#counts.get(rule) ?? 0) + 1;
     this.#counts.set(rule, count);
-    if (count <= TOLD_PER_RULE_MAX) this.#told.push(`${rule}: ${detail()}`);
+    if (count <= DETAILS_PER_RULE_MAX) this.#details.push(`${rule}: ${detail()}`);
     return false;
   }
 }

@@ -9,7 +9,7 @@ import { withBundle } from '../../support/quorate-process.ts';
 import { etcdBinDir, NO_ETCD } from '../../support/real-etcd.ts';
 import type { ServerKind } from '../../support/server-process.ts';
 import { highestRate } from './rate-search.ts';
-import { report, told } from './report.ts';
+import { report, details } from './report.ts';
 import { Side } from './run.ts';
 
 // Exiting kills all child processes.
@@ -34,7 +34,7 @@ const { values } = parseArgs({
 
 const beganMs = performance.now();
 
-function say(line: string): void {
+function log(line: string): void {
   console.log(`${((performance.now() - beganMs) / 1000).toFixed(0).padStart(5)} s  ${line}`);
 }
 
@@ -49,15 +49,15 @@ function targets(): ServerKind[] {
 async function main(): Promise<void> {
   const kinds = targets();
   const sides: Side[] = [];
-  say(`seed ${values.seed}, ${values.members} member(s), ${values['api-servers']} API servers`);
+  log(`seed ${values.seed}, ${values.members} member(s), ${values['api-servers']} API servers`);
   try {
     for (const kind of kinds) sides.push(await startSide(kind));
-    const rate = values.rate === undefined ? await highestRate(sides, say) : Number(values.rate);
-    say(`rounds at ${rate.toFixed(0)} writes/s`);
+    const rate = values.rate === undefined ? await highestRate(sides, log) : Number(values.rate);
+    log(`rounds at ${rate.toFixed(0)} writes/s`);
     await rounds(sides, rate);
     await Promise.all(sides.map((side) => side.expectMasterLeasesEnd()));
     console.log(report(sides));
-    for (const line of told(sides)) console.log(line);
+    for (const line of details(sides)) console.log(line);
     if (sides.length === 0 || sides.some(({ model }) => model.findings.total > 0)) process.exitCode = 1;
   } finally {
     await Promise.all(sides.map((side) => side.stop()));
@@ -71,7 +71,7 @@ function startSide(kind: ServerKind): Promise<Side> {
     workers: Number(values.workers),
     compactEveryMs: Number(values['compact-every']) * 1000,
     seed: Number(values.seed),
-    say,
+    log,
   });
 }
 
@@ -86,7 +86,7 @@ async function rounds(sides: readonly Side[], rate: number): Promise<void> {
       const did = await side.round(roundMs, rate, crashes);
       const { checkedEvents, findings } = side.model;
       const mb = side.memory.at(-1)?.anonymousMb.toFixed(0);
-      say(
+      log(
         `round ${round}, ${side.kind}: ${did.toFixed(0)} writes/s, ${checkedEvents} events checked, ${findings.total} violations, ${mb} MB`,
       );
     }

@@ -15,7 +15,7 @@ for (const kind of targetKinds()) {
     `two simulated API servers observe no violation of Kubernetes' storage guarantees, even across a crash [${kind}]`,
     { timeout: 10 * DEADLINE_MS },
     async () => {
-      const options = { members: 1, apiServers: 2, workers: 12, compactEveryMs: 1_500, seed: 7, say: () => undefined };
+      const options = { members: 1, apiServers: 2, workers: 12, compactEveryMs: 1_500, seed: 7, log: () => undefined };
       const side = await Side.start(kind, options);
       try {
         const { model } = side;
@@ -28,7 +28,7 @@ for (const kind of targetKinds()) {
           while (!isDone() && performance.now() < deadlineMs) await sleep(100);
         });
         await side.round(1_000, 300, 1);
-        expect(model.findings.told).toEqual([]);
+        expect(model.findings.details).toEqual([]);
         expect(model.checkedEvents).toBeGreaterThan(100);
         expect(model.figures.compactions).toBeGreaterThan(0);
         expect(model.figures.resumed).toBeGreaterThan(0);

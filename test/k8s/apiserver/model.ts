@@ -3,7 +3,7 @@ import { Errors } from './errors.ts';
 import { Figures } from './figures.ts';
 import { Findings } from './findings.ts';
 import { Ledger } from './ledger.ts';
-import { Pace } from './pace.ts';
+import { RateLimiter } from './pace.ts';
 import { RESOURCES } from './resources.ts';
 
 export interface ModelOptions {
@@ -54,7 +54,7 @@ export class Model {
    */
   async traffic(perSecond: number, body: () => Promise<void>): Promise<void> {
     const began = performance.now();
-    const pace = new Pace(perSecond);
+    const pace = new RateLimiter(perSecond);
     for (const server of this.#servers) server.beginTraffic(pace);
     await body();
     this.figures.seconds += (performance.now() - began) / 1000;

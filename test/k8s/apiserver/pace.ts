@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A rate limiter that spaces permits evenly, and allows only a short burst after a pause. */
-export class Pace {
+export class RateLimiter {
   readonly #intervalMs: number;
   #nextMs = performance.now();
 

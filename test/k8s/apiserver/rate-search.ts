@@ -8,11 +8,11 @@ const STEPS = 4;
 const MARGIN = 0.9;
 
 /** Finds the highest write rate that all targets sustain: it measures each without a limit, and then bisects. */
-export async function highestRate(sides: readonly Side[], say: (line: string) => void): Promise<number> {
+export async function highestRate(sides: readonly Side[], log: (line: string) => void): Promise<number> {
   let fails = Infinity;
   for (const side of sides) {
     const most = await side.round(PROBE_MS, Infinity);
-    say(`${side.kind}: ${most.toFixed(0)} writes/s without a limit`);
+    log(`${side.kind}: ${most.toFixed(0)} writes/s without a limit`);
     fails = Math.min(fails, most * 1.05);
   }
   let holds = 0;
@@ -21,7 +21,7 @@ export async function highestRate(sides: readonly Side[], say: (line: string) =>
     const did: number[] = [];
     for (const side of sides) did.push(await side.round(PROBE_MS, rate));
     const isHeld = did.every((each) => each >= rate * HELD_SHARE);
-    say(
+    log(
       `${rate.toFixed(0)} writes/s: ${did.map((each) => each.toFixed(0)).join(', ')}: ${isHeld ? 'held' : 'not held'}`,
     );
     if (isHeld) holds = rate;

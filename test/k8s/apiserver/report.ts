@@ -27,8 +27,8 @@ export function report(sides: readonly Side[]): string {
   return table.toString();
 }
 
-export function told(sides: readonly Side[]): string[] {
-  return sides.flatMap(({ kind, model }) => model.findings.told.map((line) => `${kind}: ${line}`));
+export function details(sides: readonly Side[]): string[] {
+  return sides.flatMap(({ kind, model }) => model.findings.details.map((line) => `${kind}: ${line}`));
 }
 
 function perSecond(count: number, seconds: number): string {

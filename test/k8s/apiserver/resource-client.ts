@@ -120,14 +120,14 @@ export class ResourceClient {
     const key = `${this.#prefix}ns-${namespace}/a${this.#server}-${++this.#names}-${Math.floor(this.#random() * 1e9)}`;
     const lease = (await this.leases?.take()) ?? 0n;
     const value = newValue(this.type.valueBytes);
-    const answer = await this.#context.figures.timed('create', () => this.store.create(key, value, lease));
-    this.#hold(answer.succeeded, 'a creation under a new name succeeds', () => key);
-    this.#acknowledged({ revision: Number(answer.header.revision), key, type: 'PUT', value, prevRevision: 0 });
+    const response = await this.#context.figures.timed('create', () => this.store.create(key, value, lease));
+    this.#hold(response.succeeded, 'a creation under a new name succeeds', () => key);
+    this.#acknowledged({ revision: Number(response.header.revision), key, type: 'PUT', value, prevRevision: 0 });
     if (this.#random() > 0.02) return;
     const again = await this.store.create(key, newValue(this.type.valueBytes));
     const rule = 'a second creation fails without a response';
     // Another client may have deleted the object meanwhile, in which case the creation is valid.
-    if (again.succeeded && this.cache.state.objects.get(key)?.modified === Number(answer.header.revision)) {
+    if (again.succeeded && this.cache.state.objects.get(key)?.modified === Number(response.header.revision)) {
       await this.cache.until(Number(again.header.revision), REQUEST_TIMEOUT_MS);
       this.#hold(this.cache.state.objects.get(key)?.version === 1, rule, () => key);
     } else if (!again.succeeded) {
@@ -142,9 +142,9 @@ export class ResourceClient {
     const { key, modified } = object;
     const value = newValue(this.type.valueBytes);
     const lease = (await this.leases?.take()) ?? 0n;
-    const answer = await this.#context.figures.timed('update', () => this.store.update(key, modified, value, lease));
-    if (!answer.succeeded) return this.#conflict(object, answer.responses[0]?.response_range?.kvs[0]?.mod_revision);
-    this.#acknowledged({ revision: Number(answer.header.revision), key, type: 'PUT', value, prevRevision: modified });
+    const response = await this.#context.figures.timed('update', () => this.store.update(key, modified, value, lease));
+    if (!response.succeeded) return this.#conflict(object, response.responses[0]?.response_range?.kvs[0]?.mod_revision);
+    this.#acknowledged({ revision: Number(response.header.revision), key, type: 'PUT', value, prevRevision: modified });
     if (this.#random() > 0.02) return;
     // The revision has changed, so a second update at the old revision must fail.
     const stale = await this.store.update(key, modified, newValue(this.type.valueBytes), lease);
@@ -155,11 +155,11 @@ export class ResourceClient {
     const object = this.#any();
     if (object === undefined) return;
     const { key, modified } = object;
-    const answer = await this.#context.figures.timed('delete', () => this.store.delete(key, modified));
-    if (!answer.succeeded) return this.#conflict(object, answer.responses[0]?.response_range?.kvs[0]?.mod_revision);
-    const deleted = answer.responses[0]?.response_delete_range?.deleted;
+    const response = await this.#context.figures.timed('delete', () => this.store.delete(key, modified));
+    if (!response.succeeded) return this.#conflict(object, response.responses[0]?.response_range?.kvs[0]?.mod_revision);
+    const deleted = response.responses[0]?.response_delete_range?.deleted;
     this.#hold(deleted === 1n, 'a delete removes exactly one key', () => `${key}: ${deleted}`);
-    const revision = Number(answer.header.revision);
+    const revision = Number(response.header.revision);
     this.#acknowledged({ revision, key, type: 'DELETE', value: '', prevRevision: modified });
   }
 

@@ -11,7 +11,7 @@ export interface RunOptions {
   readonly workers: number;
   readonly compactEveryMs: number;
   readonly seed: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 /** One sample of a store's memory use. */
@@ -90,7 +90,7 @@ export class Side {
   }
 
   async #crash(): Promise<void> {
-    this.#options.say(`${this.kind}: kill -9`);
+    this.#options.log(`${this.kind}: kill -9`);
     this.model.errors.faultBegins();
     try {
       await this.#store.crash(() => this.#random.fraction());

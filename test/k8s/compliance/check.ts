@@ -15,7 +15,7 @@ export interface Context {
   /** An image that has sh, echo and printenv, and another tag of it. */
   readonly images: readonly [string, string];
   /** The timeout for actions of controllers, the scheduler and nodes. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** The time after which the API server has certainly compacted a write. Undefined to skip the wait. */
   readonly compactionMs: number | undefined;
   /** The TTL of events. Undefined if it is too long to wait for. */
@@ -73,7 +73,7 @@ export async function expectRefused(call: Promise<unknown>, status: number, reas
 
 /** Polls until the condition holds or the context's timeout expires. */
 export function eventually(context: Context, what: string, condition: () => Promise<boolean>): Promise<void> {
-  return until(what, condition, context.patienceMs);
+  return until(what, condition, context.timeoutMs);
 }
 
 export async function isGone(get: Promise<unknown>): Promise<boolean> {

@@ -10,9 +10,9 @@ import { KubeClient } from './kube-client.ts';
 import { runChecks } from './run-checks.ts';
 
 /** The timeout for conditions that will hold, with a margin for slow machines. */
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 /** The timeout for conditions that a broken server never meets. */
-const SHORT_PATIENCE_MS = 700;
+const SHORT_TIMEOUT_MS = 700;
 const EVENT_TTL_MS = 400;
 
 async function onFake(
@@ -29,8 +29,8 @@ async function onFake(
     id: 'compliance-1',
     without: undefined,
     images: ['image:1', 'image:2'],
-    patienceMs: PATIENCE_MS,
-    compactionMs: PATIENCE_MS,
+    timeoutMs: TIMEOUT_MS,
+    compactionMs: TIMEOUT_MS,
     eventTtlMs: EVENT_TTL_MS,
     leaderLeaseMs: 2_000,
     notes: new Map(),
@@ -74,7 +74,7 @@ describe.concurrent('on a broken fake API server', () => {
     await onFake(check === compactionCheck ? 300 : 600_000, async (context, fake) => {
       for (const { outcome, reason } of await runChecks(earlier, context)) expect(outcome, reason).toBe('passed');
       fake.breakWith(breakIt);
-      const [result] = await runChecks([check], { ...context, patienceMs: SHORT_PATIENCE_MS });
+      const [result] = await runChecks([check], { ...context, timeoutMs: SHORT_TIMEOUT_MS });
       expect(result).toMatchObject({ check: name, outcome: 'failed' });
       expect(result?.reason).not.toMatch(/is not a function|Cannot read|undefined \(/);
     });

@@ -49,7 +49,7 @@ export class KubeWatch extends StreamInbox<WatchEvent> {
 }
 
 /** The statuses of a server whose store is temporarily unavailable. */
-const AWAY = new Set([429, 500, 502, 503, 504]);
+const UNAVAILABLE_STATUSES = new Set([429, 500, 502, 503, 504]);
 const RETRY_AFTER_MS = 300;
 
 /**
@@ -58,13 +58,13 @@ const RETRY_AFTER_MS = 300;
  */
 export class KubeClient {
   readonly #access: Access;
-  readonly #patienceMs: number;
+  readonly #retryForMs: number;
   readonly #url: URL;
   readonly #agent: Agent;
 
-  constructor(access: Access, patienceMs = 0) {
+  constructor(access: Access, retryForMs = 0) {
     this.#access = access;
-    this.#patienceMs = patienceMs;
+    this.#retryForMs = retryForMs;
     this.#url = new URL(access.server);
     this.#agent = new Agent({
       keepAlive: true,
@@ -116,20 +116,20 @@ export class KubeClient {
     query?: Query,
     contentType = 'application/json',
   ): Promise<T> {
-    const deadlineMs = performance.now() + this.#patienceMs;
+    const deadlineMs = performance.now() + this.#retryForMs;
     for (let tries = 1; ; tries++) {
       const { status, text } = await this.#send(method, path, body, query, contentType);
-      const answer = parsed(text);
-      if (status < 400) return answer as T;
-      if (AWAY.has(status) && performance.now() < deadlineMs) {
+      const response = parsed(text);
+      if (status < 400) return response as T;
+      if (UNAVAILABLE_STATUSES.has(status) && performance.now() < deadlineMs) {
         await sleep(RETRY_AFTER_MS);
         continue;
       }
       // An earlier attempt may have taken effect although it returned an error.
-      const made = method === 'POST' && status === 409 && at(answer, 'reason') === 'AlreadyExists';
+      const made = method === 'POST' && status === 409 && at(response, 'reason') === 'AlreadyExists';
       if (tries > 1 && made) return await this.call('GET', `${path}/${String(at(body, 'metadata.name'))}`);
-      if (tries > 1 && method === 'DELETE' && status === 404) return answer as T;
-      throw new KubeError(method, path, status, answer);
+      if (tries > 1 && method === 'DELETE' && status === 404) return response as T;
+      throw new KubeError(method, path, status, response);
     }
   }
 
@@ -177,7 +177,9 @@ export class KubeClient {
       );
       outgoing.once('upgrade', (response, socket, head) => resolve({ socket, head, response }));
       outgoing.once('error', reject);
-      outgoing.setTimeout(TIMEOUT_MS, () => outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)));
+      outgoing.setTimeout(TIMEOUT_MS, () =>
+        outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)),
+      );
       outgoing.end();
     });
   }
@@ -197,7 +199,9 @@ export class KubeClient {
         void textOf(response).then((text) => resolve({ status: response.statusCode ?? 0, text }), reject);
       });
       outgoing.once('error', reject);
-      outgoing.setTimeout(TIMEOUT_MS, () => outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)));
+      outgoing.setTimeout(TIMEOUT_MS, () =>
+        outgoing.destroy(new Error(`${path}: no response within ${TIMEOUT_MS} ms`)),
+      );
       outgoing.end(payload);
     });
   }

@@ -32,8 +32,7 @@ export function readKubeconfig(path: string): Access {
     const name = from[field];
     return typeof name === 'string' ? readFileSync(resolve(dirname(path), name)) : undefined;
   };
-  if (user['exec'] !== undefined)
-    throw new Error(`${path}: exec credential plugins are not supported`);
+  if (user['exec'] !== undefined) throw new Error(`${path}: exec credential plugins are not supported`);
   const [ca, certificate, key] = [
     file(cluster, 'certificate-authority'),
     file(user, 'client-certificate'),

@@ -33,7 +33,7 @@ export class Contender {
   }
 
   /** True for half of the Lease's duration after a renewal, well before another contender may take over. */
-  get believesToLead(): boolean {
+  get believesItLeads(): boolean {
     return !this.#over && performance.now() - this.#renewedMs < this.#timing.durationMs / 2;
   }
 
@@ -43,7 +43,7 @@ export class Contender {
 
   /** Releases the Lease. */
   async stop(): Promise<void> {
-    const led = this.believesToLead;
+    const led = this.believesItLeads;
     this.#over = true;
     await this.#done;
     if (!led) return;

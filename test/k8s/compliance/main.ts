@@ -51,15 +51,15 @@ const seconds = (text: string | undefined): number | undefined =>
 async function checkCluster(title: string, access: Access, given: Given): Promise<CheckResult[]> {
   const id = `compliance-${randomBytes(3).toString('hex')}`;
   // A store whose members are killed is briefly unavailable.
-  const patienceMs = seconds(values['retry-for']) ?? (Number(values['kill-every']) > 0 ? 60_000 : 0);
-  const [client, other] = [new KubeClient(access, patienceMs), new KubeClient(access, patienceMs)];
+  const retryForMs = seconds(values['retry-for']) ?? (Number(values['kill-every']) > 0 ? 60_000 : 0);
+  const [client, other] = [new KubeClient(access, retryForMs), new KubeClient(access, retryForMs)];
   const context: Context = {
     client,
     other,
     namespace: id,
     id,
     images: [values.image, values.image2],
-    patienceMs: Number(values.patience) * 1000,
+    timeoutMs: Number(values.patience) * 1000,
     leaderLeaseMs: 8_000,
     notes: new Map(),
     ...given,
@@ -80,7 +80,7 @@ async function checkCluster(title: string, access: Access, given: Given): Promis
 const OWN_PLANE = { eventTtlSeconds: 15, compactionSeconds: 20 };
 
 async function checkOwnPlane(kind: ServerKind, binaries: Binaries): Promise<CheckResult[]> {
-  const say = (line: string): void => console.log(`  ${line}`);
+  const log = (line: string): void => console.log(`  ${line}`);
   console.log(`starting a control plane on ${kind}, ${values.members} member(s)`);
   const options = { store: kind, members: Number(values.members), binaries, ...OWN_PLANE };
   const plane = await ControlPlane.start(options);
@@ -93,8 +93,8 @@ async function checkOwnPlane(kind: ServerKind, binaries: Binaries): Promise<Chec
       without: missingIn(binaries),
     });
     await plane.store.endKilling();
-    if (killEveryMs > 0) say(`members were killed ${plane.store.kills} times`);
-    for (const name of plane.ended) say(`${name} has exited:\n${plane.logTail(name)}`);
+    if (killEveryMs > 0) log(`members were killed ${plane.store.kills} times`);
+    for (const name of plane.ended) log(`${name} has exited:\n${plane.logTail(name)}`);
     return results;
   } finally {
     await plane.stop();

@@ -11,22 +11,30 @@ function compliance(env: Record<string, string>, ...args: string[]): ReturnType<
   return spawnSync(process.execPath, command, { env: { ...rest, ...env }, encoding: 'utf8', timeout: 800_000 });
 }
 
-it('without a cluster or control plane binaries, the compliance command explains how to get them', { timeout: 60_000 }, () => {
-  const { status, stdout } = compliance({});
-  expect(stdout).toMatch(/KUBECONFIG/);
-  expect(stdout).toMatch(/KUBEBUILDER_ASSETS/);
-  expect(status).toBe(3);
-});
+it(
+  'without a cluster or control plane binaries, the compliance command explains how to get them',
+  { timeout: 60_000 },
+  () => {
+    const { status, stdout } = compliance({});
+    expect(stdout).toMatch(/KUBECONFIG/);
+    expect(stdout).toMatch(/KUBEBUILDER_ASSETS/);
+    expect(status).toBe(3);
+  },
+);
 
 const binaries = findBinaries();
 const reason =
   binaries === undefined ? 'no kube-apiserver in KUBEBUILDER_ASSETS (see docs/compliance.md)' : missingIn(binaries);
 if (reason !== undefined) console.info(`skipped: the compliance checks on a local control plane: ${reason}`);
 
-it.skipIf(reason !== undefined)('a local Kubernetes control plane on quorate passes all compliance checks', { timeout: 900_000 }, () => {
-  const { status, stdout } = compliance(
-    { KUBEBUILDER_ASSETS: process.env['KUBEBUILDER_ASSETS'] ?? '' },
-    '--target=quorate',
-  );
-  expect(status, String(stdout)).toBe(0);
-});
+it.skipIf(reason !== undefined)(
+  'a local Kubernetes control plane on quorate passes all compliance checks',
+  { timeout: 900_000 },
+  () => {
+    const { status, stdout } = compliance(
+      { KUBEBUILDER_ASSETS: process.env['KUBEBUILDER_ASSETS'] ?? '' },
+      '--target=quorate',
+    );
+    expect(status, String(stdout)).toBe(0);
+  },
+);

@@ -37,8 +37,8 @@ export const eventChecks: readonly Check[] = [
       try {
         const beganMs = performance.now();
         await createEvent(context, 'short-lived');
-        expectEqual((await watch.next(context.patienceMs)).type, 'ADDED', 'the first watch event');
-        expectEqual((await watch.next(ttlMs * 2 + context.patienceMs)).type, 'DELETED', 'the second watch event');
+        expectEqual((await watch.next(context.timeoutMs)).type, 'ADDED', 'the first watch event');
+        expectEqual((await watch.next(ttlMs * 2 + context.timeoutMs)).type, 'DELETED', 'the second watch event');
         const livedMs = performance.now() - beganMs;
         // Objects may share a lease that was granted a little earlier.
         expectThat(livedMs > ttlMs * 0.5, `it lived for ${livedMs.toFixed(0)} ms of ${ttlMs}`);
@@ -58,7 +58,7 @@ class Observer {
 
   constructor(contenders: readonly Contender[]) {
     this.#timer = setInterval(() => {
-      const leading = contenders.filter((contender) => contender.believesToLead).map(({ name }) => name);
+      const leading = contenders.filter((contender) => contender.believesItLeads).map(({ name }) => name);
       if (leading.length > 1) this.#two ??= leading.join(' and ');
       const [leader] = leading;
       if (leader !== undefined && this.holders.at(-1) !== leader) this.holders.push(leader);
@@ -90,12 +90,12 @@ export const electionCheck: Check = {
     const next = async (than: Contender | undefined, withinMs: number): Promise<Contender> => {
       const beganMs = performance.now();
       let found: Contender | undefined;
-      await eventually(context, 'somebody (else) leads', async () => {
-        found = contenders.find((contender) => contender.believesToLead && contender !== than);
+      await eventually(context, 'a new contender leads', async () => {
+        found = contenders.find((contender) => contender.believesItLeads && contender !== than);
         return found !== undefined;
       });
       const tookMs = performance.now() - beganMs;
-      expectThat(tookMs < withinMs + context.patienceMs / 4, `failover took ${tookMs.toFixed(0)} ms`);
+      expectThat(tookMs < withinMs + context.timeoutMs / 4, `failover took ${tookMs.toFixed(0)} ms`);
       expectThat(found !== undefined, 'there is no leader');
       return found;
     };

@@ -98,7 +98,7 @@ export const listChecks: readonly Check[] = [
 async function takeEvents(context: Context, watch: KubeWatch, count: number): Promise<WatchEvent[]> {
   const events: WatchEvent[] = [];
   while (events.length < count) {
-    const event = await watch.next(context.patienceMs);
+    const event = await watch.next(context.timeoutMs);
     if (event.type === 'ERROR') throw new Error(`the watch ended: ${JSON.stringify(event.object)}`);
     if (event.type !== 'BOOKMARK') events.push(event);
   }
@@ -164,8 +164,8 @@ export const watchChecks: readonly Check[] = [
       });
       try {
         const names: string[] = [];
-        let event = await watch.next(context.patienceMs);
-        for (; event.type === 'ADDED'; event = await watch.next(context.patienceMs))
+        let event = await watch.next(context.timeoutMs);
+        for (; event.type === 'ADDED'; event = await watch.next(context.timeoutMs))
           names.push(event.object.metadata.name);
         expectEqual(event.type, 'BOOKMARK', 'what follows the objects');
         expectEqual(event.object.metadata.annotations?.['k8s.io/initial-events-end'], 'true', 'initial-events-end');

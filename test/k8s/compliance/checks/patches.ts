@@ -141,12 +141,12 @@ export const customChecks: readonly Check[] = [
         );
         await context.client.delete(`${gadgets(context)}/one`);
         expectThat(await isGone(context.client.get(`${gadgets(context)}/one`)), 'it is still there');
-        const told: string[] = [];
-        while (told.length < 3) {
-          const { type, object } = await watch.next(context.patienceMs);
-          told.push(`${type} ${String(at(object, 'spec.size'))}`);
+        const events: string[] = [];
+        while (events.length < 3) {
+          const { type, object } = await watch.next(context.timeoutMs);
+          events.push(`${type} ${String(at(object, 'spec.size'))}`);
         }
-        expectEqual(told, ['ADDED 1', 'MODIFIED 2', 'DELETED 2'], 'the watch events');
+        expectEqual(events, ['ADDED 1', 'MODIFIED 2', 'DELETED 2'], 'the watch events');
       } finally {
         watch.close();
       }

@@ -77,7 +77,10 @@ export const deploymentChecks: readonly Check[] = [
       const after = await context.client.patch(deployment(context), 'strategic', {
         spec: { template: { spec: { containers } } },
       });
-      expectThat((after.metadata.generation ?? 0) > (before.metadata.generation ?? 0), 'the generation did not increase');
+      expectThat(
+        (after.metadata.generation ?? 0) > (before.metadata.generation ?? 0),
+        'the generation did not increase',
+      );
     },
   },
   {

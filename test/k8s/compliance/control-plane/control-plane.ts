@@ -23,7 +23,7 @@ const TOKEN = 'compliance';
 const NODES = ['node-1', 'node-2'];
 const START_TIMEOUT_MS = 300_000;
 /** Long timeouts, so that the controllers keep their leases on a busy machine. */
-const PATIENT_ELECTION = [
+const LONG_ELECTION_FLAGS = [
   '--leader-elect-lease-duration=120s',
   '--leader-elect-renew-deadline=90s',
   '--leader-elect-retry-period=5s',
@@ -124,7 +124,7 @@ export class ControlPlane {
   }
 
   #startControllers({ controllerManager, scheduler }: Binaries, caFile: string): void {
-    const common = [`--kubeconfig=${this.kubeconfig}`, '--secure-port=0', '--profiling=false', ...PATIENT_ELECTION];
+    const common = [`--kubeconfig=${this.kubeconfig}`, '--secure-port=0', '--profiling=false', ...LONG_ELECTION_FLAGS];
     if (controllerManager !== undefined) {
       this.#start('kube-controller-manager', controllerManager, [
         ...common,

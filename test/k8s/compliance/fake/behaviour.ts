@@ -1,7 +1,7 @@
 import type { WatchEvent } from '../kube-object.ts';
 import { apply, jsonPatch, mergePatch, strategicPatch } from './patch.ts';
 import { type Select, selectorOf } from './selectors.ts';
-import type { Doc, FakeStore, Meta, Place } from './store.ts';
+import type { Doc, FakeStore, Meta, ObjectRef } from './store.ts';
 
 export interface FakeRequest {
   readonly method: string;
@@ -19,14 +19,14 @@ export interface FakeResponse {
 
 /** The observable behaviour of a fake API server. Tests inject defects by wrapping it. */
 export interface Behaviour {
-  answer(request: FakeRequest): FakeResponse;
+  respond(request: FakeRequest): FakeResponse;
   /** The events that a watch delivers for this change. */
-  told(event: WatchEvent): WatchEvent[];
+  watchEvents(event: WatchEvent): WatchEvent[];
   /** The output of a command in a pod, or the container's log if there is no command. */
   output(pod: Doc, command: readonly string[] | undefined): string;
 }
 
-export function parsePath(path: string): Place & { sub?: string | undefined } {
+export function parsePath(path: string): ObjectRef & { sub?: string | undefined } {
   const parts = path.split('/').slice(1);
   const group = parts[0] === 'api' ? String(parts[1]) : `${parts[1]}/${parts[2]}`;
   const rest = parts.slice(parts[0] === 'api' ? 2 : 3);
@@ -51,7 +51,7 @@ interface Container {
 }
 
 /** A correct API server, to the extent that the checks exercise it. */
-export class SoundBehaviour implements Behaviour {
+export class CorrectBehaviour implements Behaviour {
   readonly #store: FakeStore;
   #addresses = 0;
 
@@ -59,18 +59,18 @@ export class SoundBehaviour implements Behaviour {
     this.#store = store;
   }
 
-  answer(request: FakeRequest): FakeResponse {
+  respond(request: FakeRequest): FakeResponse {
     if (request.path === '/readyz') return { status: 200, body: '[+]ping ok\n[+]etcd ok\nreadyz check passed\n' };
     if (request.path === '/livez') return { status: 200, body: 'ok' };
     try {
-      return this.#answer(request, parsePath(request.path));
+      return this.#respond(request, parsePath(request.path));
     } catch (error) {
       if (error instanceof Refusal) return error.response;
       throw error;
     }
   }
 
-  told(event: WatchEvent): WatchEvent[] {
+  watchEvents(event: WatchEvent): WatchEvent[] {
     return [event];
   }
 
@@ -81,7 +81,7 @@ export class SoundBehaviour implements Behaviour {
     return `${container?.env?.find(({ name }) => name === command[1])?.value ?? ''}\n`;
   }
 
-  #answer(request: FakeRequest, place: Place & { sub?: string | undefined }): FakeResponse {
+  #respond(request: FakeRequest, place: ObjectRef & { sub?: string | undefined }): FakeResponse {
     const { method, query, body } = request;
     if (method === 'GET' && place.name === undefined) return { status: 200, body: this.#list(place, query) };
     if (method === 'POST') return { status: 201, body: this.#create(place, body as unknown as Doc) };
@@ -95,7 +95,7 @@ export class SoundBehaviour implements Behaviour {
     return { status: 200, body: this.#delete(place, doc) };
   }
 
-  #list(place: Place, query: URLSearchParams): object {
+  #list(place: ObjectRef, query: URLSearchParams): object {
     const token = query.get('continue');
     const { revision, after } = token === null ? { revision: 0, after: '' } : decodeToken(token);
     if (revision !== 0 && revision < this.#store.compacted) {
@@ -114,13 +114,13 @@ export class SoundBehaviour implements Behaviour {
     return { metadata: { resourceVersion: String(at), ...more }, items };
   }
 
-  #create(place: Place, doc: Doc): Doc {
+  #create(place: ObjectRef, doc: Doc): Doc {
     const at = { ...place, name: doc.metadata.name };
     if (this.#store.get(at) !== undefined) throw new Refusal(409, 'AlreadyExists', `${at.name} exists`);
     return this.#store.put(at, this.#withDefaults(place, doc));
   }
 
-  #withDefaults({ resource }: Place, doc: Doc): Doc {
+  #withDefaults({ resource }: ObjectRef, doc: Doc): Doc {
     if (resource === 'secrets') {
       const given = Object.entries((doc['stringData'] ?? {}) as Record<string, string>);
       const data = Object.fromEntries(given.map(([name, value]) => [name, Buffer.from(value).toString('base64')]));
@@ -134,14 +134,14 @@ export class SoundBehaviour implements Behaviour {
     return { ...doc, spec: { ...doc.spec, type, ports, clusterIP: `10.96.0.${number}` } };
   }
 
-  #replace(place: Place, before: Doc, doc: Doc): Doc {
+  #replace(place: ObjectRef, before: Doc, doc: Doc): Doc {
     if (doc.metadata.resourceVersion !== before.metadata.resourceVersion) {
       throw new Refusal(409, 'Conflict', 'the object has been modified');
     }
     return this.#update(place, doc);
   }
 
-  #patch(place: Place & { sub?: string | undefined }, doc: Doc | undefined, request: FakeRequest): Doc {
+  #patch(place: ObjectRef & { sub?: string | undefined }, doc: Doc | undefined, request: FakeRequest): Doc {
     const patch = request.body ?? {};
     if (request.contentType.includes('apply')) {
       const manager = request.query.get('fieldManager') ?? '';
@@ -158,7 +158,7 @@ export class SoundBehaviour implements Behaviour {
     return this.#update(place, merge(doc, patch) as Doc);
   }
 
-  #update(place: Place, doc: Doc): Doc {
+  #update(place: ObjectRef, doc: Doc): Doc {
     const size = doc.spec?.['size'];
     if (typeof size === 'number' && size > 100) throw new Refusal(422, 'Invalid', 'size is at most 100');
     const stored = this.#store.put(place, doc);
@@ -167,7 +167,7 @@ export class SoundBehaviour implements Behaviour {
     return stored;
   }
 
-  #delete(place: Place, doc: Doc): Doc {
+  #delete(place: ObjectRef, doc: Doc): Doc {
     const isHeld = (doc.metadata.finalizers ?? []).length > 0 || place.resource === 'namespaces';
     if (!isHeld) {
       this.#store.delete(place);
@@ -179,7 +179,7 @@ export class SoundBehaviour implements Behaviour {
 }
 
 /** The filter for a watch with this query. */
-export function watchFilter(request: FakeRequest): { place: Place; select: Select } {
+export function watchFilter(request: FakeRequest): { place: ObjectRef; select: Select } {
   return { place: parsePath(request.path), select: selectorOf(request.query) };
 }
 

@@ -24,14 +24,14 @@ const isRead =
     is('GET', resource)(request) && parsePath(request.path).name !== undefined;
 
 /** Modifies the matching responses. */
-const answers =
+const responses =
   (which: Is, change: (response: FakeResponse, request: FakeRequest) => FakeResponse): Break =>
   (sound) => ({
-    answer: (request) => {
-      const response = sound.answer(request);
+    respond: (request) => {
+      const response = sound.respond(request);
       return which(request) ? change(response, request) : response;
     },
-    told: (event) => sound.told(event),
+    watchEvents: (event) => sound.watchEvents(event),
     output: (pod, command) => sound.output(pod, command),
   });
 
@@ -48,27 +48,30 @@ function withField(body: unknown, path: string, value: unknown): Body {
 }
 
 const bodies = (which: Is, path: string, value: unknown): Break =>
-  answers(which, ({ status, body }) => ({ status, body: status < 300 ? withField(body, path, value) : body }));
+  responses(which, ({ status, body }) => ({ status, body: status < 300 ? withField(body, path, value) : body }));
 
 const items = (which: Is, change: (items: unknown[]) => unknown[]): Break =>
-  answers(which, ({ status, body }) => ({
+  responses(which, ({ status, body }) => ({
     status,
     body: status < 300 ? { ...(body as object), items: change(at(body, 'items') as unknown[]) } : body,
   }));
 
 const refuses = (which: Is): Break =>
-  answers(which, () => ({ status: 500, body: { reason: 'InternalError', message: 'etcdserver: request timed out' } }));
+  responses(which, () => ({
+    status: 500,
+    body: { reason: 'InternalError', message: 'etcdserver: request timed out' },
+  }));
 
 /** Acknowledges the matching requests without applying them. */
-const forgets =
+const ignores =
   (which: Is): Break =>
   (sound) => ({
-    answer: (request) => {
-      if (!which(request)) return sound.answer(request);
-      const present = sound.answer({ ...request, method: 'GET', query: new URLSearchParams() });
+    respond: (request) => {
+      if (!which(request)) return sound.respond(request);
+      const present = sound.respond({ ...request, method: 'GET', query: new URLSearchParams() });
       return present.status === 200 && request.method !== 'POST' ? present : { status: 201, body: request.body };
     },
-    told: (event) => sound.told(event),
+    watchEvents: (event) => sound.watchEvents(event),
     output: (pod, command) => sound.output(pod, command),
   });
 
@@ -76,29 +79,29 @@ const forgets =
 const requests =
   (which: Is, change: (request: FakeRequest, sound: Parameters<Break>[0]) => FakeRequest): Break =>
   (sound) => ({
-    answer: (request) => sound.answer(which(request) ? change(request, sound) : request),
-    told: (event) => sound.told(event),
+    respond: (request) => sound.respond(which(request) ? change(request, sound) : request),
+    watchEvents: (event) => sound.watchEvents(event),
     output: (pod, command) => sound.output(pod, command),
   });
 
-const tells =
+const watchEventsWith =
   (change: (event: WatchEvent) => WatchEvent[]): Break =>
-  (sound) => ({ ...bound(sound), told: change });
+  (sound) => ({ ...bound(sound), watchEvents: change });
 
 const writes =
   (change: (output: string, command: readonly string[] | undefined) => string): Break =>
   (sound) => ({ ...bound(sound), output: (pod, command) => change(sound.output(pod, command), command) });
 
 const bound: (sound: Parameters<Break>[0]) => Parameters<Break>[0] = (sound) => ({
-  answer: (request) => sound.answer(request),
-  told: (event) => sound.told(event),
+  respond: (request) => sound.respond(request),
+  watchEvents: (event) => sound.watchEvents(event),
   output: (pod, command) => sound.output(pod, command),
 });
 
 /** Disables optimistic locking, so that the last write wins. */
 const lockless = (resource: string): Break =>
   requests(is('PUT', resource), (request, sound) => {
-    const present = sound.answer({ ...request, method: 'GET' }).body;
+    const present = sound.respond({ ...request, method: 'GET' }).body;
     const version = at(present, 'metadata.resourceVersion');
     return { ...request, body: withField(request.body, 'metadata.resourceVersion', version) };
   });
@@ -120,7 +123,7 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   [
     'API server: is ready and reports etcd as healthy',
     '/readyz reports etcd as failed',
-    answers(
+    responses(
       ({ path }) => path === '/readyz',
       () => ({ status: 200, body: '[-]etcd failed' }),
     ),
@@ -129,20 +132,24 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   ['namespace: active', 'the namespace never becomes Active', bodies(isRead('namespaces'), 'status', {})],
   ['ConfigMap: create', 'the response lacks the data', bodies(is('POST', 'configmaps'), 'data', undefined)],
   ['ConfigMap: read', 'a read returns different data', bodies(isRead('configmaps'), 'data.colour', 'green')],
-  ['ConfigMap: patch', 'the patch is acknowledged but not applied', forgets(is('PATCH', 'configmaps'))],
+  ['ConfigMap: patch', 'the patch is acknowledged but not applied', ignores(is('PATCH', 'configmaps'))],
   [
     'ConfigMap: resourceVersion changes with each update',
     'resourceVersion never changes',
     bodies(is('PATCH', 'configmaps'), 'metadata.resourceVersion', '7'),
   ],
-  ['ConfigMap: delete', 'the delete is acknowledged but not applied', forgets(is('DELETE', 'configmaps'))],
+  ['ConfigMap: delete', 'the delete is acknowledged but not applied', ignores(is('DELETE', 'configmaps'))],
   ['Secret: create', 'the response lacks the type', bodies(is('POST', 'secrets'), 'type', undefined)],
-  ['Secret: read, in base64', 'the data is returned as plain text', bodies(isRead('secrets'), 'data', { password: 'opensesame' })],
-  ['Secret: delete', 'the delete is acknowledged but not applied', forgets(is('DELETE', 'secrets'))],
-  ['ServiceAccount: create', 'the create is acknowledged but not applied', forgets(is('POST', 'serviceaccounts'))],
+  [
+    'Secret: read, in base64',
+    'the data is returned as plain text',
+    bodies(isRead('secrets'), 'data', { password: 'opensesame' }),
+  ],
+  ['Secret: delete', 'the delete is acknowledged but not applied', ignores(is('DELETE', 'secrets'))],
+  ['ServiceAccount: create', 'the create is acknowledged but not applied', ignores(is('POST', 'serviceaccounts'))],
   ['Role: create', 'a read returns different rules', bodies(isRead('roles'), 'rules', [])],
   ['RoleBinding: create', 'a read returns a different role', bodies(isRead('rolebindings'), 'roleRef.name', 'other')],
-  ['ClusterRole: create', 'the create is acknowledged but not applied', forgets(is('POST', 'clusterroles'))],
+  ['ClusterRole: create', 'the create is acknowledged but not applied', ignores(is('POST', 'clusterroles'))],
   [
     'ClusterRoleBinding: create',
     'a read returns a different object',
@@ -151,14 +158,22 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   [
     'create: a duplicate name is refused',
     'the duplicate is accepted',
-    answers(is('POST', 'configmaps'), ({ body }, request) => ({
+    responses(is('POST', 'configmaps'), ({ body }, request) => ({
       status: 201,
       body: at(body, 'reason') === 'AlreadyExists' ? request.body : body,
     })),
   ],
-  ['optimistic lock: the second of two updates is refused', 'the conflicting update is accepted', lockless('configmaps')],
-  ['optimistic lock: no update is lost among contenders', 'concurrent updates overwrite each other', lockless('configmaps')],
-  ['finalizers: delay a deletion until they are removed', 'the object is never deleted', forgets(isRelease)],
+  [
+    'optimistic lock: the second of two updates is refused',
+    'the conflicting update is accepted',
+    lockless('configmaps'),
+  ],
+  [
+    'optimistic lock: no update is lost among contenders',
+    'concurrent updates overwrite each other',
+    lockless('configmaps'),
+  ],
+  ['finalizers: delay a deletion until they are removed', 'the object is never deleted', ignores(isRelease)],
   [
     'list: paginated and unpaginated results are equal',
     'a page lacks one item',
@@ -185,19 +200,19 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   [
     'watch: every change once, in order',
     'events are delivered twice',
-    tells((event) => (event.type === 'MODIFIED' ? [event, event] : [event])),
+    watchEventsWith((event) => (event.type === 'MODIFIED' ? [event, event] : [event])),
   ],
   [
     'watch: replays all changes since a past version',
     'deletions are not delivered',
-    tells((event) => (event.type === 'DELETED' ? [] : [event])),
+    watchEventsWith((event) => (event.type === 'DELETED' ? [] : [event])),
   ],
   [
     'watch: a streaming list ends with a bookmark',
     'the bookmark is missing',
-    tells((event) => (event.type === 'BOOKMARK' ? [] : [event])),
+    watchEventsWith((event) => (event.type === 'BOOKMARK' ? [] : [event])),
   ],
-  ['patch: JSON', 'the patch is acknowledged but not applied', forgets(is('PATCH', 'configmaps'))],
+  ['patch: JSON', 'the patch is acknowledged but not applied', ignores(is('PATCH', 'configmaps'))],
   [
     'patch: merge',
     'null does not remove a field',
@@ -220,13 +235,21 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   [
     'custom resource: create, read, update, delete and watch',
     'the schema is ignored',
-    answers(
+    responses(
       (request) => request.path.includes('/gadgets') && request.method === 'PATCH',
       () => ({ status: 200, body: {} }),
     ),
   ],
-  ['Service: create, ClusterIP', 'the Service has a different type', bodies(is('POST', 'services'), 'spec.type', 'ExternalName')],
-  ['Service: has a unique cluster IP', 'all Services have the same IP', bodies(isRead('services'), 'spec.clusterIP', '10.96.0.1')],
+  [
+    'Service: create, ClusterIP',
+    'the Service has a different type',
+    bodies(is('POST', 'services'), 'spec.type', 'ExternalName'),
+  ],
+  [
+    'Service: has a unique cluster IP',
+    'all Services have the same IP',
+    bodies(isRead('services'), 'spec.clusterIP', '10.96.0.1'),
+  ],
   ['Service: NodePort', 'no node port is assigned', bodies(is('POST', 'services'), 'spec.ports', [{ port: 80 }])],
   [
     'PersistentVolumeClaim: create',
@@ -235,15 +258,23 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   ],
   ['Deployment: create', 'fails', refuses(is('POST', 'deployments'))],
   ['Deployment: its pod is ready', 'the pod stays Pending', podsWith('status', { phase: 'Pending' })],
-  ['Deployment: scale to 2', 'the scaling is acknowledged but not applied', forgets(is('PATCH', 'deployments', 'scale'))],
+  [
+    'Deployment: scale to 2',
+    'the scaling is acknowledged but not applied',
+    ignores(is('PATCH', 'deployments', 'scale')),
+  ],
   ['Deployment: both pods are ready', 'one pod is missing', items(isList('pods'), (pods) => pods.slice(0, 1))],
-  ['Deployment: set image', 'the patch is acknowledged but not applied', forgets(is('PATCH', 'deployments'))],
+  ['Deployment: set image', 'the patch is acknowledged but not applied', ignores(is('PATCH', 'deployments'))],
   [
     'Deployment: the rolling update completes',
     'pods keep the old image',
     podsWith('spec.containers', [{ image: 'old' }]),
   ],
-  ['owner references: deleting a Deployment deletes its pods', 'the Deployment is not deleted', forgets(is('DELETE', 'deployments'))],
+  [
+    'owner references: deleting a Deployment deletes its pods',
+    'the Deployment is not deleted',
+    ignores(is('DELETE', 'deployments')),
+  ],
   ['DaemonSet: create', 'fails', refuses(is('POST', 'daemonsets'))],
   [
     'DaemonSet: a pod is ready on each schedulable node',
@@ -253,7 +284,11 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   ['Job: create', 'fails', refuses(is('POST', 'jobs'))],
   ['Job: completes', 'the Job never completes', bodies(isRead('jobs'), 'status', {})],
   ['pod with env: runs', 'the pod stays Pending', bodies(isRead('pods'), 'status', { phase: 'Pending' })],
-  ['pod: exec', 'exec returns the wrong output', writes((output, command) => (command?.[0] === 'echo' ? 'goodbye\n' : output))],
+  [
+    'pod: exec',
+    'exec returns the wrong output',
+    writes((output, command) => (command?.[0] === 'echo' ? 'goodbye\n' : output)),
+  ],
   [
     'pod: its env var is seen by exec',
     'the variable is missing',
@@ -264,23 +299,27 @@ export const BREAKAGES: readonly (readonly [check: string, what: string, breakIt
   [
     'event: expires with its lease, and a watch reports it',
     'the expiry is not delivered to watches',
-    tells((event) => (event.type === 'DELETED' ? [] : [event])),
+    watchEventsWith((event) => (event.type === 'DELETED' ? [] : [event])),
   ],
   [
     'leader election: fails over after a stop and a crash, and never has two leaders',
     'Leases are always returned as free',
     bodies(isRead('leases'), 'spec.holderIdentity', ''),
   ],
-  ['list: returns a continue token', 'the token is missing', bodies(isList('configmaps'), 'metadata.continue', undefined)],
+  [
+    'list: returns a continue token',
+    'the token is missing',
+    bodies(isList('configmaps'), 'metadata.continue', undefined),
+  ],
   [
     'list: a compacted continue token returns 410 with a new token',
     'the error has a different reason',
-    answers(isList('configmaps'), ({ status, body }) => ({
+    responses(isList('configmaps'), ({ status, body }) => ({
       status,
       body: status === 410 ? { ...(body as object), reason: 'Gone' } : body,
     })),
   ],
-  ['namespace: delete also removes its contents', 'the namespace is not deleted', forgets(is('DELETE', 'namespaces'))],
+  ['namespace: delete also removes its contents', 'the namespace is not deleted', ignores(is('DELETE', 'namespaces'))],
 ];
 
 /** Simulates a server that paginates without a fixed revision. */

@@ -1,5 +1,5 @@
 /** Simulates a cluster's controllers, scheduler and nodes. */
-import type { Change, Doc, FakeStore, Place } from './store.ts';
+import type { Change, Doc, FakeStore, ObjectRef } from './store.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -63,14 +63,14 @@ export class Controllers {
     this.#timers.add(timer);
   }
 
-  #status(place: Place, status: Fields): void {
+  #status(place: ObjectRef, status: Fields): void {
     const doc = this.#store.get(place);
     if (doc === undefined) return;
     const next = { ...doc, status: { ...doc.status, ...status } };
     if (JSON.stringify(next) !== JSON.stringify(doc)) this.#store.put(place, next);
   }
 
-  #namespace(place: Place): void {
+  #namespace(place: ObjectRef): void {
     const doc = this.#store.get(place);
     if (doc === undefined) return;
     if (doc.metadata.deletionTimestamp === undefined) {
@@ -81,7 +81,7 @@ export class Controllers {
     this.#store.delete(place);
   }
 
-  #deployment(place: Place): void {
+  #deployment(place: ObjectRef): void {
     const doc = this.#store.get(place);
     if (doc === undefined) return;
     const replicas = Number(doc.spec?.['replicas']);
@@ -93,19 +93,19 @@ export class Controllers {
     });
   }
 
-  #pods({ namespace }: Place, owner: string): Doc[] {
+  #pods({ namespace }: ObjectRef, owner: string): Doc[] {
     const pods = this.#store.list({ group: 'v1', resource: 'pods', namespace });
     return pods.filter(({ metadata }) => metadata.labels?.['owner'] === owner);
   }
 
-  #removePods(place: Place): void {
+  #removePods(place: ObjectRef): void {
     for (const pod of this.#pods(place, place.name ?? '')) {
       this.#store.delete({ group: 'v1', resource: 'pods', namespace: place.namespace, name: pod.metadata.name });
     }
   }
 
   /** Keeps `count` pods of the current template, and deletes the others. */
-  #replicas(place: Place, count: number): void {
+  #replicas(place: ObjectRef, count: number): void {
     const doc = this.#store.get(place);
     if (doc === undefined) return;
     const template = doc.spec?.['template'] as { metadata: { labels: Record<string, string> }; spec: Fields };
@@ -125,16 +125,16 @@ export class Controllers {
     }
   }
 
-  #run(place: Place): void {
+  #run(place: ObjectRef): void {
     this.#status(place, { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] });
   }
 
-  #finish(place: Place): void {
+  #finish(place: ObjectRef): void {
     const completions = this.#store.get(place)?.spec?.['completions'];
     this.#status(place, { succeeded: completions, conditions: [{ type: 'Complete', status: 'True' }] });
   }
 
-  #establish(place: Place): void {
+  #establish(place: ObjectRef): void {
     this.#status(place, { conditions: [{ type: 'Established', status: 'True' }] });
   }
 }

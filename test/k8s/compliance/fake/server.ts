@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { WatchEvent } from '../kube-object.ts';
 import { acceptOf, CHANNEL, closeFrame, EXEC_PROTOCOL, messageFrame } from '../web-socket.ts';
-import { type Behaviour, type FakeRequest, parsePath, SoundBehaviour, watchFilter } from './behaviour.ts';
+import { type Behaviour, type FakeRequest, parsePath, CorrectBehaviour, watchFilter } from './behaviour.ts';
 import { Controllers, type Intervals } from './controllers.ts';
 import { type Change, FakeStore } from './store.ts';
 
@@ -26,7 +26,7 @@ export class FakeApiServer {
   }
 
   private constructor(intervals: Intervals) {
-    this.#behaviour = new SoundBehaviour(this.#store);
+    this.#behaviour = new CorrectBehaviour(this.#store);
     this.#controllers = new Controllers(this.#store, intervals);
     this.#server = createServer((request, response) => void this.#serve(request, response));
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex) => this.#exec(request, socket));
@@ -66,7 +66,7 @@ export class FakeApiServer {
       outgoing.end(pod === undefined ? '' : this.#behaviour.output(pod, undefined));
       return;
     }
-    const { status, body } = this.#behaviour.answer(request);
+    const { status, body } = this.#behaviour.respond(request);
     outgoing.writeHead(status, { 'content-type': 'application/json' });
     outgoing.end(typeof body === 'string' ? body : JSON.stringify(body));
   }
@@ -76,7 +76,7 @@ export class FakeApiServer {
     outgoing.writeHead(200, { 'content-type': 'application/json' });
     outgoing.flushHeaders();
     const send = (event: WatchEvent): void => {
-      for (const told of this.#behaviour.told(event)) outgoing.write(`${JSON.stringify(told)}\n`);
+      for (const watchEvents of this.#behaviour.watchEvents(event)) outgoing.write(`${JSON.stringify(watchEvents)}\n`);
     };
     const onChange = ({ type, place: changed, doc }: Change): void => {
       const isThere = changed.group === place.group && changed.resource === place.resource;

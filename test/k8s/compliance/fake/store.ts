@@ -22,7 +22,7 @@ export interface Doc {
   [field: string]: unknown;
 }
 
-export interface Place {
+export interface ObjectRef {
   readonly group: string;
   readonly resource: string;
   readonly namespace?: string | undefined;
@@ -32,7 +32,7 @@ export interface Place {
 export interface Change {
   readonly revision: number;
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
-  readonly place: Place;
+  readonly place: ObjectRef;
   readonly doc: Doc;
 }
 
@@ -43,7 +43,7 @@ interface Version {
 }
 
 interface Entry {
-  readonly place: Place;
+  readonly place: ObjectRef;
   readonly versions: Version[];
 }
 
@@ -68,13 +68,13 @@ export class FakeStore {
     this.#compacted = revision;
   }
 
-  get(place: Place, revision = this.#revision): Doc | undefined {
+  get(place: ObjectRef, revision = this.#revision): Doc | undefined {
     const versions = this.#entries.get(keyOf(place))?.versions ?? [];
     return versions.findLast((version) => version.revision <= revision)?.doc;
   }
 
   /** Sorted by name. */
-  list({ group, resource, namespace }: Place, revision = this.#revision): Doc[] {
+  list({ group, resource, namespace }: ObjectRef, revision = this.#revision): Doc[] {
     const found: [string, Doc][] = [];
     for (const [key, { place }] of this.#entries) {
       if (place.group !== group || place.resource !== resource) continue;
@@ -86,11 +86,11 @@ export class FakeStore {
   }
 
   /** Everything in a namespace. */
-  within(namespace: string): Place[] {
+  within(namespace: string): ObjectRef[] {
     return [...this.#entries.values()].map(({ place }) => place).filter((place) => place.namespace === namespace);
   }
 
-  put(place: Place, doc: Doc): Doc {
+  put(place: ObjectRef, doc: Doc): Doc {
     const before = this.get(place);
     const revision = ++this.#revision;
     const specChanged = JSON.stringify(before?.spec) !== JSON.stringify(doc.spec);
@@ -104,32 +104,32 @@ export class FakeStore {
     };
     const stored = structuredClone({ ...doc, metadata });
     this.#append(place, revision, stored);
-    this.#tell({ revision, type: before === undefined ? 'ADDED' : 'MODIFIED', place, doc: stored });
+    this.#notify({ revision, type: before === undefined ? 'ADDED' : 'MODIFIED', place, doc: stored });
     return stored;
   }
 
-  delete(place: Place): void {
+  delete(place: ObjectRef): void {
     const before = this.get(place);
     if (before === undefined) return;
     const revision = ++this.#revision;
     this.#append(place, revision, undefined);
     const doc = { ...before, metadata: { ...before.metadata, resourceVersion: String(revision) } };
-    this.#tell({ revision, type: 'DELETED', place, doc });
+    this.#notify({ revision, type: 'DELETED', place, doc });
   }
 
-  #append(place: Place, revision: number, doc: Doc | undefined): void {
+  #append(place: ObjectRef, revision: number, doc: Doc | undefined): void {
     const key = keyOf(place);
     const entry = this.#entries.get(key) ?? { place, versions: [] };
     entry.versions.push({ revision, doc });
     this.#entries.set(key, entry);
   }
 
-  #tell(change: Change): void {
+  #notify(change: Change): void {
     this.log.push(change);
     for (const listener of this.listeners) listener(change);
   }
 }
 
-function keyOf({ group, resource, namespace, name }: Place): string {
+function keyOf({ group, resource, namespace, name }: ObjectRef): string {
   return `${group}|${resource}|${namespace ?? ''}|${name ?? ''}`;
 }

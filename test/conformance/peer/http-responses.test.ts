@@ -17,20 +17,20 @@ import { RecordingHandler, TestNode } from '../../unit/adapters/peer/support/nod
 const available = etcdBinDir() !== undefined;
 if (!available) console.warn(`skipped: ${NO_ETCD}`);
 
-interface Ask {
+interface PeerRequest {
   readonly method?: string;
   readonly path: string;
   readonly headers?: Record<string, string>;
   readonly body?: string | Uint8Array;
 }
 
-interface Told {
+interface PeerResponse {
   readonly status: number;
   readonly body: string;
   readonly headers: IncomingHttpHeaders;
 }
 
-function ask(base: string, { method = 'GET', path, headers = {}, body = '' }: Ask): Promise<Told> {
+function send(base: string, { method = 'GET', path, headers = {}, body = '' }: PeerRequest): Promise<PeerResponse> {
   return new Promise((resolve, reject) => {
     const request = http.request(base + path, { method, agent: false, headers }, (response) => {
       const chunks: Buffer[] = [];
@@ -50,7 +50,7 @@ function ask(base: string, { method = 'GET', path, headers = {}, body = '' }: As
 }
 
 /** The status, the body and the significant headers. */
-function meaning({ status, body, headers }: Told): Record<string, unknown> {
+function significantParts({ status, body, headers }: PeerResponse): Record<string, unknown> {
   const names = ['content-type', 'x-content-type-options', 'allow', 'x-etcd-cluster-id', 'x-server-version'];
   const kept = Object.fromEntries(names.map((name) => [name, headers[name]]));
   return {
@@ -61,7 +61,7 @@ function meaning({ status, body, headers }: Told): Record<string, unknown> {
 }
 
 /** A peer handler with the same cluster state as the etcd member. */
-class Twin extends RecordingHandler {
+class MirroredHandler extends RecordingHandler {
   memberList: readonly Member[] = [];
   known: PeerVersions = { server: '', cluster: undefined, storage: undefined };
 
@@ -104,7 +104,7 @@ describe.skipIf(!available)('the peer port returns the same HTTP response as etc
       'X-Etcd-Cluster-ID': clusterId.toString(16),
       'X-Raft-To': id.toString(16),
     };
-    const twin = new Twin();
+    const twin = new MirroredHandler();
     twin.memberList = members;
     ours = new TestNode({ id, clusterId, serverVersion: server });
     await ours.transport.listen();
@@ -127,7 +127,7 @@ describe.skipIf(!available)('the peer port returns the same HTTP response as etc
   };
 
   /** Built lazily, because the IDs are only known at run time. */
-  const asks: Record<string, () => Ask> = {
+  const requests: Record<string, () => PeerRequest> = {
     members: () => ({ path: '/members' }),
     'POST /members': () => ({ path: '/members', method: 'POST' }),
     'GET /members/ with a trailing slash': () => ({ path: '/members/' }),
@@ -178,14 +178,22 @@ describe.skipIf(!available)('the peer port returns the same HTTP response as etc
       path: '/raft/stream/message/1',
       headers: { ...good, 'X-Server-Version': '2.3.8' },
     }),
-    'a Raft stream request without a cluster ID': () => ({ path: '/raft/stream/message/1', headers: without('X-Etcd-Cluster-ID') }),
+    'a Raft stream request without a cluster ID': () => ({
+      path: '/raft/stream/message/1',
+      headers: without('X-Etcd-Cluster-ID'),
+    }),
     'a Raft stream request without a minimum cluster version': () => ({
       path: '/raft/stream/message/1',
       headers: without('X-Min-Cluster-Version'),
     }),
     'GET /raft/snapshot': () => ({ path: '/raft/snapshot' }),
     'POST /raft/snapshot without peer headers': () => ({ path: '/raft/snapshot', method: 'POST' }),
-    'POST /raft/snapshot with a truncated body': () => ({ path: '/raft/snapshot', method: 'POST', headers: good, body: 'abc' }),
+    'POST /raft/snapshot with a truncated body': () => ({
+      path: '/raft/snapshot',
+      method: 'POST',
+      headers: good,
+      body: 'abc',
+    }),
     'POST /raft/snapshot with a message that is not a snapshot': () => ({
       path: '/raft/snapshot',
       method: 'POST',
@@ -209,9 +217,9 @@ describe.skipIf(!available)('the peer port returns the same HTTP response as etc
     health: () => ({ path: '/health' }),
   };
 
-  test.for(Object.entries(asks))('for %s', async ([, request]) => {
-    const [expected, actual] = await Promise.all([ask(theirs, request()), ask(ours.url, request())]);
-    expect(meaning(actual)).toEqual(meaning(expected));
+  test.for(Object.entries(requests))('for %s', async ([, request]) => {
+    const [expected, actual] = await Promise.all([send(theirs, request()), send(ours.url, request())]);
+    expect(significantParts(actual)).toEqual(significantParts(expected));
     expect(expected.status).toBeGreaterThan(0);
   });
 

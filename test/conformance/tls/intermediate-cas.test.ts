@@ -12,15 +12,15 @@ const ONLY_GOOD = new x509.Extension('2.5.29.30', true, Buffer.from('300aa008300
  * Certificates that OpenSSL refuses but Go, and so etcd, accepts. quorate verifies these itself, so it must detect
  * every other defect in them.
  */
-const DOUBTS = {
+const QUIRKS = {
   'with the same subject as its CA': { isSelfIssued: true },
   'with key usage encipherment only': { isForEncipherment: true },
   'with extended key usage "any"': { usages: ['any'] },
 } as const satisfies Record<string, CertificateOptions>;
-type Doubt = keyof typeof DOUBTS;
+type Quirk = keyof typeof QUIRKS;
 
 const folder = new CertificateFolder();
-const shown: Record<string, Issued> = {};
+const certificates: Record<string, Issued> = {};
 let root: Authority;
 let issuing: Authority;
 let server: Issued;
@@ -33,9 +33,9 @@ beforeAll(async () => {
   root = await folder.authority('root');
   issuing = await root.authority('issuing');
   await renewServer();
-  await issueBelow(issuing);
-  await issueElsewhere();
-  await issueByOddAuthorities();
+  await issueFromCa(issuing);
+  await issueFromUntrustedCas();
+  await issueFromRestrictedCas();
   crlFile = await issuing.revoke(revokedSerials);
 });
 afterAll(() => folder.remove());
@@ -55,39 +55,36 @@ function client(authority: Authority, name: string, options: CertificateOptions 
   return authority.issue(name, { hosts: [], ...options });
 }
 
-async function issueBelow(authority: Authority): Promise<void> {
+async function issueFromCa(authority: Authority): Promise<void> {
   const good = await client(authority, 'good');
-  shown['valid'] = good;
-  shown['valid, sent with its CA'] = withChain(good, authority);
-  shown['valid, sent with the full chain'] = withChain(good, authority, root);
-  shown['signed with SHA-1'] = await client(authority, 'weak', { hash: 'SHA-1' });
-  shown['expired'] = await client(authority, 'expired', { days: -1 });
-  shown['for server use only'] = await client(authority, 'misused', { usages: ['server'] });
+  certificates['valid'] = good;
+  certificates['valid, sent with its CA'] = withChain(good, authority);
+  certificates['valid, sent with the full chain'] = withChain(good, authority, root);
+  certificates['signed with SHA-1'] = await client(authority, 'weak', { hash: 'SHA-1' });
+  certificates['expired'] = await client(authority, 'expired', { days: -1 });
+  certificates['for server use only'] = await client(authority, 'misused', { usages: ['server'] });
   const gone = await client(authority, 'gone');
-  shown['revoked'] = gone;
+  certificates['revoked'] = gone;
   const below = await authority.authority('below');
   const deep = await client(below, 'deep');
-  shown['from a sub-CA sent in the chain'] = withChain(deep, below);
-  shown['from a sub-CA missing from the chain'] = deep;
+  certificates['from a sub-CA sent in the chain'] = withChain(deep, below);
+  certificates['from a sub-CA missing from the chain'] = deep;
   const revoked = await authority.authority('revoked');
-  shown['from a revoked sub-CA sent in the chain'] = withChain(
-    await client(revoked, 'of-revoked'),
-    revoked,
-  );
+  certificates['from a revoked sub-CA sent in the chain'] = withChain(await client(revoked, 'of-revoked'), revoked);
   revokedSerials.push(gone.serial, revoked.serial);
   const late = await authority.authority('late', { days: -1 });
-  shown['from an expired sub-CA sent in the chain'] = withChain(await client(late, 'of-late'), late);
+  certificates['from an expired sub-CA sent in the chain'] = withChain(await client(late, 'of-late'), late);
 }
 
-async function issueElsewhere(): Promise<void> {
-  shown['from the untrusted root CA'] = withChain(await client(root, 'of-root'), root);
+async function issueFromUntrustedCas(): Promise<void> {
+  certificates['from the untrusted root CA'] = withChain(await client(root, 'of-root'), root);
   const sibling = await root.authority('sibling');
-  shown['from a sibling CA under the same root'] = withChain(await client(sibling, 'of-sibling'), sibling, root);
+  certificates['from a sibling CA under the same root'] = withChain(await client(sibling, 'of-sibling'), sibling, root);
   const elsewhere = new CertificateFolder();
   const forgedRoot = await elsewhere.authority('root');
   const forged = await forgedRoot.authority('issuing');
-  shown['from a forged CA with the same name'] = await client(forged, 'forged');
-  shown['from a forged CA with the same name sent in the chain'] = withChain(
+  certificates['from a forged CA with the same name'] = await client(forged, 'forged');
+  certificates['from a forged CA with the same name sent in the chain'] = withChain(
     await client(forged, 'forged'),
     forged,
     forgedRoot,
@@ -95,7 +92,7 @@ async function issueElsewhere(): Promise<void> {
   elsewhere.remove();
 }
 
-async function issueByOddAuthorities(): Promise<void> {
+async function issueFromRestrictedCas(): Promise<void> {
   const [late, forServers, forClients, shallow, limited, old] = await Promise.all([
     root.authority('expired', { days: -1 }),
     root.authority('for-servers', { usages: ['server'] }),
@@ -104,42 +101,42 @@ async function issueByOddAuthorities(): Promise<void> {
     root.authority('limited', { extensions: [ONLY_GOOD] }),
     root.authority('old', { hash: 'SHA-1' }),
   ]);
-  shown['from an expired CA'] = await client(late, 'of-expired');
-  shown['from a CA for server use only'] = await client(forServers, 'of-for-servers');
-  shown['from a CA for client use only'] = await client(forClients, 'of-for-clients');
-  shown['from a CA with path length 0'] = await client(shallow, 'of-shallow');
+  certificates['from an expired CA'] = await client(late, 'of-expired');
+  certificates['from a CA for server use only'] = await client(forServers, 'of-for-servers');
+  certificates['from a CA for client use only'] = await client(forClients, 'of-for-clients');
+  certificates['from a CA with path length 0'] = await client(shallow, 'of-shallow');
   const below = await shallow.authority('below-shallow');
-  shown['from a sub-CA of a CA with path length 0'] = withChain(await client(below, 'of-below-shallow'), below);
-  await issueDoubtful({ late, forServers, limited, old });
+  certificates['from a sub-CA of a CA with path length 0'] = withChain(await client(below, 'of-below-shallow'), below);
+  await issueWithQuirk({ late, forServers, limited, old });
   const listed = await client(root, 'listed');
   const expired = await client(root, 'listed-expired', { days: -1 });
-  shown['listed in the CA file itself'] = listed;
-  shown['expired and listed in the CA file itself'] = expired;
+  certificates['listed in the CA file itself'] = listed;
+  certificates['expired and listed in the CA file itself'] = expired;
   const all = [late, forServers, forClients, shallow, limited, old, listed, expired, issuing];
   mixedFile = folder.write('mixed-ca.pem', all.map(({ cert }) => cert).join('\n'));
 }
 
-async function issueDoubtful(
+async function issueWithQuirk(
   authorities: Readonly<Record<'late' | 'forServers' | 'limited' | 'old', Authority>>,
 ): Promise<void> {
   const { late, forServers, limited, old } = authorities;
   const below = await issuing.authority('below-issuing');
-  for (const doubt of Object.keys(DOUBTS) as Doubt[]) {
+  for (const quirk of Object.keys(QUIRKS) as Quirk[]) {
     const issue = (by: Authority, more: CertificateOptions = {}): Promise<Issued> =>
-      client(by, 'doubtful', { ...DOUBTS[doubt], ...more });
-    shown[doubt] = await issue(issuing);
-    shown[`${doubt}, expired`] = await issue(issuing, { days: -1 });
-    shown[`${doubt}, for server use only`] = await issue(issuing, { usages: ['server'] });
-    shown[`${doubt}, with an unknown extension`] = await issue(issuing, { extensions: [UNKNOWN] });
-    shown[`${doubt}, signed with SHA-1`] = await issue(issuing, { hash: 'SHA-1' });
-    shown[`${doubt}, from an expired CA`] = await issue(late);
-    shown[`${doubt}, from a CA for server use only`] = await issue(forServers);
-    shown[`${doubt}, from a CA for other hosts`] = await issue(limited, { hosts: ['bad', '127.0.0.1'] });
-    shown[`${doubt}, from a CA that was signed with SHA-1`] = await issue(old);
-    shown[`${doubt}, from the untrusted root CA`] = await issue(root);
-    shown[`${doubt}, from a sub-CA sent in the chain`] = withChain(await issue(below), below);
+      client(by, 'doubtful', { ...QUIRKS[quirk], ...more });
+    certificates[quirk] = await issue(issuing);
+    certificates[`${quirk}, expired`] = await issue(issuing, { days: -1 });
+    certificates[`${quirk}, for server use only`] = await issue(issuing, { usages: ['server'] });
+    certificates[`${quirk}, with an unknown extension`] = await issue(issuing, { extensions: [UNKNOWN] });
+    certificates[`${quirk}, signed with SHA-1`] = await issue(issuing, { hash: 'SHA-1' });
+    certificates[`${quirk}, from an expired CA`] = await issue(late);
+    certificates[`${quirk}, from a CA for server use only`] = await issue(forServers);
+    certificates[`${quirk}, from a CA for other hosts`] = await issue(limited, { hosts: ['bad', '127.0.0.1'] });
+    certificates[`${quirk}, from a CA that was signed with SHA-1`] = await issue(old);
+    certificates[`${quirk}, from the untrusted root CA`] = await issue(root);
+    certificates[`${quirk}, from a sub-CA sent in the chain`] = withChain(await issue(below), below);
     const gone = await issue(issuing);
-    shown[`${doubt}, revoked`] = gone;
+    certificates[`${quirk}, revoked`] = gone;
     revokedSerials.push(gone.serial);
   }
 }
@@ -157,11 +154,11 @@ function flags(caFile: string): string[] {
   ];
 }
 
-async function expectBothPorts(rig: SecureServer, which: string, isLetIn: boolean): Promise<void> {
-  const own = shown[which];
+async function expectBothPorts(rig: SecureServer, which: string, isAccepted: boolean): Promise<void> {
+  const own = certificates[which];
   expect(own === undefined).toBe(which === 'none');
-  expect(await rig.isServed(`${rig.process.clientUrl}/health`, own)).toBe(isLetIn);
-  expect(await rig.isServed(`${rig.peerUrl}/members`, own)).toBe(isLetIn);
+  expect(await rig.isServed(`${rig.process.clientUrl}/health`, own)).toBe(isAccepted);
+  expect(await rig.isServed(`${rig.peerUrl}/members`, own)).toBe(isAccepted);
 }
 
 describeSecureServers(
@@ -191,11 +188,13 @@ describeSecureServers(
       beforeAll(async () => {
         if (when !== 'with its initial certificate') await renewServer();
       });
-      test.each(CERTIFICATES)('client certificate: %s; accepted: %s', (which, isLetIn) => expectBothPorts(rig(), which, isLetIn));
+      test.each(CERTIFICATES)('client certificate: %s; accepted: %s', (which, isAccepted) =>
+        expectBothPorts(rig(), which, isAccepted),
+      );
 
       test('gRPC accepts a valid client certificate, and rejects one from a sibling CA', async () => {
-        expect(await rig().range(shown['valid'])).toBe(true);
-        expect(await rig().range(shown['from a sibling CA under the same root'])).toBe(false);
+        expect(await rig().range(certificates['valid'])).toBe(true);
+        expect(await rig().range(certificates['from a sibling CA under the same root'])).toBe(false);
       });
     });
   },
@@ -216,14 +215,14 @@ describeSecureServers(
       ['listed in the CA file itself', true],
       ['expired and listed in the CA file itself', false],
       ['from the untrusted root CA', false],
-    ])('client certificate: %s; accepted: %s', (which, isLetIn) => expectBothPorts(rig(), which, isLetIn));
+    ])('client certificate: %s; accepted: %s', (which, isAccepted) => expectBothPorts(rig(), which, isAccepted));
 
-    describe.each(Object.keys(DOUBTS))('a client certificate %s', (doubt) => {
-      test('is accepted', () => expectBothPorts(rig(), doubt, true));
+    describe.each(Object.keys(QUIRKS))('a client certificate %s', (quirk) => {
+      test('is accepted', () => expectBothPorts(rig(), quirk, true));
       test('is accepted if its trusted CA was signed with SHA-1', () =>
-        expectBothPorts(rig(), `${doubt}, from a CA that was signed with SHA-1`, true));
+        expectBothPorts(rig(), `${quirk}, from a CA that was signed with SHA-1`, true));
       test('is accepted by etcd but not by quorate if it is from a sub-CA sent in the chain', () =>
-        expectBothPorts(rig(), `${doubt}, from a sub-CA sent in the chain`, rig().process.kind === 'etcd'));
+        expectBothPorts(rig(), `${quirk}, from a sub-CA sent in the chain`, rig().process.kind === 'etcd'));
       test.each([
         'expired',
         'for server use only',
@@ -234,7 +233,7 @@ describeSecureServers(
         'from a CA for other hosts',
         'from the untrusted root CA',
         'revoked',
-      ])('is rejected if it is also: %s', (flaw) => expectBothPorts(rig(), `${doubt}, ${flaw}`, false));
+      ])('is rejected if it is also: %s', (flaw) => expectBothPorts(rig(), `${quirk}, ${flaw}`, false));
     });
   },
 );

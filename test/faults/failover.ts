@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { RawClient, RpcError } from '../support/raw-client.ts';
 import type { FaultCluster, Member } from './cluster.ts';
 
-export interface HandOver {
+export interface Failover {
   /** From the signal to the first write that is acknowledged in a later term. */
   readonly nextTermMs: number;
   /** The longest time without an acknowledged write. */
@@ -19,7 +19,7 @@ const NEXT_TERM_MAX_MS = 60_000;
 const PATIENCE_MS = 10_000;
 const PAUSE_MS = 10;
 
-interface Answered {
+interface Acknowledged {
   readonly calledMs: number;
   readonly atMs: number;
   readonly term: bigint;
@@ -36,7 +36,7 @@ interface Failed {
  * leader has dropped hangs until the server's timeout, and must not delay the others.
  */
 class Writers {
-  readonly answered: Answered[] = [];
+  readonly acknowledged: Acknowledged[] = [];
   readonly failed: Failed[] = [];
   readonly #all: readonly RawClient[];
   /** The members that get writes. */
@@ -68,7 +68,7 @@ class Writers {
     const calledMs = performance.now();
     try {
       const { header } = await client.put({ key: `w${i % 100}`, value: String(i) }, { timeoutMs: PATIENCE_MS });
-      this.answered.push({ calledMs, atMs: performance.now(), term: header.raft_term });
+      this.acknowledged.push({ calledMs, atMs: performance.now(), term: header.raft_term });
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       if (this.#stopped) return;
@@ -85,27 +85,28 @@ function isGone({ message }: RpcError): boolean {
 }
 
 /** Signals the leader under load. Resolves when it has restarted and the cluster is stable. */
-export async function measureHandOver(cluster: FaultCluster, signal: 'SIGTERM' | 'SIGKILL'): Promise<HandOver> {
+export async function measureFailover(cluster: FaultCluster, signal: 'SIGTERM' | 'SIGKILL'): Promise<Failover> {
   const leader = await cluster.leader();
   const writers = new Writers(cluster.members);
   await sleep(BEFORE_MS);
-  const term = writers.answered.at(-1)?.term ?? 0n;
+  const term = writers.acknowledged.at(-1)?.term ?? 0n;
   const beganMs = performance.now();
   leader.server?.signal(signal);
-  let next: Answered | undefined;
+  let next: Acknowledged | undefined;
   while (next === undefined && performance.now() < beganMs + NEXT_TERM_MAX_MS) {
     await sleep(1);
-    next = writers.answered.findLast((answer) => answer.term > term);
+    next = writers.acknowledged.findLast((ack) => ack.term > term);
   }
-  next = writers.answered.find((answer) => answer.term > term);
+  next = writers.acknowledged.find((ack) => ack.term > term);
   await sleep(AFTER_MS);
   await writers.stop();
   await leader.server?.exited();
   await cluster.restart(leader);
   await cluster.leader();
-  if (next === undefined) throw new Error(`no write was acknowledged within ${NEXT_TERM_MAX_MS} ms after ${signal} of the leader`);
-  const answers = writers.answered.map(({ atMs }) => atMs).toSorted((a, b) => a - b);
-  const times = answers.filter((atMs) => atMs > beganMs - BEFORE_MS);
+  if (next === undefined)
+    throw new Error(`no write was acknowledged within ${NEXT_TERM_MAX_MS} ms after ${signal} of the leader`);
+  const ackTimes = writers.acknowledged.map(({ atMs }) => atMs).toSorted((a, b) => a - b);
+  const times = ackTimes.filter((atMs) => atMs > beganMs - BEFORE_MS);
   const gaps = times.slice(1).map((atMs, i) => atMs - (times[i] ?? atMs));
   const failures = writers.failed.filter(({ atMs }) => atMs > beganMs).toSorted((a, b) => a.calledMs - b.calledMs);
   return {
@@ -121,11 +122,11 @@ export function median(values: readonly number[]): number {
   return sorted[sorted.length >> 1] ?? NaN;
 }
 
-export function shownHandOvers(handOvers: readonly HandOver[]): string {
-  const list = (pick: (handOver: HandOver) => number): string =>
-    handOvers.map((each) => pick(each).toFixed(0)).join(' ');
+export function formatFailovers(failovers: readonly Failover[]): string {
+  const list = (pick: (failover: Failover) => number): string =>
+    failovers.map((each) => pick(each).toFixed(0)).join(' ');
   return (
-    `no write acknowledged for ${list((each) => each.gapMs)} ms (median ${median(handOvers.map((each) => each.gapMs)).toFixed(0)}), ` +
+    `no write acknowledged for ${list((each) => each.gapMs)} ms (median ${median(failovers.map((each) => each.gapMs)).toFixed(0)}), ` +
     `next term after ${list((each) => each.nextTermMs)} ms, last failed write started after ${list((each) => each.lastFailureMs ?? 0)} ms`
   );
 }

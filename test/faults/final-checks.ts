@@ -73,8 +73,8 @@ export async function agreedLedger(
   const { members } = cluster;
   const revision = Math.max(...(await Promise.all(members.map(revisionOf))));
   const hashes = await Promise.all(members.map(({ client }) => client.hashKv(revision, { timeoutMs: 10_000 })));
-  const told = hashes.map(({ hash, compact_revision }) => `${hash}, compacted at ${compact_revision}`);
-  hold(new Set(told).size === 1, 'HashKV', () => `at ${revision}: ${told.join('; ')}`);
+  const summaries = hashes.map(({ hash, compact_revision }) => `${hash}, compacted at ${compact_revision}`);
+  hold(new Set(summaries).size === 1, 'HashKV', () => `at ${revision}: ${summaries.join('; ')}`);
   // -1 means that nothing was compacted.
   const compacted = Math.max(0, Number(hashes[0]?.compact_revision));
   expectCompacted(compacted, history);
@@ -85,7 +85,11 @@ export async function agreedLedger(
   for (const [i, own] of histories.entries()) {
     const longer = own.length > kept.length ? own : kept;
     const at = longer.findIndex((_, n) => shown(own[n]) !== shown(kept[n]));
-    hold(at < 0, 'members have identical histories', () => `${members[i]?.name}: ${shown(own[at])}, not ${shown(kept[at])}`);
+    hold(
+      at < 0,
+      'members have identical histories',
+      () => `${members[i]?.name}: ${shown(own[at])}, not ${shown(kept[at])}`,
+    );
   }
   const ledger = new Ledger(events, revision);
   if (compacted > 0) await Promise.all(members.map((member) => expectContents(member, ledger, compacted)));
@@ -133,8 +137,8 @@ async function within<T>(timeoutMs: number, complaint: string, ask: () => Promis
   let last: unknown;
   while (performance.now() < deadlineMs) {
     try {
-      const answer = await ask();
-      if (answer !== undefined) return answer;
+      const result = await ask();
+      if (result !== undefined) return result;
     } catch (error) {
       if (!(error instanceof RpcError) && (error as NodeJS.ErrnoException).code === undefined) throw error;
       last = error;
