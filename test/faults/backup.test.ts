@@ -6,9 +6,13 @@ const ROUNDS = Number(process.env['BACKUP_ROUNDS'] ?? 4);
 /** With seed 3, the third round also loses the data directory. */
 const SEED = Number(process.env['SEED'] ?? 3);
 
-it('after a crash, a restore from the backup has all writes except those of the last 2 s', { timeout: 60_000 + ROUNDS * 20_000 }, async () => {
-  const faults = new BackupFaults();
-  expect(await runCampaign(faults, { seed: SEED, rounds: ROUNDS })).toEqual([]);
-  expect(faults.reports).toHaveLength(ROUNDS);
-  expect(faults.reports.every(({ restoredRevision }) => restoredRevision > 1)).toBe(true);
-});
+it(
+  'after a crash, a restore from the backup has all writes except those of the last 2 s',
+  { timeout: 60_000 + ROUNDS * 20_000 },
+  async () => {
+    const faults = new BackupFaults();
+    expect(await runCampaign(faults, { seed: SEED, rounds: ROUNDS })).toEqual([]);
+    expect(faults.reports).toHaveLength(ROUNDS);
+    expect(faults.reports.every(({ restoredRevision }) => restoredRevision > 1)).toBe(true);
+  },
+);
